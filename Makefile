@@ -5,6 +5,9 @@
 PYTHON ?= python3
 BIN := .venv/bin
 
+# Each node and each command is a process, and takes twice as long to start where Python may not keep what it compiles.
+unexport PYTHONDONTWRITEBYTECODE
+
 .PHONY: demo test test-all lint bench lock lowest clean
 
 demo: .venv/runtime
