@@ -188,6 +188,12 @@ class Raft:
             else:
                 self._await_election()
 
+    def hasten(self, now: int) -> None:
+        """Stand for election at the next tick, if there has never been one: then there is no leader to wait for. Where
+        others do have one, the pre-vote disturbs nobody."""
+        if self.term == 0:
+            self.deadline = now
+
     def propose(self, command: Command, origin: Origin | None = None) -> Entry:
         """Append a command to the leader's log; it is sent with the next `collect`."""
         assert self.role is LEADER

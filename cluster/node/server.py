@@ -37,6 +37,10 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("lockd")
 
+#: A new node asks so often for the first election, each time within so many ms, before it leaves that to its time-out.
+EARLY_TRIES = 8
+EARLY_MS_MAX = 150
+
 
 class NodeFailedError(Exception):
     """The node had to stop: it says why."""
@@ -116,10 +120,19 @@ class Server:
             self._storage.torn_bytes,
         )  # fmt: skip
         self._plan_flush()
+        hastening = asyncio.create_task(self._hasten())
         try:
             await self._stop
         finally:
+            hastening.cancel()
             await self._shut_down(listener)
+
+    async def _hasten(self) -> None:
+        """Nodes that are started together serve as soon as most of them are there."""
+        for _ in range(EARLY_TRIES):
+            await asyncio.sleep(secrets.randbelow(EARLY_MS_MAX) / 1000)
+            self.core.raft.hasten(self._clock())
+            self._plan_flush()
 
     def _serve_admin(self, host: str, port: int) -> AdminServer:
         # Few nodes have one, and it takes a third of a node's start to load.

@@ -41,6 +41,15 @@ def test_9_6_pre_vote_changes_no_term_until_a_majority_would_vote() -> None:
     assert out.after_persist[0] == ("n2", VoteRequest(5, 0, 0, False))
 
 
+@pytest.mark.parametrize(("term", "asked"), [(0, ["n2", "n3"]), (1, [])])
+def test_only_the_first_election_can_be_hastened(term: int, asked: list[str]) -> None:
+    raft = node(term=term)
+    raft.hasten(MS)
+    raft.tick(MS)
+    assert raft.collect().after_persist == [(peer, VoteRequest(1, 0, 0, True)) for peer in asked]
+    assert raft.term == term
+
+
 def test_a_candidate_counts_its_own_vote_only_when_it_is_on_disk() -> None:
     raft = node(others=())
     raft.tick(raft.deadline)
