@@ -19,6 +19,7 @@ from markupsafe import Markup
 from checker.history import Event
 from fencepost.report import clocks, picture, series, story
 from fencepost.report.calls import Call, Ending, pair
+from fencepost.report.compiled import Compiled
 from fencepost.report.lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
 from fencepost.report.words import CLAIMS, COVERAGE, VERDICTS
@@ -59,6 +60,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
     told = None if violation is None else story.tell(*violation, events, about.clock_error)
     environment = jinja2.Environment(
         loader=jinja2.PackageLoader("fencepost", "templates"),
+        bytecode_cache=Compiled(),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         finalize=lambda value: _shown(value) if isinstance(value, str) else value,

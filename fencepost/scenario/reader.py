@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from checker import CLAIMS, COVERAGE_KEYS
-from cluster import mutants, places, quantities, registry, systems
+from cluster import places, quantities, registry, systems
 from cluster.node.address import split_address
 from cluster.node.progress import USUAL_SIZES
 from cluster.places.networks.choice import NAMES as NETWORKS
@@ -242,7 +242,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         library=library,
         version=versions.library,
         server_version=versions.server,
-        mutant=fields.get("mutant", one_of(mutants.names()), None),
+        mutant=fields.get("mutant", _mutant, None),
         place=fields.get("place", values.known(places.names(), "the name of a place"), anywhere),
         servers=fields.get("servers", lambda item: item.each("addresses", _server), ()),
         hosts=fields.get("hosts", lambda item: _hosts(item, path.parent), None),
@@ -364,3 +364,9 @@ def _time_limit_ns(item: Item) -> int:
     if ns > TIME_LIMIT_NS_MAX:
         raise Wrong(item.found(), _A_TIME_LIMIT)
     return ns
+
+
+def _mutant(item: Item) -> str:
+    from cluster import mutants  # only scenarios about a mutant load the mutants
+
+    return one_of(mutants.names())(item)

@@ -1,0 +1,29 @@
+"""Templates stay compiled, as modules do: compiling them takes ten times as long as the report of a short run."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from pathlib import Path
+
+import jinja2
+from jinja2.bccache import Bucket
+
+BESIDE_THE_TEMPLATES = Path(__file__).parents[1] / "templates" / "__pycache__"
+
+
+class Compiled(jinja2.FileSystemBytecodeCache):
+    """Jinja notices when a template has changed. Where nothing can be kept, reports only take longer."""
+
+    def __init__(self, folder: Path = BESIDE_THE_TEMPLATES) -> None:
+        super().__init__(str(folder), f"%s.jinja-{jinja2.__version__}")
+
+    def load_bytecode(self, bucket: Bucket) -> None:
+        with contextlib.suppress(OSError, EOFError):
+            super().load_bytecode(bucket)
+
+    def dump_bytecode(self, bucket: Bucket) -> None:
+        if not sys.dont_write_bytecode:
+            with contextlib.suppress(OSError):
+                Path(self.directory).mkdir(exist_ok=True)
+                super().dump_bytecode(bucket)
