@@ -25,6 +25,9 @@ quorumListenOnAllIPs=true
 #: The version of the protocol, a server's number, and a length that can't be.
 NO_PEER = struct.pack(">qqi", -65536, 0, -1)
 
+#: A node lives for a minute: what Java spends on optimising, and on collecting side by side, never pays.
+SHORT_LIVED = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData")
+
 START = 'mkdir -p "$1"; printf %s "$2" >"$1/myid"; printf %s "$3" >"$1/zoo.cfg"; shift 3; exec "$@"'
 
 
@@ -52,7 +55,7 @@ class ZooKeeper(Server):
         if node.peers:
             for name, address in {**peer.peers, node.id: peer.advertise or peer.listen}.items():
                 config += f"server.{name.lstrip('n')}={address}:{elections[name].port}\n"
-        command = [self.program, self.memory, "-cp", self.classes]
+        command = [self.program, self.memory, *SHORT_LIVED, "-cp", self.classes]
         command += ["org.apache.zookeeper.server.quorum.QuorumPeerMain", str(data / "zoo.cfg")]
         return shell(START, data, node.id.lstrip("n"), config, *command)
 

@@ -11,6 +11,7 @@ import random
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
+from functools import cache
 
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
@@ -49,7 +50,8 @@ class Plan:
         self._budget_s = budget_s
         self._red = frozenset(red)
         self._seed = f"{seed}/{number}"
-        self._expected_s = {place: _time_limit_s(one) for place, one in self._entries.items()}
+        limit_s = cache(_time_limit_s)  # a file is read once, however many seeds it has
+        self._expected_s = {place: limit_s(replace(one, seed=None)) for place, one in self._entries.items()}
         self._overhead_s = OVERHEAD_S
         self._runs: Counter[int] = Counter()
         self._count = 0

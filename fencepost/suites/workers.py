@@ -1,7 +1,7 @@
 """Runs of a suite side by side, each in a process of its own.
 
-The processes are forked from a server that has loaded everything, so a run begins at once. Each is a process group of
-its own: a signal reaches the suite alone, which passes it on, so every run gets it once, heals and is analysed. What
+The processes are forked from a server that has loaded everything, so a run begins at once. Each is a session of its
+own: a signal reaches the suite alone, which passes it on, so every run gets it once, heals and is analysed. What
 kills the suite ends them all; their nodes are then ended as after any harness that was killed.
 """
 
@@ -48,7 +48,7 @@ def usual(entries: Sequence[SuiteEntry]) -> int:
 def run(plan: Supply, width: int, store: Path, spent_s: Callable[[], float], ended: Ended) -> bool:
     """Up to `width` runs at a time until the plan has none; whether an interrupt ended that early."""
     context = multiprocessing.get_context("forkserver")
-    context.set_forkserver_preload(["fencepost.runs.runner", "fencepost.suites.workers"])
+    context.set_forkserver_preload(["cluster.places.local", "fencepost.runs.runner", "fencepost.suites.workers"])
     running: dict[Connection, tuple[Job, BaseProcess, float]] = {}
     interrupted = False
     while True:
@@ -89,7 +89,9 @@ def _work(pipe: Connection, job: Job, store: Path) -> None:
     from checker.jobs import end_with_parent
     from fencepost.runs import runner
 
-    os.setpgid(0, 0)
+    # Linux shares the processors out by sessions, and each node and client has its own. In one session all runs
+    # together would get as much as a single client, and be late for their steps.
+    os.setsid()
     end_with_parent()
     nowhere = os.open(os.devnull, os.O_RDWR)
     for stream in (0, 1, 2):

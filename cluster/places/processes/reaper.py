@@ -22,6 +22,7 @@ import subprocess
 import sys
 import time
 import uuid
+from collections.abc import Iterator
 from pathlib import Path
 
 import psutil
@@ -101,10 +102,18 @@ class Reaper:
 
 def kill_marked(variable: str, mark: str) -> int:
     """Kill every process that bears the mark in its environment, as what it has forked does too; says how many."""
-    marked = [process for process in psutil.process_iter() if _bears(process, variable, mark)]
+    marked = [process for process in _suspects(mark) if _bears(process, variable, mark)]
     for process in marked:
         _kill(process)
     return len(marked)
+
+
+def _suspects(mark: str) -> Iterator[psutil.Process]:
+    """To take every environment apart is slow, and is done for each client that ends, beside hundreds of others."""
+    for pid in psutil.pids():
+        with contextlib.suppress(psutil.Error, OSError):
+            if not psutil.LINUX or mark.encode() in Path(f"/proc/{pid}/environ").read_bytes():
+                yield psutil.Process(pid)
 
 
 def _bears(process: psutil.Process, variable: str, mark: str) -> bool:
