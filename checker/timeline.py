@@ -17,6 +17,9 @@ from checker.verdict import Fault
 
 NANOSECONDS = 1_000_000_000
 
+#: The event that says that clients were short of processors for its last `ms`.
+BUSY = "busy"
+
 
 @dataclass(frozen=True, slots=True)
 class Leader:
@@ -39,12 +42,14 @@ class Ready:
 
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """`counters` are the run's totals, None when they were never recorded."""
+    """`counters` are the run's totals, None when they were never recorded. `busy`: from when to when, in nanoseconds,
+    clients may have stood still as their machine was too busy; in order, and apart from each other."""
 
     faults: tuple[Fault, ...]
     leaders: tuple[Leader, ...]
     ready: tuple[Ready, ...]
     counters: dict[str, int] | None
+    busy: tuple[tuple[int, int], ...] = ()
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -53,6 +58,7 @@ class Timeline:
         leaders: list[Leader] = []
         ready: list[Ready] = []
         counters: dict[str, int] | None = None
+        busy: list[tuple[int, int]] = []
         for event in events:
             if event.process != NEMESIS or event.value is None:
                 continue
@@ -69,6 +75,11 @@ class Timeline:
                         None if error is None else str(error),
                     )
                 )
+            elif event.f == BUSY and (ms := _whole(value.get("ms")) or 0) > 0:
+                start = max(0, event.time - ms * 1_000_000)
+                while busy and busy[-1][1] >= start:
+                    start = min(start, busy.pop()[0])
+                busy.append((start, event.time))
             elif event.f == "counters":
                 counters = {name: number for name, number in value.items() if _whole(number) is not None}
             elif isinstance(value.get("fault"), str) and isinstance(value.get("action"), str):
@@ -78,6 +89,7 @@ class Timeline:
             tuple(leaders),
             tuple(ready),
             counters,
+            tuple(busy),
         )
 
     def active(self, start: int, end: int) -> tuple[Fault, ...]:
@@ -90,6 +102,10 @@ class Timeline:
         return tuple(
             fault for fault in self.faults if fault.start_s <= end_s and (fault.end_s is None or fault.end_s >= start_s)
         )
+
+    def busy_ns(self, start_ns: int, end_ns: int) -> int:
+        """For how much of the time between two moments the machine was too busy."""
+        return sum(max(0, min(end, end_ns) - max(start, start_ns)) for start, end in self.busy)
 
     def leader_changes(self) -> list[tuple[Leader, Leader]]:
         """Each change from one leader or term to the next."""

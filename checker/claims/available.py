@@ -14,7 +14,8 @@ it, as far as others are concerned; for itself it waited in vain.
 What is left are spans in which the key was free, or a semaphore had a permit left. The claim is violated if clients
 asked in vain for longer than a waiter needs that polls, also if one of them got the lock in the end; or if one was
 refused that was alone with the key: several that try at one moment may get in each other's way. Calls during a fault,
-or soon after one, are not judged; of a waiter that was only late itself the rest is.
+or soon after one, are not judged; of a waiter that was only late itself the rest is. Time in which the machine was too
+busy counts for no wait.
 """
 
 from __future__ import annotations
@@ -87,10 +88,11 @@ def check(
         held = list(possible(operations, promises, grace_ns))
         # Who waits and hears nothing, or gets the lock, may have it; but not while it waits.
         permits = promises.permits
-        found = list(_free([one for one in vain if not _may_have_it(one.by)], held, _lonely(operations), permits))
+        refused = [one for one in vain if not _may_have_it(one.by)]
+        found = list(_free(refused, held, _lonely(operations), permits, timeline))
         for one in vain:
             if _may_have_it(one.by):
-                found += _free([one], [span for span in held if span.by is not one.by], (), permits)
+                found += _free([one], [span for span in held if span.by is not one.by], (), permits, timeline)
         violations += len(found)
         for asked, free, last in found[: FINDINGS_MAX - len(findings)]:
             findings.append(_finding(asked, free, last, narrator, permits))
@@ -168,7 +170,7 @@ def _until(acquire: Operation, own: Sequence[Operation], promises: Promises, gra
 
 
 def _free(
-    vain: Sequence[Asked], held: Sequence[Span], lonely: Collection[int], permits: int
+    vain: Sequence[Asked], held: Sequence[Span], lonely: Collection[int], permits: int, timeline: Timeline
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
     """Of each span in which the key was free though clients asked in vain: one of these, since when they did, and who
     can have held it last."""
@@ -190,7 +192,8 @@ def _free(
         # Who was refused, and not only answered too late, by a service that nobody else asked.
         refused = one.error == "held" and one.index in lonely and begin == one.invoke.time
         alone = refused and start <= begin - APART_NS and over >= end + APART_NS
-        if alone or until - first > (LONG_NS if one.outcome == "ok" else FREE_NS):
+        alone = alone and not timeline.busy_ns(begin - APART_NS, end)
+        if alone or until - first - timeline.busy_ns(first, until) > (LONG_NS if one.outcome == "ok" else FREE_NS):
             told.add(place)
             yield one, min(first, since), last
 

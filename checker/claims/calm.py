@@ -14,6 +14,8 @@ SETTLE_NS = 2 * NANOSECONDS
 
 #: Faults that make a client late, and break none of its connections.
 DELAYS = ("client-pause", "delay")
+#: A client that stands still for no longer, as for a collection of garbage, is late by that much and no more.
+MOMENT_NS = 2 * NANOSECONDS
 
 
 class _Felt(NamedTuple):
@@ -40,9 +42,14 @@ class Calm:
                 begins = round(fault.start_s * NANOSECONDS)
                 self._faults.append(_Felt(fault.kind, begins, heals, end, clients.touched(fault)))
 
-    def during(self, operation: Operation) -> bool:
-        """Whether nothing that this operation can have felt was broken, from a while before it on."""
-        return self.since(operation) == operation.invoke.time
+    def held_up_ns(self, operation: Operation) -> int | None:
+        """For how long its client stood still, from a while before it on. None: for more than a moment, or something
+        else befell it."""
+        begins = operation.invoke.time
+        end = begins if operation.completion is None else operation.completion.time
+        felt = list(self._felt(begins - SETTLE_NS, end, operation.process))
+        still = sum(one.ends - one.begins for one in felt)
+        return still if still <= MOMENT_NS and all(one.kind == "client-pause" for one in felt) else None
 
     def since(self, operation: Operation) -> int | None:
         """From when on this operation is held to what calm promises: its beginning, or a while after its client was

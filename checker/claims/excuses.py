@@ -1,4 +1,7 @@
-"""What a lock need not outlive by its own promises, from the faults and leaders of a run."""
+"""What a lock need not outlive by its own promises, from the faults and leaders of a run.
+
+A machine that was too busy is a fault as well, for a lock that its client has to keep alive.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +36,8 @@ def terms_of(promises: Promises, clock_error: float, timeline: Timeline, operati
     faults = [fault for fault in timeline.faults if connected or ends(fault)]
     failovers = [] if "failover" in promises.survives else [after for _, after in timeline.leader_changes()]
     count = clients.count(operations)
-    return Terms(clock_error, endless, _end(faults, failovers, count, renewed=promises.lease == "renewed"))
+    busy = timeline.busy if connected else ()
+    return Terms(clock_error, endless, _end(faults, busy, failovers, count, renewed=promises.lease == "renewed"))
 
 
 def _ending(promises: Promises, timeline: Timeline) -> Callable[[Fault], bool]:
@@ -52,12 +56,15 @@ def _ending(promises: Promises, timeline: Timeline) -> Callable[[Fault], bool]:
     return ends
 
 
-def _end(faults: list[Fault], failovers: list[Leader], count: int, *, renewed: bool) -> Callable[[Operation], Moment]:
+def _end(
+    faults: list[Fault], busy: Sequence[tuple[int, int]], failovers: list[Leader], count: int, *, renewed: bool
+) -> Callable[[Operation], Moment]:
     """Of a grant, the first moment at which one of these can have ended it. `count`: how many clients there are."""
     spans = [
         (_ns(fault.start_s), None if fault.end_s is None else _ns(fault.end_s), clients.touched(fault))
         for fault in faults
     ]
+    spans += [(start, end, None) for start, end in busy]
     seen = [(_ns(max(0.0, leader.time_s - SEEN_S)), _ns(leader.time_s)) for leader in failovers]
 
     def ends(grant: Operation) -> Moment:

@@ -2,7 +2,8 @@
 
 An acquire that takes longer than its `wait_ms`, by more than the slack that a busy machine needs, violates it; and so
 does one that raises in the middle of its wait. Who lets through how a library refuses raises at once, or at the end.
-Calls that a fault had touched are not judged, nor is the first call of a process, which may have to connect.
+Calls that a fault had touched are not judged, nor is the first call of a process, which may have to connect. A client
+that stood still for a moment, or whose machine was too busy, may be later by that time.
 """
 
 from __future__ import annotations
@@ -36,14 +37,17 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
         wait_ms = one.value.get("wait_ms")
         if one.f != "acquire" or not isinstance(wait_ms, int | float) or one.completion is None:
             continue
-        if first[one.process] is one or not calm.during(one) or "abandon_ms" in one.value:
+        held_up_ns = calm.held_up_ns(one)
+        if first[one.process] is one or held_up_ns is None or "abandon_ms" in one.value:
             continue
         judged += 1
         late_s = (one.completion.time - one.invoke.time) / NANOSECONDS - wait_ms / 1000
         longest_s = max(longest_s, late_s)
         took_s = wait_ms / 1000 + late_s
         raised = (one.error or "").startswith(RAISED) and took_s >= MIDDLE_S and late_s <= -MIDDLE_S
-        if late_s <= SLACK_S and not raised:
+        excused_s = (held_up_ns + timeline.busy_ns(one.invoke.time, one.completion.time)) / NANOSECONDS
+        raised = raised and not excused_s  # it may have cost the client its session
+        if late_s - excused_s <= SLACK_S and not raised:
             continue
         violations += 1
         if len(findings) < FINDINGS_MAX:

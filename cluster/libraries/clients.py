@@ -127,6 +127,7 @@ class LibraryClients:
         if "raised" in answer:
             await process.kill()
             raise PlaceError(f"{name}: {self.adapter.class_name}(server) {_words(answer)}; {process.last_words()}")
+        process.opened = True
 
     def _environment(self) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "PYTHONHOME")}
@@ -143,6 +144,10 @@ class LibraryClients:
     def process(self, name: str) -> ClientProcess | None:
         """The client's current process."""
         return self._processes.get(name)
+
+    def pids(self) -> list[int]:
+        """Of the clients that are at work."""
+        return [one.pid for one in self._processes.values() if one.opened and not one.doomed and one.pid is not None]
 
     async def kill(self, names: Collection[str]) -> None:
         """End these clients, which stay down until `restart`."""

@@ -68,6 +68,8 @@ class ClientProcess:
         self._stands = False
         #: By how much its wall clock was ahead of ours when it answered last.
         self.ahead_ns = 0
+        #: Its adapter is made.
+        self.opened = False
         #: It is of no more use, and has to be killed if it lives.
         self.doomed = False
 
@@ -98,6 +100,10 @@ class ClientProcess:
     @property
     def usable(self) -> bool:
         return not self.doomed and self.state() is not ProcessState.DEAD
+
+    @property
+    def pid(self) -> int | None:
+        return None if self._process is None else self._process.pid
 
     async def ask(self, limit_s: float, call: str, **more: Any) -> dict[str, Any]:
         """The driver's answer. Raises ClientGone, after which the process is `doomed`."""

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import checker
 from checker.history import NEMESIS, Event
+from checker.timeline import NANOSECONDS, Timeline
 from cluster.libraries.clients import RAISED
 from fencepost import invocation, report
 from fencepost.files import write_text
@@ -97,6 +98,13 @@ def exceptions(events: Sequence[Event]) -> tuple[str, ...]:
     if others := counts.total() - sum(count for _, count in named):
         told.append(f"the library raised {others:,} more exception{'s' * (others > 1)} of other kinds")
     return tuple(told)
+
+
+def busy(events: Sequence[Event]) -> tuple[str, ...]:
+    """A warning where the machine was too busy, since less is judged then."""
+    seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
+    words = f"the machine was too busy for {seconds:.1f} s: the library is not blamed for what that can have caused"
+    return (words,) if seconds else ()
 
 
 def other_version(scenario: Scenario, version: str | None) -> tuple[str, ...]:

@@ -8,8 +8,10 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from checker.history import NEMESIS, Event
+from checker.timeline import BUSY
 from cluster import places
 from cluster.concurrency import Overdue, within
+from cluster.libraries import busy
 from cluster.places.base import PlaceError, TellsOfItself
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
@@ -61,6 +63,7 @@ class Recording:
         place = self._place = service.place
         self._interrupts = interrupts
         self._record = record
+        self._library = service.library
         # In virtual time the end of a lease costs nothing.
         real = places.loop_factory(scenario.place) is None
         self._workload = kinds.build(scenario.workload, scenario.seed, scenario.time_limit_ns, gives_back=real)
@@ -103,7 +106,9 @@ class Recording:
         place = self._place
         if isinstance(place, TellsOfItself):
             place.tell_to(lambda words: self._record(NEMESIS, "info", "place", value={"says": words}))
-        watch = asyncio.create_task(self._watch(), name="monitor")
+        watches = [asyncio.create_task(self._watch(), name="monitor")]
+        if self._library is not None:
+            watches.append(asyncio.create_task(busy.watch(self._library.pids, self._busy), name="busy"))
         loss = asyncio.create_task(losses.awaited(self._place), name="loss")
         loss.add_done_callback(self._lose)
         try:
@@ -117,13 +122,17 @@ class Recording:
         finally:
             loss.remove_done_callback(self._lose)
             loss.cancel()
-            watch.cancel()
-            await asyncio.wait({watch, loss}, timeout=SLACK_S)
+            for watch in watches:
+                watch.cancel()
+            await asyncio.wait({*watches, loss}, timeout=SLACK_S)
             await self._last_words()
             if isinstance(place, TellsOfItself):
                 place.tell_to(logger.info)
         if self._problems:
             raise Failure("; ".join(self._problems))
+
+    def _busy(self, seconds: float) -> None:
+        self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000)})
 
     def _lose(self, loss: asyncio.Task[str]) -> None:
         """Nothing that comes now is the service's doing: the run ends."""

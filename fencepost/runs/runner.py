@@ -158,7 +158,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
             if sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
                 results = with_parts(results, history, options)
             warnings = (*analysis.skipped(history.events), *analysis.other_version(scenario, end.version))
-            raised = analysis.exceptions(history.events) if scenario.library is not None else ()
+            raised = analysis.exceptions(history.events) + analysis.busy(history.events) if scenario.library else ()
             results = replace(results, warnings=(*results.warnings, *warnings, *end.breaches, *raised))
         except (HistoryError, checker.OptionsError, UserError) as problem:
             return replace(outcome, failure=f"{end.failure}; {problem}" if end.failure else str(problem))

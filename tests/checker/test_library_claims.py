@@ -156,6 +156,52 @@ def test_who_waits_is_not_left_with_an_exception() -> None:
     assert judge("timely", waits.format(9)) is Verdict.VALID, "so it gave up"
 
 
+ASKS = "1 inspect a\n1 ok null\n1 acquire a wait_ms={}\n"
+
+
+@pytest.mark.parametrize(
+    ("kind", "until_s", "took_s", "verdict"),
+    [
+        ("client-pause", 1, 10, Verdict.INVALID),
+        ("client-pause", 1, 8.5, Verdict.VALID),
+        ("client-pause", 3, 20, Verdict.VALID),
+        ("pause", 1, 20, Verdict.VALID),
+    ],
+)
+def test_who_stood_still_for_a_moment_may_be_late_by_that(
+    kind: str, until_s: int, took_s: float, verdict: Verdict
+) -> None:
+    text = ASKS.format(3000) + fault(kind, "client-1") + f"@ {until_s}\n{HEALED}@ {took_s}\n1 ok"
+    assert judge("timely", text) is verdict
+
+
+BUSY = 'nemesis busy {"ms": 4000}\n'
+
+
+@pytest.mark.parametrize(
+    ("claim", "lease", "text"),
+    [
+        ("timely", "ends", ASKS.format(3000) + "@ 11\n{}1 ok"),
+        ("timely", "ends", ASKS.format(9000) + "@ 5\n{}1 info raised TimeoutError: it took too long"),
+        ("available", "ends", "@ 9\n2 acquire a wait_ms=5000\n@ 14\n{}2 info gave up"),
+        ("available", "ends", "@ 9\n2 acquire a wait_ms=0\n2 fail held\n{}"),
+        ("mutual-exclusion", "session", HELD + "@ 9\n2 acquire a\n2 ok\n{}"),
+        ("mutual-exclusion", "renewed", HELD + "@ 9\n2 acquire a\n2 ok\n{}"),
+        ("answers", "renewed", HELD + "@ 9\n{}1 release a\n1 fail not-held"),
+        ("told", "session", HELD + "@ 9\n2 acquire a\n2 ok\n1 lost a\n1 fail held\n{}"),
+    ],
+)
+def test_no_library_is_blamed_for_a_busy_machine(claim: str, lease: str, text: str) -> None:
+    promises = Promises(lease=lease)  # type: ignore[arg-type]
+    assert judge(claim, text.format(BUSY), promises=promises) is Verdict.VALID
+    assert judge(claim, text.format("") + "\n@ 30\n" + BUSY, promises=promises) is Verdict.INVALID
+
+
+def test_a_busy_machine_excuses_no_more_than_it_can_have_caused() -> None:
+    assert judge("mutual-exclusion", HELD + "@ 1\n" + BUSY + "2 acquire a\n2 ok") is Verdict.INVALID
+    assert judge("timely", ASKS.format(3000) + "@ 13\n" + BUSY + BUSY + "1 ok") is Verdict.INVALID
+
+
 WRITE = "{0} write a guarded=false\n{0} ok\n"
 
 
