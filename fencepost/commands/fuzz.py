@@ -129,8 +129,8 @@ def _libraries(search: Search, jobs: int | None, console: Console, folder: Path,
     tally = search.run(jobs or workers.WAITING_PER_CORE * (os.cpu_count() or 1), folder, told)
     if as_json:
         print_json({**tally.to_dict(), "folders": folders})
-    elif console.quiet:
-        print(tally.words())
+    else:
+        print(search.words())
     return tally.exit
 
 

@@ -43,7 +43,7 @@ def suite(
     ] = None,
     jobs: Annotated[
         int | None,
-        typer.Option("--jobs", "-j", min=1, help="How many run side by side; else one, or of libraries three a core."),
+        typer.Option("--jobs", "-j", min=1, help="How many run side by side; else one, or of libraries four a core."),
     ] = None,
     engine: EngineOption = None,
     shard: Annotated[str, typer.Option(metavar="I/N", help="Only the I-th of N parts, for N machines.")] = "1/1",

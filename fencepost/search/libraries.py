@@ -1,15 +1,15 @@
 """Looking for broken promises of client libraries: ordinary work and ordinary faults, without being told a sequence.
 
 Libraries run in real time and mostly wait. So runs are short, many go on side by side, and what a seed stands for has
-to meet much in half a minute:
+to meet much in a minute:
 
 - In each run the server stands still for longer than clients wait for it, which shows most: they give up, ask again,
   and a server that goes on does both. Other faults are dealt out like cards, so that a few seeds meet each kind. Drawn
   one by one, half of the runs would have met nothing.
-- Between faults is quiet, and after the last one more of it: what a fault leaves behind is judged then. Work is mostly
-  short, so that a fault meets free keys, and acquires and releases under way, rather than waiters.
-- Leases are dealt out as well: what blocks a key for a long one is seen by all others, and many a library has its own
-  idea of half a second. Where a lock lasts as long as its holder, some work for longer than its lease.
+- Between faults is quiet, and after the last one more of it: what a fault leaves behind is judged then.
+- Kinds of work are dealt out as well, as each hides what another shows. A few holders that outlast a long lease keep
+  all keys for the whole run, and no fault meets an acquire or a release; under a short lease, whatever a long fault
+  leaves behind has expired before it is judged.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from pathlib import Path
 
 from checker.claims import resource
 from checker.verdict import Verdict
+from cluster.words import counted
 from fencepost.runs.outcome import Status
 from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
@@ -35,7 +36,7 @@ from nemesis.spec import FaultSpec
 MS = 1_000_000
 
 #: Kinds, and how long they last, in ms. Clients of Redis give up after 5 s.
-LONG_PAUSE = (PAUSE, (6_000, 8_000))
+LONG_PAUSE = (PAUSE, (6_000, 7_000))
 CARDS = (
     (LOSE_REPLY, (1_000, 2_000)),
     (CLIENT_PAUSE, (500, 8_000)),
@@ -49,9 +50,28 @@ HAND = 2
 QUIET_MS = (3_000, 5_000)
 #: After the last fault.
 CALM_MS = 12_000
-LEASES_MS = (30_000, 5_000, 2_500, 12_000)
-#: How many holders work on when their lease is over, where the lock lasts as long as they do; and where it does not.
-LASTING, ENDING = 0.2, 0.02
+
+
+@dataclass(frozen=True, slots=True)
+class Work:
+    """What the clients of a run do. `overrun`: how many holders work on when their lease is over. `calm_ms`: how much
+    later the faults begin, since no wait is judged that one of them has touched."""
+
+    lease_ms: int
+    keys: int
+    hold_ms: tuple[int, int]
+    wait_ms: int
+    overrun: float = 0.0
+    calm_ms: int = 0
+
+
+#: Faults meet free keys, and acquires and releases under way; what blocks a key then is seen by all others.
+BRISK = Work(30_000, 4, (50, 600), 4_000)
+#: Locks are renewed, or lost under their holders. Many a library has its own idea of half a second.
+LINGERING = Work(4_500, 2, (10, 4_000), 10_000, overrun=0.4, calm_ms=15_000)
+#: Waiters wait for longer than their connections do, and are overtaken.
+CROWDED = Work(20_000, 1, (1_000, 6_000), 10_000, calm_ms=20_000)
+WORKS = (BRISK, LINGERING, BRISK, CROWDED, BRISK)
 
 
 def variant(scenario: Scenario, seed: int) -> Scenario:
@@ -63,23 +83,27 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
     # A lock that never ends stays when its client is killed.
     cards = [card for card in CARDS if lease != "never" or card[0] != CLIENT_KILL]
     hand = [cards[(HAND * seed + place) % len(cards)] for place in range(HAND)]
-    hand.insert(draws.randrange(HAND), LONG_PAUSE)
-    faults, at_ms = [], 0
+    work = WORKS[seed % len(WORKS)]
+    # These come first: after a call of unknown outcome, as a kill makes them, less can be said of a key.
+    beyond_lease = (CLIENT_PAUSE, (work.lease_ms + 1_000, work.lease_ms + 2_000))
+    hand = [LONG_PAUSE, beyond_lease if work.overrun else LONG_PAUSE, *hand]
+    faults, at_ms = [], work.calm_ms
     for kind, (least, most) in hand:
         at_ms += draws.randint(*QUIET_MS)
         lasts_ms = draws.randint(least, most)
-        faults.append(FaultSpec(kind, target="one", at_ns=at_ms * MS, for_ns=lasts_ms * MS))
+        target = "holder" if kind == CLIENT_PAUSE and work.overrun else "one"
+        faults.append(FaultSpec(kind, target=target, at_ns=at_ms * MS, for_ns=lasts_ms * MS))
         at_ms += lasts_ms
     workload = replace(
         scenario.workload,
         kind="worker",
         clients=4,
-        keys=3,
+        keys=work.keys,
         rate=draws.choice((4.0, 8.0)),
-        lease_ms=LEASES_MS[seed % len(LEASES_MS)],
-        hold_ms=(10, draws.choice((100, 300, 1_000))),
-        wait_ms=draws.choice((2_000, 4_000, 10_000)),
-        overrun=ENDING if lease == "ends" else LASTING,
+        lease_ms=work.lease_ms,
+        hold_ms=work.hold_ms,
+        wait_ms=work.wait_ms,
+        overrun=work.overrun,
         reads=0.0,
         steps=None,
     )
@@ -143,6 +167,12 @@ class Search:
         self.tally.interrupted = workers.run(self, jobs, store, lambda: time.monotonic() - began, ended)
         self.tally.seconds = time.monotonic() - began
         return self.tally
+
+    def words(self) -> str:
+        """What came of it, in a line."""
+        tally = self.tally
+        failed = f", {len(tally.failed)} failed" if tally.failed else ""
+        return f"{counted(tally.runs, 'run')} in {tally.seconds:.0f} s: {len(tally.found)} with a violation{failed}"
 
 
 def _ran(job: Job, entry: Entry) -> Ran:

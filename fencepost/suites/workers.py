@@ -26,7 +26,7 @@ from fencepost.suites.suite import Entry, run_entry
 Ended = Callable[[Job, Entry], None]
 
 #: So many runs of libraries at a time for each core: they mostly wait.
-WAITING_PER_CORE = 3
+WAITING_PER_CORE = 4
 
 
 class Supply(Protocol):

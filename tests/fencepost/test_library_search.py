@@ -29,11 +29,12 @@ def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fau
         longest = max(found.nemesis, key=lambda fault: fault.for_ns if fault.fault == "pause" else 0)
         assert longest.for_ns >= 6_000_000_000
         assert found.nemesis[-1] is not longest
+        assert not found.workload.overrun or found.workload.lease_ms <= 5_000, "holders would keep the keys for the run"
         kinds |= {fault.fault for fault in found.nemesis}
         leases.add(found.workload.lease_ms)
     kills = {"client-kill"} if name != "redis-acquire-retry" else set()  # such a lock stays when its client is killed
     assert kinds == {"pause", "kill", "client-pause", "lose-reply"} | kills
-    assert len(leases) == len(libraries.LEASES_MS)
+    assert leases == {work.lease_ms for work in libraries.WORKS}
 
 
 def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -56,6 +57,7 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
         search = libraries.Search([scenario], range(4), keep_going=keep_going, for_s=for_s)
         search.run(2, Path(), lambda ran, _: found.append((ran.seed, ran.violated)))
         assert search.tally.exit == (1 if found else 2)
+        assert search.words().endswith(f": {int(bool(found))} with a violation")
         return found
 
     assert searched(keep_going=False) == [(0, ()), (1, ("fencing",))]
