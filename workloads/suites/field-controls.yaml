@@ -20,11 +20,14 @@ scenarios:
   - {scenario: pgbouncer-advisory-control, seeds: 0..19}
   - {scenario: portalocker-fence-after-restart-control, seeds: 0..19}
   - {scenario: portalocker-holders-stand-still, seeds: 0..19}
+  - {scenario: portalocker-late-subscribe-control, seeds: 0..19}
   - {scenario: portalocker-stopped-holder-control, seeds: 0..19}
+  - {scenario: postgresql-advisory, seeds: 0..19}
   - {scenario: pottery-one-server-down, seeds: 0..19}
   - {scenario: pysyncobj-clock-control, seeds: 0..19}
   - {scenario: redbeat-two-schedulers-control, seeds: 0..19}
   - {scenario: redis-acquire-retry-control, seeds: 0..19}
+  - {scenario: redis-acquire-retry-fast-control, seeds: 0..19}
   - {scenario: redis-asyncio-acquire-retry-control, seeds: 0..19}
   - {scenario: redis-asyncio-cancel-release-control, seeds: 0..19}
   - {scenario: redis-extend-negative-control, seeds: 0..19}
@@ -38,10 +41,12 @@ scenarios:
   - {scenario: redis-lock-release-retry-control, seeds: 0..19}
   - {scenario: redis-lock-renewal-dies-control, seeds: 0..19}
   - {scenario: redis-lock-renewal-dies-longer-control, seeds: 0..19}
+  - {scenario: redis-lock-timeout-restarts-control, seeds: 0..19}
   - {scenario: redis-lost-reply-control, seeds: 0..19}
   - {scenario: redis-reacquire-control, seeds: 0..19}
   - {scenario: redis-release-outage-control, seeds: 0..19}
   - {scenario: redis-release-retry-control, seeds: 0..19}
+  - {scenario: redis2-killed-client-control, seeds: 0..19}
   - {scenario: redis2-late-delete-control, seeds: 0..19}
   - {scenario: redis2-lost-reply-control, seeds: 0..19}
   - {scenario: redlock-py-one-server-down-control, seeds: 0..19}

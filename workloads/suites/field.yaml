@@ -37,8 +37,11 @@ scenarios:
   - portalocker-fence-after-restart
   - portalocker-fence-after-restart-control
   - portalocker-holders-stand-still
+  - portalocker-late-subscribe
+  - portalocker-late-subscribe-control
   - portalocker-stopped-holder
   - portalocker-stopped-holder-control
+  - postgresql-advisory
   - pottery-one-server-down
   - pysyncobj-clock
   - pysyncobj-clock-control
@@ -46,6 +49,8 @@ scenarios:
   - redbeat-two-schedulers-control
   - redis-acquire-retry
   - redis-acquire-retry-control
+  - redis-acquire-retry-fast
+  - redis-acquire-retry-fast-control
   - redis-asyncio-acquire-retry
   - redis-asyncio-acquire-retry-control
   - redis-asyncio-cancel-release
@@ -72,6 +77,8 @@ scenarios:
   - redis-lock-renewal-dies-control
   - redis-lock-renewal-dies-longer
   - redis-lock-renewal-dies-longer-control
+  - redis-lock-timeout-restarts
+  - redis-lock-timeout-restarts-control
   - redis-lost-reply
   - redis-lost-reply-control
   - redis-reacquire
@@ -80,6 +87,8 @@ scenarios:
   - redis-release-outage-control
   - redis-release-retry
   - redis-release-retry-control
+  - redis2-killed-client
+  - redis2-killed-client-control
   - redis2-late-delete
   - redis2-late-delete-control
   - redis2-lost-reply

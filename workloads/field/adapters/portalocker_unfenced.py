@@ -1,5 +1,6 @@
 """portalocker's lock on Redis, as it is in old releases as well: without fencing tokens."""
 
+import redis
 from portalocker import RedisLock
 from portalocker.exceptions import AlreadyLocked
 
@@ -10,10 +11,10 @@ class Unfenced:
     promises = {"lease": "session", "survives": []}
 
     def __init__(self, server):
-        self.where = {"host": server.host, "port": server.port}
+        self.options = {"redis_kwargs": {"host": server.host, "port": server.port}}
 
     def acquire(self, key, lease_s, wait_s):
-        lock = RedisLock(key, redis_kwargs=self.where)
+        lock = RedisLock(key, **self.options)
         try:
             return lock.acquire(timeout=wait_s, check_interval=0.1, fail_when_locked=not wait_s)
         except AlreadyLocked:
@@ -24,3 +25,11 @@ class Unfenced:
 
     def held(self, lock):
         return not getattr(lock, "lost", False)  # before 4.2.0 there is nothing that tells
+
+
+class Patient(Unfenced):
+    """On the program's own client, and with so much patience that nobody is taken for dead."""
+
+    def __init__(self, server):
+        client = redis.Redis(server.host, server.port, decode_responses=True)
+        self.options = {"connection": client, "unavailable_timeout": 20}
