@@ -2,25 +2,30 @@
 
 python -m bench.watch
 
-Locks with and without it take turns, in many short rounds. The fastest of these are compared, since whatever else runs
-on the machine only makes rounds slower.
+Two ways to use a lock take turns, in an order that is drawn for each pair, so whatever else the machine does meets both
+alike. Told is the median of the pairs' differences, with its 95% interval. The plain lock against itself is the
+control, and has to come out near 0. A median of single cycles leaves out what few of them pay for, such as a new page
+of the file; so there are turns of 50 cycles as well, each of which fills more than a page.
 """
 
 from __future__ import annotations
 
+import mmap
 import os
+import random
 import socket
+import struct
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
+from statistics import median
 from typing import Any
 
-#: How many rounds, and how often a lock is acquired and released in each.
-HOT = (300, 200)
-WITH_REDIS = (1500, 1)
+#: How often either lock is acquired and released for a line of the table.
+CYCLES = 5_000
 
 
 class Nothing:
@@ -31,6 +36,24 @@ class Nothing:
 
     def release(self) -> None:
         pass
+
+
+class Stamped:
+    """The least that any recorder in Python does: the time before and after each call, into memory."""
+
+    def __init__(self, lock: Any) -> None:
+        self._lock = lock
+        self._put, self._pack = mmap.mmap(-1, 32 * CYCLES).write, struct.Struct("q").pack
+
+    def acquire(self) -> None:
+        self._put(self._pack(time.monotonic_ns()))
+        self._lock.acquire()
+        self._put(self._pack(time.monotonic_ns()))
+
+    def release(self) -> None:
+        self._put(self._pack(time.monotonic_ns()))
+        self._lock.release()
+        self._put(self._pack(time.monotonic_ns()))
 
 
 def main() -> None:
@@ -57,15 +80,31 @@ def measure(port: int) -> None:
 
     import fencepost
 
-    plain, watched = _compared(Nothing(), fencepost.watch(Nothing(), key="bench", lease_s=10), *HOT)
-    print(f"a call of a lock that does nothing takes {(watched - plain) / 2 * 1e6:.1f} us more")
+    def watch(lock: Any) -> Any:
+        return fencepost.watch(lock, key="bench", lease_s=10)
+
+    _, more = _compared(_called(Nothing()), _called(watch(Nothing())), 200)
+    print(f"a call of a lock that does nothing takes {median(more) / 2:.1f} us more")
     client = redis.Redis("127.0.0.1", port)
     while not _answers(client):
         time.sleep(0.05)
     lock = client.lock("bench", timeout=10)
-    plain, watched = _compared(lock, fencepost.watch(lock, key="bench", lease_s=10), *WITH_REDIS)
-    print(f"redis-py's lock, acquired and released: {plain * 1e6:.0f} us, watched {watched * 1e6:.0f} us", end="")
-    print(f" ({watched / plain - 1:.0%} more)")
+    watched = watch(lock)
+    print(f"{'a lock of redis-py, acquired and released':<42}{'plain':>8}{'more':>9}{'share':>7}  95% interval")
+    for name, one, other, cycles in (
+        ("control: plain again", _called(lock), _called(lock), 1),
+        ("nothing but four times written down", _called(lock), _called(Stamped(lock)), 1),
+        ("watched", _called(lock), _called(watched), 1),
+        ("watched, by `with`", _entered(lambda: lock), _entered(lambda: watched), 1),
+        ("watched anew for each `with`", _entered(lambda: lock), _entered(lambda: watch(lock)), 1),
+        ("control, in turns of 50", _called(lock), _called(lock), 50),
+        ("watched, in turns of 50", _called(lock), _called(watched), 50),
+    ):
+        plain, more = _compared(one, other, cycles)
+        # How many differences lie below the true median is binomial, whatever their distribution.
+        outside = int(len(more) / 2 - 0.98 * len(more) ** 0.5)
+        interval = f"{more[outside] / plain:.1%} to {more[-1 - outside] / plain:.1%}"
+        print(f"{name:<42}{plain:>5.0f} us{median(more):>6.1f} us{median(more) / plain:>7.1%}  {interval}")
 
 
 def _answers(client: Any) -> bool:
@@ -79,20 +118,36 @@ def _answers(client: Any) -> bool:
         return False
 
 
-def _compared(plain: Any, watched: Any, rounds: int, cycles: int) -> tuple[float, float]:
-    """Seconds from an acquire to the end of its release, of either."""
-    times = [(_timed(plain, cycles), _timed(watched, cycles)) for _ in range(rounds)]
-    return min(one for one, _ in times), min(other for _, other in times)
+def _called(lock: Any) -> Callable[[], None]:
+    def cycle() -> None:
+        lock.acquire()
+        lock.release()
+
+    return cycle
 
 
-def _timed(lock: Any, cycles: int) -> float:
-    acquire: Callable[[], object] = lock.acquire
-    release: Callable[[], object] = lock.release
+def _entered(lock: Callable[[], Any]) -> Callable[[], None]:
+    def cycle() -> None:
+        with lock():
+            pass
+
+    return cycle
+
+
+def _compared(one: Callable[[], None], other: Callable[[], None], cycles: int) -> tuple[float, list[float]]:
+    """Microseconds for a cycle: the median of `one`, and how many more `other` took in each pair of turns, sorted."""
+    chance = random.Random(1)
+    pairs = [
+        {cycle: _timed(cycle, cycles) for cycle in chance.sample([one, other], 2)} for _ in range(CYCLES // cycles)
+    ]
+    return median(pair[one] for pair in pairs), sorted(pair[other] - pair[one] for pair in pairs)
+
+
+def _timed(cycle: Callable[[], None], cycles: int) -> float:
     began = time.perf_counter()
     for _ in range(cycles):
-        acquire()
-        release()
-    return (time.perf_counter() - began) / cycles
+        cycle()
+    return (time.perf_counter() - began) / cycles * 1e6
 
 
 if __name__ == "__main__":

@@ -5,8 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 #: The files of `fencepost.watch` in a folder; they may have been compressed since.
-PATTERN = "watch-*.jsonl*"
+PATTERN = "watch-*.rec*"
+_OF_FORMAT_1 = "watch-*.jsonl*"
 
 
 def files(folder: Path) -> list[Path]:
-    return sorted(folder.glob(PATTERN))
+    return sorted({*folder.glob(PATTERN), *folder.glob(_OF_FORMAT_1)})

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+import struct
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from statistics import median_low
@@ -13,7 +15,14 @@ from checker.events import HistoryError
 from checker.formats.files import plain
 from checker.recordings.calls import Call, Clock, Outcome, Recording, Writer
 
-FORMAT = 1
+#: The first has JSON only; the second packs calls and their usual ends.
+FORMATS = (1, 2)
+
+_CALL, _END = struct.Struct("<BqqQq"), struct.Struct("<BqqB")
+_FUNCTIONS = {ord("A"): "acquire", ord("R"): "release"}
+_OUTCOMES: dict[int, Outcome] = {ord("O"): "ok", ord("F"): "fail"}
+#: Room that was reserved and not used has zeros.
+_WRITTEN = re.compile(rb"[^\0\n]")
 
 
 class _Line(msgspec.Struct, frozen=True, gc=False):
@@ -25,6 +34,7 @@ class _Line(msgspec.Struct, frozen=True, gc=False):
     boot: str = ""
     pid: int = 0
     program: str = ""
+    ancestors: tuple[tuple[str, int], ...] = ()
     clock: tuple[int, int] | None = None
     call: int | None = None
     f: str = ""
@@ -40,6 +50,7 @@ class _Line(msgspec.Struct, frozen=True, gc=False):
 
 
 _DECODER = msgspec.json.Decoder(_Line)
+_KEY_AND_LEASE = msgspec.json.Decoder(tuple[str, float | None])
 
 
 def read(paths: Sequence[Path]) -> Recording:
@@ -56,9 +67,9 @@ def read(paths: Sequence[Path]) -> Recording:
         if not lines:
             continue
         about = lines[0]
-        if about.watch != FORMAT:
+        if about.watch not in FORMATS:
             raise HistoryError("not a file of fencepost.watch, or of another release", line=1, path=str(path))
-        found = _calls(lines, len(writers), about.name)
+        found = _calls(lines, len(writers), about)
         who = f"{about.program or 'process'} pid {about.pid}"
         last = max((max(call.began, call.ended or 0) for call in found), default=0)
         writers.append(Writer(who, about.boot, last))
@@ -78,24 +89,45 @@ def read(paths: Sequence[Path]) -> Recording:
 
 
 def _lines(file: Path, path: Path) -> tuple[list[_Line], bool]:
-    """The lines, and whether the last one is cut. Room that was reserved and not used has zeros."""
+    """The lines, and whether the last one is cut."""
     try:
-        data = file.read_bytes().replace(b"\0", b"")
+        data = file.read_bytes()
     except OSError as problem:
         raise HistoryError(f"cannot be read: {problem.strerror or problem}", path=str(path)) from None
-    whole = [line for line in data.split(b"\n") if line]
-    found = []
-    for number, line in enumerate(whole, 1):
+    found: list[_Line] = []
+    end = 0
+    while written := _WRITTEN.search(data, end):
+        start = written.start()
         try:
-            found.append(_DECODER.decode(line))
-        except (msgspec.DecodeError, UnicodeDecodeError) as problem:
-            if number == len(whole):
+            line, end = _line(data, start)
+        except (ValueError, struct.error, msgspec.DecodeError) as problem:
+            # Packed numbers may have the byte that ends lines.
+            if b"\n" not in data[start + _CALL.size :].rstrip(b"\0\n"):
                 return found, True
-            raise HistoryError(f"not a line of fencepost.watch: {problem}", line=number, path=str(path)) from None
+            raise HistoryError(
+                f"not a line of fencepost.watch: {problem}", line=len(found) + 1, path=str(path)
+            ) from None
+        found.append(line)
     return found, False
 
 
-def _calls(lines: Iterable[_Line], writer: int, name: str) -> list[Call]:
+def _line(data: bytes, start: int) -> tuple[_Line, int]:
+    """The line that begins at `start`, and where it ends. Raises what decoding does."""
+    if data[start] in _OUTCOMES:
+        kind, number, at, last = _END.unpack_from(data, start)
+        if last != ord("\n"):
+            raise ValueError("it has no end")
+        return _Line(end=number, outcome=_OUTCOMES[kind], at=at), start + _END.size
+    if data[start] in _FUNCTIONS:
+        kind, number, at, by, of = _CALL.unpack_from(data, start)
+        end = data.index(b"\n", start + _CALL.size)
+        key, lease_s = _KEY_AND_LEASE.decode(data[start + _CALL.size : end])
+        return _Line(call=number, f=_FUNCTIONS[kind], at=at, by=by, of=of or None, key=key, lease_s=lease_s), end
+    end = data.index(b"\n", start)
+    return _DECODER.decode(data[start:end]), end
+
+
+def _calls(lines: Iterable[_Line], writer: int, about: _Line) -> list[Call]:
     ends = {line.end: line for line in lines if line.end is not None}
     found = []
     for line in lines:
@@ -114,11 +146,16 @@ def _calls(lines: Iterable[_Line], writer: int, name: str) -> list[Call]:
                 line.key,
                 line.at,
                 **answered,
-                grant=f"{name}/{grant}" if isinstance(grant, int) else grant,
+                grant=_grant(grant, about) if isinstance(grant, int) else grant,
                 lease_s=line.lease_s,
             )
         )
     return found
+
+
+def _grant(number: int, about: _Line) -> str:
+    """The name of an acquire among all files. One from before a process was forked is in that of an ancestor."""
+    return f"{next((name for name, count in about.ancestors if number < count), about.name)}/{number}"
 
 
 def _clock(host: str, seen: Sequence[tuple[int, int]]) -> Clock:

@@ -2,20 +2,34 @@
 
 Times are taken so that they never say too much: before a call is made, and after it has answered. A client had the lock
 at least from the answer of its acquire until it called release.
+
+A call comes after a wait for the network, when the processor's caches are cold: each function on its way then costs
+several times what it does in a loop. So the usual call is written out in one function, and only rare ones call others.
 """
 
 from __future__ import annotations
 
-import itertools
 import json
 import os
 import sys
-import threading
 from collections.abc import Callable
+from json.encoder import encode_basestring_ascii
+from threading import get_ident
 from typing import Any, TypeVar
 
 from fencepost.watching import recorder as recording
-from fencepost.watching.recorder import VARIABLE, now_ns
+from fencepost.watching.recorder import (
+    ACQUIRE,
+    FAIL,
+    NEWLINE,
+    OK,
+    RELEASE,
+    VARIABLE,
+    now_ns,
+    numbers,
+    pack_call,
+    pack_end,
+)
 
 Lock = TypeVar("Lock")
 Granted = Callable[[Any], object]
@@ -49,27 +63,24 @@ def watch(lock: Lock, *, key: str, lease_s: float | None = None, granted: Grante
 class _Watched:
     """Stands for a lock. It has all names of the lock, so its own are odd ones."""
 
-    __slots__ = ("__weakref__", "_watched_grants", "_watched_how", "_watched_line", "_watched_lock")
+    __slots__ = ("__weakref__", "_watched_how", "_watched_lock", "_watched_state")
 
     def __init__(self, lock: Any, key: str, lease_s: float | None, granted: Granted) -> None:
         own = object.__setattr__
         own(self, "_watched_lock", lock)
         own(self, "_watched_how", (key, lease_s, granted))
-        own(self, "_watched_line", _about(key, lease_s))
-        own(self, "_watched_grants", {})
-
-    def acquire(self, *args: Any, **named: Any) -> Any:
-        return _call(self, b"acquire", self._watched_lock.acquire, args, named, self._watched_how[2])
-
-    def release(self, *args: Any, **named: Any) -> Any:
-        return _call(self, b"release", self._watched_lock.release, args, named, None)
+        # All that a call needs, since each attribute of a class with `__getattr__` is slow to get.
+        own(self, "_watched_state", (lock, _about(key, lease_s), {}, granted))
 
     def __getattr__(self, name: str) -> Any:
-        found = getattr(self._watched_lock, name)
-        if self._watched_grants and name not in HARMLESS and callable(found):
-            number = next(_numbers)
-            _begin(self, b"release", threading.get_ident(), number)
-            _end(number, b"info", name)
+        lock, about, grants, _ = self._watched_state
+        found = getattr(lock, name)
+        if grants and name not in HARMLESS and callable(found):
+            who, number = get_ident(), next(numbers)
+            recording.recorder.write(
+                pack_call(RELEASE, number, now_ns(), who, grants.pop(who, 0) or _last(grants)) + about
+            )
+            _unknown(number, name)
         return found
 
     def __setattr__(self, name: str, value: Any) -> None:
@@ -98,15 +109,18 @@ _OWN = frozenset(
     | {"__getstate__", "__reduce__", "__reduce_ex__", "__setstate__"}
 )
 
+_CONTEXT = {"__enter__": ACQUIRE, "__exit__": RELEASE, "__aenter__": ACQUIRE, "__aexit__": RELEASE}
+
 
 def _stand_in(kind: type) -> Callable[..., Any]:
     """A class that can what `kind` can, and passes for it."""
     methods: dict[str, Any] = {"__slots__": (), "__class__": property(lambda _: kind), "__doc__": kind.__doc__}
+    methods |= {"acquire": _recorded("acquire", ACQUIRE), "release": _recorded("release", RELEASE)}
     for name in dir(kind):
         found = getattr(kind, name, None)
         special = name.startswith("__") and name.endswith("__") and callable(found)
         if special and name not in _OWN and found is not getattr(object, name, None):
-            methods[name] = _CONTEXT.get(name) or _passed_on(name)
+            methods[name] = _recorded(name, _CONTEXT[name]) if name in _CONTEXT else _passed_on(name)
     return type(kind.__name__, (_Watched,), methods)
 
 
@@ -114,114 +128,114 @@ def _passed_on(name: str) -> Callable[..., Any]:
     return lambda self, *args, **named: getattr(self._watched_lock, name)(*args, **named)
 
 
-def _enter(self: Any) -> Any:
-    return _itself(self, _call(self, b"acquire", self._watched_lock.__enter__, (), {}, _yes))
-
-
-def _exit(self: Any, *problem: Any) -> Any:
-    return _call(self, b"release", self._watched_lock.__exit__, problem, {}, None)
-
-
-async def _aenter(self: Any) -> Any:
-    return _itself(self, await _call(self, b"acquire", self._watched_lock.__aenter__, (), {}, _yes))
-
-
-async def _aexit(self: Any, *problem: Any) -> Any:
-    return await _call(self, b"release", self._watched_lock.__aexit__, problem, {}, None)
-
-
-def _yes(_: Any) -> bool:
-    """Who gets into a `with` block has the lock, whatever is answered."""
-    return True
-
-
-def _itself(watched: Any, entered: Any) -> Any:
-    return watched if entered is watched._watched_lock else entered
-
-
-_CONTEXT = {"__enter__": _enter, "__exit__": _exit, "__aenter__": _aenter, "__aexit__": _aexit}
-
 # ---- calls, and what is written down of them
 
-#: Of a call, among all of its process.
-_numbers = itertools.count(1)
+
+def _recorded(name: str, f: int) -> Callable[..., Any]:
+    """The method `name` of a stand-in, which is an ACQUIRE or a RELEASE."""
+
+    def method(self: Any, /, *args: Any, **named: Any) -> Any:
+        lock, about, grants, granted = self._watched_state
+        call = getattr(lock, name)
+        who = get_ident() if _running_loop() is None else _task()
+        number = next(numbers)
+        given_back = 0 if f == ACQUIRE else grants.pop(who, 0) or _last(grants)
+        line = pack_call(f, number, now_ns(), who, given_back) + about
+        try:
+            recording.recorder.put(line)
+        except ValueError:
+            recording.recorder.write(line)
+        try:
+            answer = call(*args, **named) if args or named else call()
+        except BaseException as problem:
+            _unknown(number, type(problem).__name__)
+            raise
+        if f == RELEASE:
+            if answer is not None:
+                return _returned(self, name, answer, who, number)
+        elif answer is True and granted is bool:
+            grants[who] = number
+        elif answer is lock and name == "__enter__":
+            grants[who], answer = number, self
+        else:
+            return _returned(self, name, answer, who, number)
+        line = pack_end(OK, number, now_ns(), NEWLINE)
+        try:
+            recording.recorder.put(line)
+        except ValueError:
+            recording.recorder.write(line)
+        return answer
+
+    method.__name__ = method.__qualname__ = name
+    return method
 
 
-def _call(
-    watched: Any, f: bytes, call: Callable[..., Any], args: tuple[Any, ...], named: dict[str, Any], granted: Any
-) -> Any:
-    """`granted` is None where any answer means that it is done."""
-    who = threading.get_ident() if "asyncio" not in sys.modules else _task()
-    number = next(_numbers)
-    _begin(watched, f, who, number)
-    try:
-        answer = call(*args, **named)
-    except BaseException as problem:
-        _end(number, b"info", type(problem).__name__)
-        raise
+def _returned(watched: Any, name: str, answer: Any, who: int, number: int) -> Any:
     # What can also be entered by itself is more than a call that waits.
     if hasattr(answer, "__await__") and not hasattr(answer, "__aenter__"):
-        return _awaited(watched, answer, who, number, granted)
-    _answered(watched, answer, who, number, granted)
-    return answer
+        return _awaited(watched, name, answer, who, number)
+    return _answered(watched, name, answer, who, number)
 
 
-async def _awaited(watched: Any, waiting: Any, who: int, number: int, granted: Any) -> Any:
+async def _awaited(watched: Any, name: str, waiting: Any, who: int, number: int) -> Any:
     try:
         answer = await waiting
     except BaseException as problem:
-        _end(number, b"info", type(problem).__name__)
+        _unknown(number, type(problem).__name__)
         raise
-    _answered(watched, answer, who, number, granted)
+    return _answered(watched, name, answer, who, number)
+
+
+def _answered(watched: Any, name: str, answer: Any, who: int, number: int) -> Any:
+    """Writes down how a call ended, and gives what its caller gets."""
+    lock, _, grants, granted = watched._watched_state
+    outcome = OK
+    if name == "acquire":
+        try:
+            if granted(answer):
+                grants[who] = number
+            else:
+                outcome = FAIL
+        except Exception as problem:
+            _unknown(number, type(problem).__name__)
+            return answer
+    elif _CONTEXT.get(name) == ACQUIRE:  # who gets into a `with` block has the lock, whatever is answered
+        grants[who] = number
+        answer = watched if answer is lock else answer
+    recording.recorder.write(pack_end(outcome, number, now_ns(), NEWLINE))
     return answer
 
 
-def _task() -> int:
-    """The task that makes a call, or the thread where there is none."""
-    asyncio = sys.modules["asyncio"]
-    if (loop := asyncio._get_running_loop()) is not None and (task := asyncio.current_task(loop)) is not None:
-        return id(task)
-    return threading.get_ident()
-
-
-def _begin(watched: Any, f: bytes, who: int, number: int) -> None:
-    given_back = b"" if f == b"acquire" else _grant(watched, who)
-    recording.recorder.write(
-        b'{"call":%d,"f":"%s","at":%d,"by":%d%s%s' % (number, f, now_ns(), who, given_back, watched._watched_line)
-    )
-
-
-def _grant(watched: Any, who: int) -> bytes:
-    """Which one is given back: the caller's own, or else the last one of this lock."""
-    grants = watched._watched_grants
-    found = grants.pop(who, None)
-    if found is None:
-        try:
-            found = grants.popitem()[1]
-        except KeyError:
-            return b""
-    grant, file = found
-    # One from before this process was forked is in another file.
-    return b',"of":%d' % grant if file is recording.recorder.name else b',"of":"%s/%d"' % (file.encode(), grant)
-
-
-def _answered(watched: Any, answer: Any, who: int, number: int, granted: Any) -> None:
-    outcome = b"ok"
-    if granted is not None:
-        try:
-            if granted(answer):
-                watched._watched_grants[who] = number, recording.recorder.name
-            else:
-                outcome = b"fail"
-        except Exception as problem:
-            _end(number, b"info", type(problem).__name__)
-            return
-    recording.recorder.write(b'{"end":%d,"as":"%s","at":%d}\n' % (number, outcome, now_ns()))
-
-
-def _end(number: int, outcome: bytes, error: str) -> None:
+def _unknown(number: int, error: str) -> None:
     why = json.dumps(error).encode()
-    recording.recorder.write(b'{"end":%d,"as":"%s","at":%d,"error":%s}\n' % (number, outcome, now_ns(), why))
+    recording.recorder.write(b'{"end":%d,"as":"info","at":%d,"error":%s}\n' % (number, now_ns(), why))
+
+
+def _last(grants: dict[int, int]) -> int:
+    """What a caller gives back that has no grant of its own; 0 where the lock has none."""
+    try:
+        return grants.popitem()[1]
+    except KeyError:
+        return 0
+
+
+def _until_asyncio_is_loaded() -> object:
+    """Makes way for asyncio's own function then. Loading it here would slow down programs that have no use for it."""
+    global _running_loop
+    theirs = getattr(sys.modules.get("asyncio"), "_get_running_loop", None)
+    if theirs is None:
+        return None
+    _running_loop = theirs
+    return theirs()
+
+
+_running_loop: Callable[[], object] = _until_asyncio_is_loaded
+
+
+def _task() -> int:
+    """The task that makes a call, or the thread where its event loop runs none."""
+    task = sys.modules["asyncio"].current_task()
+    return get_ident() if task is None else id(task)
 
 
 def _about(key: object, lease_s: Any) -> bytes:
@@ -230,9 +244,9 @@ def _about(key: object, lease_s: Any) -> bytes:
         lease = float(lease_s.total_seconds() if hasattr(lease_s, "total_seconds") else lease_s)
     except Exception:
         lease = -1.0
-    known = b',"lease_s":%s' % json.dumps(lease).encode() if 0 <= lease < float("inf") else b""
+    known = lease if 0 <= lease < float("inf") else "null"
     try:
         name = key.decode(errors="replace") if isinstance(key, bytes) else str(key)
     except Exception:
         name = type(key).__name__
-    return b',"key":%s%s}\n' % (json.dumps(name).encode(), known)
+    return f"[{encode_basestring_ascii(name)},{known}]\n".encode()

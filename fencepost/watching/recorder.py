@@ -14,10 +14,13 @@ from __future__ import annotations
 
 import atexit
 import errno
+import functools
+import itertools
 import json
 import mmap
 import os
 import socket
+import struct
 import sys
 import threading
 import time
@@ -26,7 +29,17 @@ from collections.abc import Callable
 #: Turns recording on, and says where to.
 VARIABLE = "FENCEPOST_RECORD"
 
-FORMAT = 1
+FORMAT = 2
+
+#: Lines that each call writes are packed: making digits of their numbers would take longer than all the rest.
+ACQUIRE, RELEASE, OK, FAIL, NEWLINE = b"AROF\n"
+#: ACQUIRE or RELEASE, its number, when, by whom, and the acquire that it gives back or 0. Key and lease follow.
+pack_call = struct.Struct("<BqqQq").pack
+#: OK or FAIL, the number of the call, when, NEWLINE.
+pack_end = struct.Struct("<BqqB").pack
+
+#: Of calls. A process that is forked counts on, so a number also tells which of its ancestors made the call.
+numbers = itertools.count(1)
 
 #: What is reserved at first; then twice as much each time, up to the most.
 CHUNK_BYTES = 1 << 16
@@ -35,12 +48,11 @@ CHUNK_BYTES_MAX = 1 << 20
 LAST_WORD_BYTES = 256
 
 #: A clock that all processes of a host share, and that goes on while it sleeps, as leases do.
-if hasattr(time, "CLOCK_BOOTTIME"):
-
-    def now_ns() -> int:
-        return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
-else:
-    now_ns = time.monotonic_ns
+now_ns: Callable[[], int] = (
+    functools.partial(time.clock_gettime_ns, time.CLOCK_BOOTTIME)
+    if hasattr(time, "CLOCK_BOOTTIME")
+    else time.monotonic_ns
+)
 
 
 try:
@@ -53,10 +65,10 @@ except OSError:
 class Recorder:
     """Opens its file with the first line, and again for each chunk: programs that become daemons close what is open."""
 
-    def __init__(self) -> None:
+    def __init__(self, ancestors: tuple[tuple[str, int], ...] = ()) -> None:
         #: Writes a line behind the last one, in one step that no thread or signal can interrupt. Raises ValueError
         #: where there is no room for it.
-        self._put: Callable[[bytes], object] = _no_room
+        self.put: Callable[[bytes], object] = _no_room
         self._lock = threading.RLock()
         self._growing = False
         self._waiting: list[bytes] = []
@@ -66,11 +78,13 @@ class Recorder:
         self._reserved = 0
         #: By which other processes' files call what this one has written.
         self.name = ""
+        #: The processes that this one was forked from, oldest first: each one's name, and how far it had counted.
+        self.ancestors = ancestors
 
     def write(self, line: bytes) -> None:
         """With its end. Raises nothing."""
         try:
-            self._put(line)
+            self.put(line)
         except ValueError:
             self._write_further(line)
 
@@ -84,7 +98,7 @@ class Recorder:
             try:
                 while self._waiting:
                     try:
-                        self._put(self._waiting[0])
+                        self.put(self._waiting[0])
                     except ValueError:
                         self._grow(len(self._waiting[0]))
                     else:
@@ -110,21 +124,21 @@ class Recorder:
         chunk.write(first)
         self._before = self._reserved
         self._reserved += size
-        self._chunk, self._put = chunk, chunk.write
+        self._chunk, self.put = chunk, chunk.write
 
     def _create(self) -> bytes:
         folder = os.path.join(_STARTED_IN, os.environ[VARIABLE])
         os.makedirs(folder, exist_ok=True)
         host = "".join(letter if letter.isalnum() else "-" for letter in socket.gethostname())
         name = f"{host}-{os.getpid()}-{time.time_ns():x}"
-        path = os.path.join(folder, f"watch-{name}.jsonl")
+        path = os.path.join(folder, f"watch-{name}.rec")
         os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644))
         self._path, self.name = path, name
-        return _line(_about(name))
+        return _line({**_about(name), "ancestors": self.ancestors})
 
     def _end(self, problem: Exception) -> None:
         """Said where room is kept for it, and to whoever reads the program's log."""
-        self._put = _nowhere
+        self.put = _nowhere
         self._waiting.clear()
         why = str(getattr(problem, "strerror", None) or repr(problem))[:100]
         try:
@@ -141,9 +155,9 @@ class Recorder:
     def close(self) -> None:
         """Give back what was reserved and not used. A process that is killed leaves a file that ends in zeros."""
         with self._lock:
-            if self._chunk is None or self._put is _nowhere or self._growing:
+            if self._chunk is None or self.put is _nowhere or self._growing:
                 return
-            self._put = _nowhere
+            self.put = _nowhere
             try:
                 os.truncate(self._path, self._before + self._chunk.tell())
             except OSError:
@@ -211,7 +225,7 @@ recorder = Recorder()
 
 def _forked() -> None:
     global recorder
-    recorder = Recorder()
+    recorder = Recorder((*recorder.ancestors, (recorder.name, next(numbers))))
 
 
 if hasattr(os, "register_at_fork"):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -137,7 +138,7 @@ def test_a_wrong_clock_of_a_host_is_no_false_alarm(python: Path, tmp_path: Path)
         assert (one.returncode, other.returncode) == (0, 0)
     assert check(folder)[0] == 0
     for file in recordings.files(folder):
-        if "worker.py" in file.read_text():
+        if b"worker.py" in file.read_bytes():
             _move(file, ahead_ns=3_000_000_000)
     code, results = check(folder)
     assert code == 2
@@ -147,15 +148,8 @@ def test_a_wrong_clock_of_a_host_is_no_false_alarm(python: Path, tmp_path: Path)
 
 
 def _move(file: Path, ahead_ns: int) -> None:
-    """To another host, which has been up for longer and whose time of day is wrong."""
-    lines = []
-    for line in file.read_text().replace("\0", "").splitlines():
-        said = json.loads(line)
-        if "at" in said:
-            said["at"] += 10**12
-        if "watch" in said:
-            said |= {"host": "jobs-1", "boot": "another"}
-        if "clock" in said:
-            said["clock"] = [said["clock"][0] + 10**12, said["clock"][1] + ahead_ns]
-        lines.append(json.dumps(said) + "\n")
-    file.write_text("".join(lines))
+    """To another host, whose time of day is wrong."""
+    first, _, rest = file.read_bytes().partition(b"\n")
+    about = json.loads(first) | {"host": "jobs-1", "boot": "another"}
+    rest = re.sub(rb'(\{"clock":\[\d+,)(\d+)', lambda clock: b"%s%d" % (clock[1], int(clock[2]) + ahead_ns), rest)
+    file.write_bytes(json.dumps(about).encode() + b"\n" + rest)

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 import fencepost
-from checker import recordings
+from checker import HistoryError, recordings
 from checker.recordings import watched
 from checker.recordings.calls import Call, Recording
 from fencepost.watching import recorder
@@ -289,6 +289,39 @@ def test_a_line_that_is_cut_is_dropped_with_a_warning(folder: Path) -> None:
     file.write_bytes(file.read_bytes()[:-9] + bytes(100))
     assert [call.outcome for call in calls(folder)] == ["info"]
     assert any("killed while writing" in warning for warning in read(folder).warnings)
+
+
+def test_a_file_may_end_at_any_byte_and_damage_before_its_end_is_refused(folder: Path) -> None:
+    till = fencepost.watch(Lock(), key="till")
+    for _ in range(2):
+        till.acquire()
+        till.release()
+    recorder.recorder.close()
+    (file,) = recordings.files(folder)
+    data, whole = file.read_bytes(), calls(folder)
+    begin = data.index(b"}\nA") + 2
+    for end in range(begin, len(data)):
+        file.write_bytes(data[:end] + bytes(100))
+        found = calls(folder)
+        assert len(found) == data[:end].count(b"null]\n")
+        assert all(call in whole or (call is found[-1] and call.ended is None) for call in found)
+    file.write_bytes(data[:begin] + b"?" + data[begin + 1 :])
+    with pytest.raises(HistoryError, match="line 3: not a line of"):
+        read(folder)
+
+
+def test_recordings_of_format_1_are_read() -> None:
+    """Of a process and its fork. The files are never made anew."""
+    found = calls(Path(__file__).parent / "watched" / "format-1")
+    assert [(call.f, call.outcome, call.error) for call in found] == [
+        ("acquire", "ok", None),
+        ("acquire", "fail", None),
+        ("release", "ok", None),
+        ("acquire", "ok", None),
+        ("release", "info", "ZeroDivisionError"),
+    ]
+    assert {(call.key, call.lease_s) for call in found} == {("till", 2.0)}
+    assert found[0].grant == found[2].grant != found[3].grant == found[4].grant
 
 
 def test_a_full_disk_ends_the_recording_and_not_the_program(tmp_path: Path) -> None:
