@@ -154,9 +154,11 @@ def cut_warning(line: int, length: int) -> str:
 
 def _decode_line(line: bytes, number: int) -> Event:
     try:
-        return _DECODER.decode(line)
+        return _DECODER.decode(line.decode() if line.startswith(b"{") else line)  # to name a wrong encoding
     except UnicodeDecodeError as error:
-        raise HistoryError(f"not UTF-8: {error.reason} at byte {error.start + 1}", line=number) from None
+        raise HistoryError(
+            f"not UTF-8: {error.reason} at byte {error.start + 1}; save it as UTF-8", line=number
+        ) from None
     except msgspec.ValidationError as error:
         raise HistoryError(f"not an event: {error}; found {_excerpt(line)}", line=number) from None
     except msgspec.DecodeError as error:

@@ -35,10 +35,12 @@ def main() -> NoReturn:
     start.write_anything()
     try:
         import logging
+        import warnings
 
         from fencepost import commands
 
         logging.getLogger().addHandler(logging.NullHandler())
+        warnings.formatwarning = _warning
         if quiet:
             signal.signal(signal.SIGINT, signal.default_int_handler)
         code = _exit_code(commands.app)
@@ -52,6 +54,13 @@ def main() -> NoReturn:
             )
     _end_in_time(code)
     sys.exit(code)
+
+
+def _warning(message: Warning | str, *_: object, **__: object) -> str:
+    """Without the line of our source that gave it."""
+    from fencepost.terminal import harmless
+
+    return harmless(f"fencepost: warning: {message}") + "\n"
 
 
 def _leave(number: int, frame: object) -> NoReturn:  # noqa: ARG001

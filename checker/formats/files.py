@@ -4,23 +4,28 @@ from __future__ import annotations
 
 import bz2
 import codecs
-import gzip
 import lzma
 import os
 import shutil
 import sys
-import tempfile
 import zlib
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import IO, Any
 
 from checker.events import HistoryError
 
+
+def _gzip(file: IO[bytes]) -> Any:
+    import gzip
+
+    return gzip.GzipFile(fileobj=file)
+
+
 #: What compressed files begin with, and what reads them.
 _COMPRESSED: dict[bytes, Callable[[IO[bytes]], Any]] = {
-    b"\x1f\x8b": lambda file: gzip.GzipFile(fileobj=file),
+    b"\x1f\x8b": _gzip,
     b"BZh": bz2.BZ2File,
     b"\xfd7zXZ\0": lzma.LZMAFile,
 }
@@ -42,6 +47,9 @@ _FENCE = b"```"
 #: Bytes that are copied at a time.
 PIECE_BYTES = 1 << 20
 
+#: Longer files come from no editor, and are not read one more time to find out.
+EDITED_BYTES_MAX = 1 << 24
+
 
 @contextmanager
 def plain(path: Path) -> Iterator[Path]:
@@ -51,14 +59,54 @@ def plain(path: Path) -> Iterator[Path]:
     if path.is_dir() or (source is None and path.is_file() and _is_plain(path)):
         yield path
         return
-    name = "standard input" if source is not None else str(path)
+
+    def write(copy: IO[bytes]) -> None:
+        with path.open("rb") if source is None else nullcontext(source) as file:
+            _copy(file, copy)
+
+    with _copied(write, _name(path)) as place:
+        yield place
+
+
+@contextmanager
+def plain_text(path: Path) -> Iterator[Path]:
+    """As `plain`, and without what editors do to a text: code pages, line ends of old Macs, the end of a DOS file."""
+    with plain(path) as file:
+        mended = _mended(file, _name(path))
+        with nullcontext(file) if mended is None else _copied(lambda copy: copy.write(mended), _name(path)) as place:
+            yield place
+
+
+def _name(path: Path) -> str:
+    return "standard input" if str(path) == "-" else str(path)
+
+
+def _mended(file: Path, name: str) -> bytes | None:
+    """None where there is nothing to mend, or it can't be: readers say what is wrong, and where."""
+    try:
+        if file.stat().st_size > EDITED_BYTES_MAX:
+            return None
+        found = file.read_bytes()
+    except OSError:
+        return None
+    data = (found if b"\n" in found else found.replace(b"\r", b"\n")).removesuffix(b"\x1a")
+    try:
+        codecs.getincrementaldecoder("utf-8")().decode(data)  # its writer may have been killed within a letter
+    except UnicodeDecodeError:
+        from checker.formats import code_pages
+
+        if (text := code_pages.decoded(data, name)) is not None:
+            data = text.encode()
+    return None if data == found else data
+
+
+@contextmanager
+def _copied(write: Callable[[IO[bytes]], object], name: str) -> Iterator[Path]:
+    import tempfile  # which takes longer to load than a short history to check
+
     with tempfile.TemporaryFile(prefix="fencepost-") as copy:
         try:
-            if source is not None:
-                _copy(source, copy)
-            else:
-                with path.open("rb") as file:
-                    _copy(file, copy)
+            write(copy)
         except HistoryError as problem:
             raise HistoryError(problem.problem, path=name) from None
         except (OSError, EOFError, zlib.error, lzma.LZMAError) as problem:

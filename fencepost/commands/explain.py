@@ -63,12 +63,14 @@ def _results(path: Path) -> tuple[Mapping[str, Any], Sequence[Event]]:
     import checker
     from fencepost.files import document
     from fencepost.histories import check as checking
+    from fencepost.histories import external_formats
     from fencepost.store.run_folder import RunFolder
 
     folder = RunFolder(path)
     if path.is_dir() and (results := document(folder.results)):
         return results, checker.read(folder.history).events
-    checked, events = checking.check(checking.request(path, None, None, False), events_wanted=True)
+    with external_formats.opened(path) as file:
+        checked, events = checking.check(checking.request(file, None, None, False), events_wanted=True)
     return checked.to_dict(), events
 
 

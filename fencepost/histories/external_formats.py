@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+
+import msgspec
 
 import checker
 from checker.formats import (
@@ -17,31 +18,30 @@ from checker.formats import (
     detect,
     lint,
     numbered,
-    plain,
     read_file,
     to_events,
 )
 from checker.formats import export as export_history
 from checker.formats.edn import read_all
+from checker.formats.files import plain_text
 from checker.history import Event, History, HistoryError
 from fencepost.exits import UserError
 from fencepost.store.run_folder import RunFolder
 
 
-@dataclass(frozen=True, slots=True)
-class Reading:
+class Reading(msgspec.Struct, frozen=True):
     """How a history is to be read. With a `model`, the search decides whether it is linearizable, and nothing else is
     checked; `independent` values are pairs [key, value]."""
 
     format: Format = Format.AUTO
-    names: Names = field(default_factory=Names)
+    names: Names = msgspec.field(default_factory=Names)
     model: str | None = None
     independent: bool = False
     #: What the search may take.
     seconds: float = 60.0
     megabytes: int = 2000
     #: What the model is made with.
-    settings: Mapping[str, Any] = field(default_factory=dict)
+    settings: Mapping[str, Any] = msgspec.field(default_factory=dict)
 
 
 def reading(
@@ -103,7 +103,7 @@ def opened(path: Path) -> Iterator[Path]:
     tool left in its folder. Raises HistoryError."""
     if path.is_dir() and not RunFolder(path).history.exists():
         path = next((path / name for name in IN_FOLDERS if (path / name).exists()), path)
-    with plain(path) as file:
+    with plain_text(path) as file:
         yield file
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import unicodedata
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -348,7 +349,7 @@ def _claims(item: Item) -> tuple[str, ...]:
 
 
 def _name(item: Item) -> str:
-    name = item.text(_A_NAME)
+    name = unicodedata.normalize("NFC", item.text(_A_NAME))  # a Mac may save accents apart from their letters
     # What joins emojis is not printable by itself.
     if not name.strip() or not name.replace("\u200d", "").isprintable() or len(name) > NAME_CHARACTERS_MAX:
         raise Wrong(item.found(), _A_NAME)

@@ -21,21 +21,14 @@ from typing import TypeVar
 
 import yaml
 
-from checker.formats.files import encoding_of
 from cluster.quantities import tidy
+from fencepost.scenario.yaml_text import text_of
 
 T = TypeVar("T")
 
 BYTES_MAX = 1_000_000
 VALUES_MAX = 20_000
 _FOUND_CHARACTERS_MAX = 60
-
-_UNSEEN = {0xFEFF: None, 0x200B: None, **dict.fromkeys((0xA0, 0x2007, 0x202F), " ")}
-
-#: Around what was copied from a page or a chat, with its line kept.
-_FENCES = re.compile(r"\A\s*```\w*[ \t]*$|^```\s*\Z", re.MULTILINE)
-
-_INDENTED, _TABS = re.compile(r"^ +[^\s#]", re.MULTILINE), re.compile(r"^\t+", re.MULTILINE)
 
 #: YAML 1.1 reads 010 as eight and 1:30 as ninety; nobody means that, so neither is taken for a number.
 _DECIMAL = re.compile(r"([+-]?(?:0|[1-9][0-9]{0,19}))(?:\.0{1,2})?", re.ASCII)
@@ -340,20 +333,11 @@ def _read(path: Path, what: str) -> str:
     if len(content) > BYTES_MAX:
         raise _unusable(path, f"more than {BYTES_MAX} bytes", what)
     try:
-        text = content.decode(encoding_of(content[:8]) or "utf-8")
+        return text_of(content, str(path))
     except UnicodeDecodeError as problem:
         line = content.count(b"\n", 0, problem.start) + 1
-        remedy = "text in UTF-8, not in the code page of one country: save it as UTF-8"
+        remedy = "text whose encoding can be told: save it as UTF-8"
         raise _unusable(path, f"the byte 0x{content[problem.start]:02x}", remedy, line) from None
-    # Marks of the order of bytes, the end of a file in DOS, and spaces that YAML takes for letters.
-    return _without_tabs(_FENCES.sub("#", text.translate(_UNSEEN).rstrip("\x1a\0")))
-
-
-def _without_tabs(text: str) -> str:
-    """YAML wants spaces. Where tabs alone indent, one is a step; beside spaces nobody knows how wide it was."""
-    if _INDENTED.search(text) is not None:
-        return text
-    return _TABS.sub(lambda tabs: "  " * len(tabs[0]), text)
 
 
 def _unusable(path: Path, found: str, remedy: str, line: int | None = None) -> ScenarioError:

@@ -95,10 +95,8 @@ def test_an_empty_file(tmp_path: Path) -> None:
 
 def test_a_file_in_another_encoding(tmp_path: Path) -> None:
     path = tmp_path / "latin.yaml"
-    path.write_bytes(WHOLE.encode() + "name: café\n".encode("latin-1"))
-    assert problems(path) == [
-        "3: found the byte 0xe9; expected text in UTF-8, not in the code page of one country: save it as UTF-8"
-    ]
+    path.write_bytes(WHOLE.encode() + b"name: caf\xe9\x81\n")
+    assert problems(path) == ["3: found the byte 0xe9; expected text whose encoding can be told: save it as UTF-8"]
 
 
 def test_a_file_of_a_gigabyte_is_not_read(tmp_path: Path) -> None:

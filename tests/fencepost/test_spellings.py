@@ -6,10 +6,13 @@ import codecs
 from dataclasses import replace
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from fencepost import scenario
 from fencepost.scenario import Scenario, ScenarioError, hosts_file, suite_file
+from tests.fencepost.test_cli import fencepost
+from tests.fencepost.test_story import two_holders
 
 PLAIN = """\
 name: mine
@@ -45,6 +48,9 @@ def read(folder: Path, content: bytes) -> Scenario:
         ("fault: kill, target: [n1]", "fault: KILL, target: n1"),
         ("target: [n1]", "target: [N1]"),
         ("disk-slow", "disk_slow"),
+        ("nemesis:\n  -", "nemesis:\n\t-"),
+        ("seed: 7\n", "seed:\t7\t# lucky\n\t\n"),
+        (" [linearizable, mutual-exclusion]", "\n  - linearizable\t\n\t- mutual-exclusion"),
         ("checks: [linearizable, mutual-exclusion]", "checks: linearizable, mutual exclusion"),
         ("seed: 7\n", "seed: 7\ncoverage:\nrecovery:\n"),
     ],
@@ -82,8 +88,8 @@ def test_how_a_file_was_saved_changes_nothing(tmp_path: Path, content: bytes) ->
         ("90s", "90", "found '90'; expected a number with a unit"),
         ("seed: 7", "seed: 1,000", "without marks between its digits"),
         ("seed: 7", "seed: 1.000", "without marks between its digits"),
-        ("name: mine", "name: f\u00fcnf", "save it as UTF-8"),
-        ("nemesis:\n  -", "nemesis:\n\t-", "8: found a syntax error: .* indented by spaces"),
+        ("name: mine", "name: \xc1\xa4\xba\xb8", "save it as UTF-8"),
+        ("seed: 7", "a:\n  b:\n\tc: 1", "6: found a syntax error: .* indented by spaces"),
     ],
 )
 def test_what_has_two_meanings_is_refused_with_the_cause(tmp_path: Path, plain: str, written: str, says: str) -> None:
@@ -107,3 +113,50 @@ def test_suites_and_hosts_are_read_alike(tmp_path: Path) -> None:
         ("10.0.0.1", 2222, False),
         ("10.0.0.2", 2222, False),
     ]
+
+
+IN_CODE_PAGES = [
+    ("cp1252", "Größe der Prüfung"),
+    ("cp1251", "Ночная проверка"),
+    ("cp932", "ロック表"),
+    ("gbk", "夜间锁测试"),
+    ("cp949", "야간 잠금 시험"),
+]
+
+
+@pytest.mark.parametrize(("page", "words"), IN_CODE_PAGES)
+def test_a_code_page_is_told_by_its_words(tmp_path: Path, page: str, words: str) -> None:
+    with pytest.warns(UnicodeWarning, match=f"if '{words.split()[0]}' is wrong"):
+        assert read(tmp_path, PLAIN.replace("mine", words).encode(page)).name == words
+    (tmp_path / "h.jsonl").write_bytes(history(words).encode(page))
+    with pytest.warns(UnicodeWarning):
+        assert f"held lock {words} at once" in fencepost("explain", tmp_path / "h.jsonl").stdout
+
+
+@pytest.mark.filterwarnings("error")
+def test_comments_may_be_in_any_code_page(tmp_path: Path) -> None:
+    assert read(tmp_path, f"# żółć\n{PLAIN}".encode("cp852")) == read(tmp_path, PLAIN.encode())
+
+
+def history(key: str) -> str:
+    return msgspec.json.Encoder().encode_lines(two_holders(key).events()).decode()
+
+
+@pytest.mark.parametrize("command", ["check", "explain"])
+@pytest.mark.parametrize(
+    ("content", "code"),
+    [
+        pytest.param(history("tür").encode("utf-16"), 1, id="utf-16"),
+        pytest.param(history("tür").replace("\n", "\r").encode(), 1, id="mac"),
+        pytest.param(history("tür").replace("\n", "\r\n").encode() + b"\x1a", 1, id="dos"),
+        # As two keys, it would be valid.
+        pytest.param(history("tür").encode().replace("ü".encode(), b"\xfc", 2), 254, id="two encodings"),
+    ],
+)
+def test_how_a_history_was_saved_hides_no_violation(tmp_path: Path, command: str, content: bytes, code: int) -> None:
+    (tmp_path / "h.jsonl").write_bytes(content)
+    assert fencepost(command, tmp_path / "h.jsonl").returncode == code
+
+
+def test_a_name_is_the_same_with_its_accents_apart(tmp_path: Path) -> None:
+    assert read(tmp_path, PLAIN.replace("mine", "Pru\u0308fung").encode()).name == "Prüfung"

@@ -1,5 +1,5 @@
 time_limit: 60s
 workload:
-  clients: 2
+  resource:
 	kind: mutex
 #! 4: found a syntax error: while scanning for the next token: found character '\t' that cannot start any token; expected valid YAML, which is indented by spaces
