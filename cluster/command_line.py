@@ -99,6 +99,9 @@ class _Commands(Mapping[str, Command]):
             alone = typer.Typer(pretty_exceptions_enable=False, rich_markup_mode=None, add_completion=False)
             info = self._info(name)
             if isinstance(info, CommandInfo):
+                assert info.callback is not None
+                # Annotations are text, which typer would evaluate four times.
+                info.callback.__annotations__ = inspect.get_annotations(info.callback, eval_str=True)
                 alone.registered_commands = [info]
                 made = typer.main.get_command(alone)
             else:
@@ -141,6 +144,14 @@ class _Commands(Mapping[str, Command]):
 
 
 class _Group(TyperGroup):
+    def invoke(self, ctx: typer.Context) -> Any:  # type: ignore[override]
+        try:
+            return super().invoke(ctx)
+        except Exception as problem:
+            # Behind any subcommand, without a line in the help of each. typer keeps the class of this error to itself.
+            _print_version(ctx, getattr(problem, "option_name", None) == "--version")
+            raise
+
     def list_commands(self, ctx: typer.Context) -> list[str]:  # type: ignore[override]
         return list(self.commands)
 

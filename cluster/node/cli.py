@@ -230,7 +230,14 @@ def _print_reply(reply: Reply, as_json: bool, done: str, **fields: Any) -> None:
 
 def fail(message: str) -> NoReturn:
     print(f"lockd: {message}", file=sys.stderr)
-    raise typer.Exit(EXIT_FAILED)
+    raise typer.Exit(_as_json(message, EXIT_FAILED))
+
+
+def _as_json(message: str, code: int) -> int:
+    """Who reads JSON on standard output gets an object also where no node answered."""
+    if "--json" in sys.argv:
+        print(json.dumps({"error": message, "exit_code": code}))
+    return code
 
 
 def main(commands: typer.Typer = app) -> NoReturn:
@@ -243,6 +250,6 @@ def main(commands: typer.Typer = app) -> NoReturn:
     except Exception as error:
         if not hasattr(error, "exit_code") or not hasattr(error, "show"):
             traceback.print_exc()
-            sys.exit(EXIT_FAILED)
+            sys.exit(_as_json(repr(error), EXIT_FAILED))
         error.show()
-        sys.exit(EXIT_USAGE)
+        sys.exit(_as_json(str(error), EXIT_USAGE))

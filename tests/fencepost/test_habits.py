@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -15,6 +16,7 @@ import yaml
 from fencepost.scenario import shipped
 from fencepost.scenario.schema import schema
 from tests.fencepost.test_cli import ROOT, TINY, fencepost
+from tests.fencepost.test_start import ran
 
 
 @pytest.fixture
@@ -108,3 +110,18 @@ def test_who_asked_for_json_gets_it_also_for_a_mistake(tmp_path: Path, words: li
     document = json.loads(result.stdout)
     assert (result.returncode, document["exit_code"]) == (254, 254)
     assert document["error"]
+
+
+def test_lockd_answers_in_json_also_without_a_node(tmp_path: Path) -> None:
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        for node, code in ((f"127.0.0.1:{deaf.getsockname()[1]}", 255), ("nowhere", 254)):
+            result = ran("lockd", "status", "--json", "--node", node, cwd=tmp_path, path=[ROOT])
+            document = json.loads(result.stdout)
+            assert (result.returncode, document["exit_code"], node in document["error"]) == (code, code, True)
+
+
+@pytest.mark.parametrize("words", [["run"], ["audit", "verify"]])
+def test_the_version_is_told_behind_any_command(words: list[str]) -> None:
+    result = fencepost(*words, "--version")
+    assert (result.returncode, result.stdout) == (0, fencepost("--version").stdout)
