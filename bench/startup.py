@@ -15,6 +15,8 @@ from pathlib import Path
 
 from bench.histories import write_simulated
 
+VIOLATED = Path(__file__).parents[1] / "docs" / "examples" / "history.jsonl"
+
 SCRIPTS = {
     "fencepost": "import sys; sys.argv[0] = 'fencepost'; from fencepost.cli import main; main()",
     "lockd": "from fencepost.start import lockd; lockd()",
@@ -34,6 +36,7 @@ def main(arguments: list[str] | None = None) -> None:
             "python -c 'import typer'": [sys.executable, "-c", "import typer"],
             "fencepost --help": _ours("fencepost", "--help"),
             "fencepost check, 100 operations": _ours("fencepost", "check", str(history)),
+            "fencepost check, a violation": _ours("fencepost", "check", str(VIOLATED)),
             "lockd --help": _ours("lockd", "--help"),
             "lockd status, nobody there": _ours("lockd", "status", "--node", "127.0.0.1:1"),
         }

@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 import msgspec
 
@@ -40,8 +40,7 @@ SETTLED_NUMBERS = ("settled_effect", "settled_no_effect", "unsettled")
 ROUNDING_NS = 1_000
 
 
-@dataclass(frozen=True, slots=True)
-class Settled:
+class Settled(msgspec.Struct, frozen=True):
     """`history` has the events that were recorded, and operations of which some are settled. Counts, of the operations
     of unknown outcome that could have changed a lock: those that took effect, those that did not, and the rest."""
 

@@ -12,6 +12,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any
 
+import msgspec
+
 from checker.events import NEMESIS, Event
 from checker.verdict import Fault
 
@@ -21,8 +23,7 @@ NANOSECONDS = 1_000_000_000
 BUSY = "busy"
 
 
-@dataclass(frozen=True, slots=True)
-class Leader:
+class Leader(msgspec.Struct, frozen=True):
     """A node that was seen to lead, from this position on."""
 
     index: int
@@ -31,8 +32,7 @@ class Leader:
     term: int | None
 
 
-@dataclass(frozen=True, slots=True)
-class Ready:
+class Ready(msgspec.Struct, frozen=True):
     """The cluster after healing: served again after `seconds`, or `error` says why not."""
 
     index: int

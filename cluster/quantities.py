@@ -49,11 +49,12 @@ _BYTES = {**_SPEED_UNITS, **_SIZE_UNITS}
 
 _NUMBER = r"[0-9]{1,20}(?:\.[0-9]{1,30})?|\.[0-9]{1,30}"
 _PART = re.compile(rf"({_NUMBER}) ?([^\W\d_]+) ?")
-_RATE = re.compile(rf"({_NUMBER}) ?(?:(?:op|operation|req|request|call)s? ?)?(?:/|per ) ?([a-z]+)", re.IGNORECASE)
-_SHORT_RATE = re.compile(rf"({_NUMBER}) ?(?:hz|rps|ops|qps|tps)", re.IGNORECASE)
-_SPEED = re.compile(rf"({_NUMBER}) ?([a-z]+) ?(?:/|per ) ?(?:s|sec|second)", re.IGNORECASE)
-_SIZE = re.compile(rf"({_NUMBER}) ?([a-z]*)", re.IGNORECASE)
-_PERCENT = re.compile(rf"({_NUMBER}) ?(?:%|percent)", re.IGNORECASE)
+# Compiled when they are used: most commands read a duration and nothing else.
+_RATE = rf"(?i)({_NUMBER}) ?(?:(?:op|operation|req|request|call)s? ?)?(?:/|per ) ?([a-z]+)"
+_SHORT_RATE = rf"(?i)({_NUMBER}) ?(?:hz|rps|ops|qps|tps)"
+_SPEED = rf"(?i)({_NUMBER}) ?([a-z]+) ?(?:/|per ) ?(?:s|sec|second)"
+_SIZE = rf"(?i)({_NUMBER}) ?([a-z]*)"
+_PERCENT = rf"(?i)({_NUMBER}) ?(?:%|percent)"
 _BETWEEN = re.compile(r" ?(?:\.{2,3}|-|\bto\b) ?")
 
 A_DURATION = "a number with a unit, such as 500ms, 60s or 2m"
@@ -138,7 +139,7 @@ def format_range_ms(bounds: tuple[int, int]) -> str:
 def parse_size(text: str) -> int:
     """In bytes, at least one."""
     text = tidy(text)
-    match = _SIZE.fullmatch(text)
+    match = re.fullmatch(_SIZE, text)
     if match is None:
         _refuse(text, A_SIZE)
     number, word = match.groups()
@@ -159,9 +160,9 @@ def format_size(size: int) -> str:
 def parse_rate(text: str) -> float:
     """Per second."""
     text = tidy(text)
-    if match := _SHORT_RATE.fullmatch(text):
+    if match := re.fullmatch(_SHORT_RATE, text):
         return float(match[1])
-    match = _RATE.fullmatch(text)
+    match = re.fullmatch(_RATE, text)
     if match is None:
         _refuse(text, A_RATE)
     unit = _TIMES.get(match[2].lower())
@@ -190,7 +191,7 @@ def format_step(ns: int) -> str:
 def parse_speed(text: str) -> int:
     """Bytes per second."""
     text = tidy(text)
-    match = _SPEED.fullmatch(text)
+    match = re.fullmatch(_SPEED, text)
     if match is None:
         _refuse(text, A_SPEED)
     number, word = match.groups()
@@ -209,7 +210,7 @@ def format_speed(bytes_s: int) -> str:
 def parse_share(text: str) -> float:
     """A percentage, as a share."""
     text = tidy(text)
-    match = _PERCENT.fullmatch(text)
+    match = re.fullmatch(_PERCENT, text)
     if match is None:
         _refuse(text, A_SHARE)
     return float(Fraction(match[1]) / 100)

@@ -66,7 +66,7 @@ def finding(kind: str, first: Operation, second: Operation, narrator: Narrator) 
             f"asked only at {invoked_s(second):.3f} s and got token {second.token}",
         )
     tokens = [first.token, second.token]
-    # Loading networkx takes longer than checking most histories, and most fit.
+    # Most histories fit, and need not wait for this to load.
     from checker.explain import pair_graph
 
     cycle = pair_graph.twins(first, second) if kind == "duplicate" else pair_graph.out_of_order(first, second)

@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
+
+import msgspec
 
 from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
 from checker.history import OPEN, History, Operation
@@ -111,8 +112,7 @@ def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Fin
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, data=data)
 
 
-@dataclass(frozen=True, slots=True)
-class _Step:
+class _Step(msgspec.Struct, frozen=True):
     """One operation of an explanation. `says` is "not-after", "must-leave", "lasts" or "not-before"; `gap` is what it
     says, and `moments` are the tokens whose moments it is about."""
 
@@ -164,7 +164,7 @@ def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
 
 def _cycle(reason: Duplicate | Refusal) -> list[dict[str, Any]]:
     """The contradiction edge by edge; empty where one has to count acquires of unknown outcome."""
-    # Loading networkx takes longer than checking most histories, and most fit.
+    # Most histories fit, and need not wait for this to load.
     from checker.explain.graph import cycle_of
 
     return [edge.to_dict() for edge in cycle_of(reason, [operation for operation, _ in cited(reason)])]

@@ -18,7 +18,7 @@ the sweep found no place for, with an edge that is *counted*: in whichever way t
 this moment comes before that event. Who verifies such an edge counts as well, and finds all other edges in the history
 (`checker.cycles`).
 
-networkx takes seconds for graphs of whole histories: this is for the window that a finding cites.
+Graphs of whole histories would take far too long: this is for the window that a finding cites.
 """
 
 from __future__ import annotations
@@ -29,8 +29,7 @@ from dataclasses import dataclass
 from itertools import combinations, pairwise, permutations, product
 from typing import Any, NamedTuple
 
-import networkx as nx
-
+from checker.explain.digraph import Digraph
 from checker.lock.facts import Duplicate
 from checker.lock.sweep import Refusal
 from checker.lock.timed import NEVER_BEFORE, Timed
@@ -124,15 +123,15 @@ def window_of(refusal: Refusal, operations: Sequence[Operation], timed: Timed | 
     return Window(ordered, tokens[first:last], starts, ends, refusal.unknown.invokes, refusal.owned, timed)
 
 
-def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
-    """The graph; each edge has its `Edge` as `edge`. Several windows are of as many keys whose tokens have one order;
+def build(windows: Sequence[Window]) -> Digraph[Node, Edge]:
+    """The graph. Several windows are of as many keys whose tokens have one order;
     then it does not matter which of their tokens are in the graph, and an edge says at once what several would."""
-    graph: nx.DiGraph[Node] = nx.DiGraph()
+    graph: Digraph[Node, Edge] = Digraph()
 
     def add(before: Node, after: Node, because: str, *rests_on: int, rule: str, since: Sequence[Edge] = ()) -> None:
         if not graph.has_edge(before, after):
             operations = tuple(sorted(set(rests_on)))
-            graph.add_edge(before, after, edge=Edge(before, after, because, operations, rule, tuple(since)))
+            graph.add(before, after, Edge(before, after, because, operations, rule, tuple(since)))
 
     known = [operation for window in windows for operation in window.operations if operation.outcome != "info"]
     for operation in known:
@@ -168,10 +167,10 @@ def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
         _own(window, add)
     while any(_force(graph, window, add) or _last(graph, window, add) for window in windows):
         pass
-    if graph.has_node(NEVER):
+    if NEVER in graph.after:
         # Nothing follows, so what must be left never is.
-        for before in list(graph.successors(NEVER)):
-            rests_on = graph.edges[NEVER, before]["edge"].operations
+        for before in list(graph.after[NEVER]):
+            rests_on = graph.after[NEVER][before].operations
             add(before, NEVER, "no token that was shown comes later", *rests_on, rule="last")
     return graph
 
@@ -216,7 +215,7 @@ def _bound(operation: Operation, add: Add) -> None:
         add(begin, left, f"[{index}] saw {token} held", index, rule="effect")
 
 
-def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
+def _force(graph: Digraph[Node, Edge], window: Window, add: Add) -> bool:
     """Add forced exits until there are no more; whether there were any. The end of the history is the exit of the last
     free interval."""
     moments = _moments(window)
@@ -238,11 +237,9 @@ def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
             for entered, left in intervals:
                 if not refutes(entered) or graph.has_edge(left, end):
                     continue
-                since: list[Edge] = []
-                if entered is not None:
-                    if not (graph.has_node(entered) and nx.has_path(graph, entered, begin)):
-                        continue
-                    since = path_edges(graph, nx.shortest_path(graph, entered, begin))
+                since = () if entered is None else graph.ways(entered).get(begin)
+                if since is None:
+                    continue
                 rests_on = {operation.invoke.index} | _operations(since)
                 because = f"[{operation.invoke.index}] {_saw(operation)}, so it had to change"
                 add(left, end, because, *rests_on, rule="leave", since=since)
@@ -251,7 +248,7 @@ def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
     return found
 
 
-def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
+def _last(graph: Digraph[Node, Edge], window: Window, add: Add) -> bool:
     """Add when each grant was made at the latest, as its lease was not over when it had ended; whether any was found to
     be earlier."""
     timed = window.timed
@@ -262,7 +259,8 @@ def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
     found = False
     for token, lease in timed.leases.items():
         enter, left = Node("enter", token), Node("exit", token)
-        after = nx.descendants(graph, left) if graph.has_node(left) else set()
+        ways = graph.ways(left)
+        after = ways.keys() - {left}
         known = [
             (timed.clock.start(node.of) if node.what == "time" else numbers.get(node, OPEN), node) for node in after
         ]
@@ -271,9 +269,9 @@ def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
         if latest >= OPEN:
             continue
         time = Node("time", 0 if latest == NEVER_BEFORE else timed.clock.time(latest) + 1)
-        if any(other.what == "time" and other.of <= time.of for other in graph.successors(enter)):
+        if any(other.what == "time" and other.of <= time.of for other in graph.after.get(enter, ())):
             continue
-        since = path_edges(graph, nx.shortest_path(graph, left, end))
+        since = ways[end]
         because = f"{token} had ended before {end.words()}, and its lease had to be over"
         add(enter, time, because, lease.grant.invoke.index, *_operations(since), rule="lease", since=since)
         for node, other in numbers.items():
@@ -302,28 +300,20 @@ def _saw(operation: Operation) -> str:
     return "saw the lock held" if operation.f == "acquire" else f"saw that {operation.token} did not hold the lock"
 
 
-def path_edges(graph: nx.DiGraph[Node], path: Sequence[Node]) -> list[Edge]:
-    return [graph.edges[before, after]["edge"] for before, after in pairwise(path)]
-
-
 def _operations(edges: Sequence[Edge]) -> set[int]:
     return {operation for edge in edges for operation in edge.operations}
 
 
-def shortest_cycle(graph: nx.DiGraph[Node]) -> list[Edge]:
+def shortest_cycle(graph: Digraph[Node, Edge]) -> list[Edge]:
     """The cycle that rests on the fewest operations, and of these the one with the fewest edges; none: empty."""
-    best: list[Edge] = []
-    for component in nx.strongly_connected_components(graph):
-        if len(component) < 2:
-            continue
-        part = graph.subgraph(component)
-        for start in sorted(component):
-            for second in sorted(part.successors(start)):
-                path = nx.shortest_path(part, second, start)
-                cycle = path_edges(graph, [start, *path])
-                if not best or _size(cycle) < _size(best):
-                    best = cycle
-    return best
+    ways = {node: graph.ways(node) for node in graph.after}
+    cycles = (
+        [graph.after[start][second], *ways[second][start]]
+        for start in sorted(graph.after)
+        for second in sorted(graph.after[start])
+        if second != start and start in ways[second]
+    )
+    return min(cycles, key=_size, default=[])
 
 
 def _size(cycle: Sequence[Edge]) -> tuple[int, int]:

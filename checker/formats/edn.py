@@ -9,10 +9,12 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping
-from fractions import Fraction
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from checker.events import HistoryError
+
+if TYPE_CHECKING:
+    from fractions import Fraction
 
 
 class Keyword(str):
@@ -179,9 +181,15 @@ def _unescaped(match: re.Match[str]) -> str:
     return chr(int(code[1:], 16)) if len(code) == 5 else _ESCAPES.get(code, code)
 
 
+def _ratio(token: str) -> Fraction:
+    from fractions import Fraction  # few histories have one, and all would wait for it
+
+    return Fraction(token)
+
+
 def _number(token: str, line: int) -> int | float | Fraction:
     plain = token.rstrip("NM")
-    for read in (int, _of_base, float, Fraction):
+    for read in (int, _of_base, float, _ratio):
         try:
             return read(plain)
         except (ValueError, ZeroDivisionError):

@@ -19,8 +19,9 @@ every acquire of the key is in the history: a grant to somebody who did not reco
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import pairwise
+
+from msgspec.structs import replace
 
 from checker.lock.facts import Duplicate, Facts, Observations, TokenEvidence
 from checker.lock.sweep import Reach, Refusal, Sweep, advance, keep

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import NamedTuple
+
+import msgspec
 
 from checker.operations import OPEN, Operation
 
@@ -43,8 +44,7 @@ class Observations:
         return self._exits[first] if first < len(self._exits) else NEVER_LEFT
 
 
-@dataclass(slots=True)
-class TokenEvidence:
+class TokenEvidence(msgspec.Struct):
     """What the history says about one token.
 
     `first_shown` is the proof of its grant that completed first, `last_held` the proof that it still held the key that
@@ -75,8 +75,7 @@ class TokenEvidence:
         return None
 
 
-@dataclass(frozen=True, slots=True)
-class Duplicate:
+class Duplicate(msgspec.Struct, frozen=True):
     """Two operations of which only one can have happened: both were granted, or both released, the same token."""
 
     token: int
@@ -84,8 +83,7 @@ class Duplicate:
     second: Operation
 
 
-@dataclass(frozen=True, slots=True)
-class Facts:
+class Facts(msgspec.Struct, frozen=True):
     """The operations of one key.
 
     `token_evidence` are those of the shown tokens, in their order. `saw_held` were refused since somebody held the

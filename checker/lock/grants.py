@@ -9,8 +9,9 @@ may be as early as it was heard of last.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass
 from typing import Any
+
+import msgspec
 
 from checker.lock.holds import NEVER, START, Hold, Moment
 from checker.lock.timed import lease_of
@@ -24,8 +25,7 @@ def _never(_: Operation) -> Moment:
     return NEVER
 
 
-@dataclass(frozen=True, slots=True)
-class Terms:
+class Terms(msgspec.Struct, frozen=True):
     """How long a lock lasts that nobody gives up: its lease, as clocks measure it that err by `clock_error` at most;
     or, where it is `endless`, for ever. `ends` says of a grant when something ended it that it need not outlive."""
 

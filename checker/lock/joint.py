@@ -42,8 +42,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, NamedTuple
+
+import msgspec
 
 from checker.lock.facts import Duplicate, Facts, TokenEvidence
 from checker.lock.sweep import NO_LIMIT, NOT_BEFORE_START, START, Bound, Later, Reach, Refusal, Sweep
@@ -60,8 +61,7 @@ class Undecided(NamedTuple):
     cases: int
 
 
-@dataclass(frozen=True, slots=True)
-class Shortage:
+class Shortage(msgspec.Struct, frozen=True):
     """Without gaps, so many tokens that no ok acquire got were granted from the first that the history shows to the one
     that `shown_by` shows, which was by gap `latest`, but only so many acquires of unknown outcome had been invoked by
     then."""
@@ -72,8 +72,7 @@ class Shortage:
     available: int
 
 
-@dataclass(frozen=True, slots=True)
-class Split:
+class Split(msgspec.Struct, frozen=True):
     """Two cases: a moment of `key` ("enter" or "exit", of a token) is not after the gap, or it is later. Each is None
     where it is impossible, or falls into two again."""
 
@@ -96,8 +95,7 @@ class Split:
         }
 
 
-@dataclass(frozen=True, slots=True)
-class Refused:
+class Refused(msgspec.Struct, frozen=True):
     """Why the keys don't fit together: of `key`, no gap is left for a moment, or two operations exclude each other, or
     too few acquires can have been granted the tokens that nobody saw.
 
@@ -110,8 +108,7 @@ class Refused:
     split: Split | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Fits:
+class Fits(msgspec.Struct, frozen=True):
     """For each key its moments, enter and exit by turns, and the way to them; found in so many cases."""
 
     moments: Mapping[str, Sequence[int]]

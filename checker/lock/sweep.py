@@ -84,8 +84,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 from copy import copy
-from dataclasses import dataclass
 from typing import NamedTuple
+
+import msgspec
 
 from checker.lock.facts import Duplicate, Exit, Facts, Observations, TokenEvidence
 from checker.operations import OPEN, Operation
@@ -137,16 +138,14 @@ class Front(NamedTuple):
     not_before: Bound
 
 
-@dataclass(frozen=True, slots=True)
-class UnknownAcquires:
+class UnknownAcquires(msgspec.Struct, frozen=True):
     """The acquires of unknown outcome: the positions of their invokes, and each as a whole."""
 
     invokes: Sequence[int]
     operation: Callable[[int], Operation]
 
 
-@dataclass(frozen=True, slots=True)
-class Refusal:
+class Refusal(msgspec.Struct, frozen=True):
     """No gap is left for a moment.
 
     `moment` as in `Reach`, and beyond the last one when the final free interval must be left and nothing follows.

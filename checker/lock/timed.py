@@ -17,7 +17,6 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
@@ -70,8 +69,7 @@ class Clock(NamedTuple):
         return min(bisect_right(times, time), following) - 1, time
 
 
-@dataclass(frozen=True, slots=True)
-class Timed:
+class Timed(msgspec.Struct, frozen=True):
     """The operations of one key, their ends numbered by time, and by their tokens the leases that must be kept."""
 
     operations: Sequence[Operation]

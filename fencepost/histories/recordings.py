@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
+
+import msgspec
 
 from checker import Results
 from checker.events import Event
@@ -20,8 +21,7 @@ if TYPE_CHECKING:
     from checker.recordings.check import Assumptions
 
 
-@dataclass(frozen=True, slots=True)
-class Recorded:
+class Recorded(msgspec.Struct, frozen=True):
     """Where the recording is, and under which assumptions to judge it. `fields` says what the lines of a log mean."""
 
     paths: tuple[Path, ...]

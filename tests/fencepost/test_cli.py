@@ -387,6 +387,7 @@ def test_an_option_is_blamed_for_what_it_says() -> None:
         (["--version"], {"yaml", "checker", "cluster.places", "docker", "jinja2"}),
         (["--help"], {"yaml", "checker", "cluster.places", "docker", "jinja2"}),
         (["check", "docs/examples/history.jsonl"], {"yaml", "fencepost.scenario", "cluster.places", "jinja2", "numpy"}),
+        (["check", "docs/examples/history.jsonl"], {"asyncio", "fractions", "gzip", "networkx", "rich", "tempfile"}),
     ],
 )
 def test_a_command_loads_no_more_than_it_needs(words: list[str], needless: set[str]) -> None:
