@@ -12,8 +12,8 @@ from enum import StrEnum
 from typing import Any
 
 from checker.history import Event
-from fencepost.report import series
-from fencepost.report.calls import Call, pair
+from fencepost.report import late_release, series
+from fencepost.report.calls import Call, Ending, pair
 from fencepost.report.lanes import Grant, grants_of
 from fencepost.report.leaders import Reign, leaders
 from fencepost.report.phrases import asked_and_answered, fault_words, headline, lasting
@@ -108,6 +108,7 @@ class _Scene:
     clock_error: float
     #: The history is one of programs that recorded their own locks: they are named, and no nodes.
     own_words: bool = False
+    late_release: Call | None = None
     steps: list[tuple[Step, int]] = field(default_factory=list)
 
     def tell(self, time: int, what: str, more: str = "", about: int = -1) -> None:
@@ -144,10 +145,11 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
     cited |= _origins(finding, calls)
     last = max((event.time for event in events), default=0)
     endless = bool((finding.get("data") or {}).get("endless"))
+    grants = grants_of(calls, last, clock_error, endless=endless)
     scene = _Scene(
         finding.get("key"),
         [call for call in calls if call.invoke.index in cited],
-        {one.index: one for one in grants_of(calls, last, clock_error, endless=endless) if one.index in cited},
+        {one.index: one for one in grants if one.index in cited},
         last,
         clock_error,
         claim == "alone",
@@ -159,6 +161,12 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
         _end_as_found(scene, finding["data"])
     both = _both(list(scene.grants.values())) if claim in _AT_ONCE else None
     _operations(scene, finding, both)
+    if both is not None:
+        first, second = sorted([*scene.grants.values()][:2], key=lambda grant: grant.start)
+        late = late_release.between(first, second, calls, grants)
+        if late is not None and late.invoke.index not in cited:
+            cited.add(late.invoke.index)
+            _tell_late_release(scene, late, first)
     start, end = _frame(scene, both)
     faults = [
         fault
@@ -277,6 +285,18 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         scene.tell(both[1], over, ".", END_OF_FIRST)
 
 
+def _tell_late_release(scene: _Scene, release: Call, first: Grant) -> None:
+    scene.calls.append(release)
+    scene.late_release = release
+    answer = "is told that it worked" if release.ending is Ending.OK else "never learns what came of it"
+    scene.tell(
+        max(release.invoke.time, first.start),
+        f"Client {release.invoke.process} gives {first.key} back too late",
+        f", and {answer}. The lock is client {first.process}'s by now, and this may have freed it.",
+        release.invoke.index,
+    )
+
+
 def _role(roles: Mapping[int, str], call: Call) -> str:
     """What the finding says of an operation, as the rest of its sentence."""
     role = roles.get(call.invoke.index, "")
@@ -334,7 +354,7 @@ def _begins(scene: _Scene, call: Call) -> int:
 
 
 def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
-    rows: dict[int | str, list[Bar]] = {}
+    rows: dict[tuple[int | str, bool], list[Bar]] = {}
     where: dict[int | str, str] = {}
     held = 0
     # Who asked first may have got the lock last.
@@ -352,5 +372,6 @@ def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
         else:
             end = scene.end if call.completion is None else call.completion.time
             bar = Bar(Kind.CALL, invoke.time, end, asked_and_answered(call), step)
-        rows.setdefault(invoke.process, []).append(bar)
-    return [Row(f"client {process}", tuple(bars), where[process]) for process, bars in rows.items()]
+        # Who releases late often gets the lock at once: in one row, the words of one bar would hide the other's.
+        rows.setdefault((invoke.process, call is scene.late_release), []).append(bar)
+    return [Row(f"client {process}", tuple(bars), where[process]) for (process, _), bars in rows.items()]

@@ -81,6 +81,28 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     ]
 
 
+@pytest.mark.parametrize(
+    ("lease_ms", "asked", "ending", "is_told"),
+    [
+        pytest.param(100, 300, "ok", True, id="after its lease"),
+        pytest.param(100, 300, "info", True, id="without an answer"),
+        pytest.param(100, 90, "ok", True, id="held up on its way"),
+        pytest.param(100, 300, "fail", False, id="refused"),
+        pytest.param(1000, 190, "ok", False, id="in time, and answered late"),
+        pytest.param(100, 500, "ok", False, id="after the second grant"),
+    ],
+)
+def test_a_late_release_between_two_holders_is_a_step(lease_ms, asked, ending, is_told):
+    script = Script()
+    for process, lease in enumerate((lease_ms, 1000, 1000)):
+        script.call(200 * process, 5, process, "acquire", {"lease_ms": lease}, "ok", {"token": process + 1}, key="k")
+    script.call(asked, 150, 0, "release", {"token": 1}, ending, key="k", error=None if ending == "ok" else "no")
+    tale = told(script, "mutual-exclusion")
+    late = ["Client 0 gives k back too late"] * is_told
+    assert [step.what for step in tale.steps][:-1] == ["Client 1 gets k", *late, "Client 2 gets k as well"]
+    assert [row.bars[0].step for row in tale.rows if row.name == "client 0"] == [2] * is_told
+
+
 def test_who_got_the_lock_first_is_drawn_first():
     """Although the other one had asked before."""
     script = Script()
