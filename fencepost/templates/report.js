@@ -21,6 +21,7 @@
     for (const name of ["ink", "soft", "line", "grid", "card", "ok", "fail", "info", "open", "red", "accent", "bar-ink", "bar-light", "bar-saturation"])
       theme[name] = style.getPropertyValue("--" + name).trim();
     theme.dark = style.colorScheme.includes("dark");
+    theme.clients = [];
     sprites.clear();
   }
 
@@ -238,6 +239,12 @@
     },
   };
 
+  // A whole run has thousands of bars too thin for corners or words. They are drawn on whole pixels, and with few
+  // colours, each of which the browser parses once.
+  function clientColour(process) {
+    const hue = Math.round(hueOf(process) / 4) * 4;
+    return theme.clients[hue] ??= `hsl(${hue} ${theme["bar-saturation"]} ${theme["bar-light"]})`;
+  }
   const holderPanel = {
     canvas: $("holders"),
     tops() { let top = 4; return lanes.map((lane) => { const from = top; top += this.laneHeight(lane) + 6; return from; }); },
@@ -255,8 +262,9 @@
           if (grant.red !== red || grant.believed < view.from) continue;
           const top = tops[i] + grant.row * rowHeight + 1, inner = rowHeight - 2, end = x(grant.end, width);
           if (grant.believed > grant.end) { context.fillStyle = red ? theme.red : theme.soft; context.fillRect(end, top + inner / 2 - 1, x(grant.believed, width) - end, 2); }
-          const process = data.processes[grant.process];
-          bar(context, x(grant.start, width), end, top, inner, red ? theme.red : `hsl(${hueOf(grant.process)} ${theme["bar-saturation"]} ${theme["bar-light"]})`, [`#${grant.token} · ${process}`, `#${grant.token}`], red ? "#fff" : theme["bar-ink"], true);
+          const start = x(grant.start, width), colour = red ? theme.red : clientColour(grant.process);
+          if (end - start <= 5) { context.fillStyle = colour; context.fillRect(Math.round(start), top, Math.max(1, Math.round(end - start)), inner); continue; }
+          bar(context, start, end, top, inner, colour, [`#${grant.token} · ${data.processes[grant.process]}`, `#${grant.token}`], red ? "#fff" : theme["bar-ink"], true);
         }
       }));
     },
@@ -293,6 +301,13 @@
     }
     return sprites.get(name);
   }
+  // Among more points than these nobody tells shapes apart.
+  const SHAPES_MAX = 4000;
+  function dot(pixels, width, px, py, red, green, blue) {
+    for (let row = py - 1; row <= py + 1; row++) for (let at = 4 * (row * width + px - 1), end = at + 12; at < end; at += 4) {
+      pixels[at] = red; pixels[at + 1] = green; pixels[at + 2] = blue; pixels[at + 3] = 128 + (pixels[at + 3] >> 1);
+    }
+  }
   let lowest = Infinity, highest = 0;
   for (const latency of points.latency) { lowest = Math.min(lowest, latency); highest = Math.max(highest, latency); }
   const decades = points.count ? [Math.floor(Math.log10(lowest)), Math.max(Math.ceil(Math.log10(highest)), Math.floor(Math.log10(lowest)) + 1)] : [0, 3];
@@ -313,10 +328,25 @@
         // The operations that the finding is about have a ring.
         context.strokeStyle = theme.red; context.lineWidth = 2;
         if (cited.size) for (let i = first; i < last; i++) if (cited.has(points.index[i])) { context.beginPath(); context.arc(x(points.time[i], width), this.y(points.latency[i]), 8, 0, 7); context.stroke(); }
-        context.lineWidth = 1; context.globalAlpha = last - first > 4000 ? 0.55 : 0.8;
+        context.lineWidth = 1; context.globalAlpha = 0.8;
+        if (last - first > SHAPES_MAX) return context.drawImage(this.cloud(first, last, width, height), 0, 0);
         for (let ending = 0; ending < 3; ending++) if (!hiddenEndings.has(ending)) for (let i = first; i < last; i++)
           if (points.ending[i] === ending && !hiddenOps.has(points.f[i])) context.drawImage(sprite(points.f[i], ending), x(points.time[i], width) - 3.5, this.y(points.latency[i]) - 3.5, 7, 7);
       });
+    },
+    // Dots of 3 by 3 pixels, darker where they heap up, in one picture: a call of the canvas for each takes far longer.
+    cloud(first, last, width, height) {
+      const canvas = Object.assign(document.createElement("canvas"), { width, height });
+      const context = canvas.getContext("2d", { willReadFrequently: true }), image = context.createImageData(width, height), pixels = image.data;
+      const heights = points.heights ??= Int16Array.from(points.latency, (ms) => this.y(ms));
+      for (let ending = 0; ending < 3; ending++) if (!hiddenEndings.has(ending)) {
+        context.fillStyle = theme[ENDINGS[ending]]; context.fillRect(0, 0, 1, 1);
+        const [red, green, blue] = context.getImageData(0, 0, 1, 1).data;
+        for (let i = first; i < last; i++) if (points.ending[i] === ending && !hiddenOps.has(points.f[i]))
+          dot(pixels, width, Math.round(x(points.time[i], width)), heights[i], red, green, blue);
+      }
+      context.putImageData(image, 0, 0);
+      return canvas;
     },
     at(px, py, width) {
       const span = ((view.to - view.from) / (width - LEFT - RIGHT)) * 7;

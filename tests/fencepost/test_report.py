@@ -168,7 +168,7 @@ def test_a_huge_history_is_thinned_out_and_says_so() -> None:
     results = {"verdict": "valid", "claims": {}, "operations": {"ok": 1}, "coverage": {}}
     text = render(events, results, About())
     page = Page(text)
-    assert len(text.encode()) < 5_000_000
+    assert len(text.encode()) < 4_000_000
     assert f"{LANES_MAX} of 60 keys are drawn" in page.text
     assert re.search(r"50,000 of [\d,]+ operations are drawn", page.text)
     assert len(page.data["points"]["columns"]["time"]) == POINTS_MAX

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.structs import replace
 
 import checker
+from checker.history import NEMESIS, paused_collector
 from fencepost.report import About, render
+from tests.fencepost.synthetic import chaos
 from tests.fencepost.test_story import two_holders
 from tests.patience import until
 
@@ -31,7 +34,39 @@ def opened(browser, address, width=1400, **options):
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 @pytest.mark.parametrize("width", [400, 1400])
 def test_the_first_screen_tells_the_violation(browser, address, width, scheme):
-    page = opened(browser, address, width, color_scheme=scheme)
+    tells_the_violation(opened(browser, address, width, color_scheme=scheme), width)
+
+
+def long_report(operations):
+    """Of some minutes on many keys, with the two holders of k1 among them."""
+    keys = tuple(f"other{number}" for number in range(60))
+    # More than are wanted, since the run ends with its time.
+    load = chaos(operations=operations * 3 // 2, seconds=600, keys=keys)
+    last = [event.index for event in load if event.type == "invoke"][operations]
+    others = (
+        event if event.process == NEMESIS else replace(event, process=event.process + 10) for event in load[:last]
+    )
+    mixed = sorted([*two_holders().events(), *others], key=lambda event: event.time)
+    events = [replace(event, index=index) for index, event in enumerate(mixed)]
+    return render(events, checker.check(events, ["mutual-exclusion"]).to_dict(), About(title="night"))
+
+
+@pytest.mark.parametrize("operations", [10_000, pytest.param(250_000, marks=pytest.mark.slow)])
+def test_a_long_report_is_small_and_tells_the_violation_first(browser, tmp_path, operations):
+    path = tmp_path / "report.html"
+    with paused_collector():
+        path.write_text(long_report(operations), encoding="utf-8")
+    assert path.stat().st_size < 4_000_000
+    tells_the_violation(opened(browser, path.as_uri()), 1400)
+    page = opened(browser, path.as_uri())
+    page.click("[data-zoom=all]")
+    green = """(canvas) => canvas.getContext("2d").getImageData(0, 0, canvas.width, canvas.height).data
+        .filter((value, at, all) => at % 4 == 1 && value > all[at - 1] + 50 && all[at + 2] > 90).length"""
+    until(lambda: page.locator("#latency").evaluate(green) > 10_000, "the points of the whole run")
+    page.context.close()
+
+
+def tells_the_violation(page, width):
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     assert page.locator("h1").inner_text() == "Two clients held lock k1 at once, for 0.836 s"
     for words in ("n1 is cut off", "has k1, token 41", "has k1 too, token 42"):
