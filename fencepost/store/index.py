@@ -22,7 +22,7 @@ from fencepost.store.run_folder import RunFolder
 NAME = "index.sqlite"
 _RESULTS, _SCENARIO = RunFolder(Path()).results.name, RunFolder(Path()).scenario.name
 #: Raised whenever the columns change.
-VERSION = 3
+VERSION = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +40,9 @@ class Run:
     #: Of the system, and whether the run ended as its scenario expects.
     version: str | None = None
     expected: bool | None = None
+    #: How long the system took to serve again after the faults, and how long it might have.
+    recovery_s: float | None = None
+    recovery_s_max: float | None = None
 
     @property
     def violated(self) -> bool:
@@ -138,7 +141,17 @@ def _read(store: Path, name: str) -> Run:
         exit_code=_of(run, "exit_code", int),
         version=_of(system if isinstance(system := recorded.get("system"), dict) else {}, "version", str),
         expected=_of(run, "expected", bool),
+        recovery_s=_recovery(results, "seconds"),
+        recovery_s_max=_recovery(results, "seconds_max"),
     )
+
+
+def _recovery(results: Mapping[str, Any], number: str) -> float | None:
+    """A number of that claim. Its seconds are 0 where the system never served again, which is no quick recovery."""
+    found: Any = results
+    for name in ("claims", "recovery", "numbers", number):
+        found = found.get(name) if isinstance(found, dict) else None
+    return float(found) if isinstance(found, int | float) and 0 < found < 2**63 else None
 
 
 def _planned_seed(folder: RunFolder) -> int | None:

@@ -31,6 +31,7 @@ from fencepost.suites import comparison, journal
 from fencepost.terminal import quoted
 from fencepost.web.live import Progress, progress
 from fencepost.web.runs import Runs
+from fencepost.web.trends import recoveries
 
 #: Runs on a page, and nights drawn of a finding.
 RUNS_MAX = 200
@@ -159,6 +160,7 @@ class Pages:
             rows=rows,
             columns=columns,
             rates=rates,
+            trends=recoveries({version: by_version[version] for version in columns}),
         )
 
     async def runs(self, request: Request) -> Response:

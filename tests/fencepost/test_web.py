@@ -42,6 +42,7 @@ def add(store, scenario, number, *, verdict="valid", version="lockd 1.0", kind="
         "faults": [{"kind": "partition", "took_effect": True}],
     }
     claims = {"mutual-exclusion": {"verdict": verdict, "findings": [finding] if verdict == "invalid" else []}}
+    claims["recovery"] = {"verdict": "valid", "numbers": {"seconds": number / 2, "seconds_max": 2.8}}
     code = int(verdict == "invalid")
     about = {"scenario": named, "seed": number, "exit_code": code, "expected": not code, "folder": str(run)}
     results = {"verdict": verdict, "claims": claims, "run": about}
@@ -117,6 +118,19 @@ def test_runs_are_filtered_and_names_stay_text(page, address):
 def test_releases_are_compared(page, address):
     page.goto(f"{address}/releases")
     assert page.locator("h1").inner_text() == "lockd 1.1: 1 scenario got worse"
+
+
+def test_releases_have_the_trend_of_their_recoveries(page, address):
+    page.goto(f"{address}/releases")
+    row = page.locator("tr", has_text="partitions")
+    told = ["lockd 1.0: 1.00 s, at worst 1.50 s", "lockd 1.1: 2.50 s, at worst 3.00 s"]
+    assert row.locator("circle").all_text_contents() == told
+    assert row.locator("circle.over").all_text_contents() == told[1:]
+    bound, old, new = (
+        one.bounding_box()["y"] + one.bounding_box()["height"] / 2 for one in row.locator("svg > :not(polyline)").all()
+    )
+    assert bound < new < old
+    assert row.locator(".latest").inner_text() == "2.50 s\nof 2.8 s"
 
 
 def test_a_run_is_followed_live(page, address, store):

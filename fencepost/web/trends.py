@@ -1,0 +1,56 @@
+"""How long a system took to serve again after its faults, version by version: a line for each scenario.
+
+A recovery that gets slower with each release is valid until the day on which it crosses its bound.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from statistics import median
+
+from fencepost.store.index import Run
+
+
+@dataclass(frozen=True, slots=True)
+class Point:
+    """The median and the slowest of a version's runs, and the bound of its last one."""
+
+    seconds: float
+    slowest: float
+    bound: float | None
+
+    @property
+    def over(self) -> bool:
+        return self.bound is not None and self.slowest > self.bound
+
+
+@dataclass(frozen=True, slots=True)
+class Trend:
+    """`points` by version, the oldest first."""
+
+    points: Mapping[str, Point]
+
+    @property
+    def bound(self) -> float | None:
+        return [*self.points.values()][-1].bound
+
+    def height(self, seconds: float) -> float:
+        """As a share of the drawing, which begins at no time at all, so that noise looks like noise."""
+        return seconds / (max(self.bound or 0, *(point.seconds for point in self.points.values())) or 1)
+
+
+def recoveries(by_version: Mapping[str, Sequence[Run]]) -> dict[str, Trend]:
+    """By scenario, of those that check `recovery`. Versions and their runs come oldest first."""
+    points: defaultdict[str, dict[str, Point]] = defaultdict(dict)
+    for version, runs in by_version.items():
+        seconds: defaultdict[str, list[float]] = defaultdict(list)
+        bounds = {}
+        for run in runs:
+            if run.recovery_s is not None:
+                seconds[run.scenario].append(run.recovery_s)
+                bounds[run.scenario] = run.recovery_s_max
+        for scenario, seen in seconds.items():
+            points[scenario][version] = Point(median(seen), max(seen), bounds[scenario])
+    return {scenario: Trend(found) for scenario, found in points.items()}
