@@ -9,6 +9,7 @@ import pytest
 from fencepost.exits import Exit
 from fencepost.findings import folder
 from fencepost.findings.finding import State
+from fencepost.store import index
 from tests.fencepost.test_cli import fencepost
 
 LOAD = "kind: mutex, clients: 4, keys: 2, rate: 50/s, lease: 1s, hold: 5ms..100ms"
@@ -57,3 +58,21 @@ def test_a_suite_that_misses_a_planted_bug_is_not_trustworthy(night):
     code, summary, said = night(sound=CALM, planted=f"{CALM}expect: {{invalid: [mutual-exclusion]}}\n")
     assert (code, summary["distrust"]) == (Exit.UNKNOWN, ["a planted bug was not found: planted"])
     assert "not trustworthy: a planted bug was not found: planted" in said
+
+
+def test_the_morning_after(night, tmp_path, monkeypatch):
+    """Two nights are compared, the report is opened, and what shows nothing is cleared away."""
+    before, store = tmp_path / "before", tmp_path / "store"
+    night(load=CALM)
+    store.rename(before)
+    night(load=f"mutant: every-node-grants\n{CALM}")
+    compared = fencepost("diff", before, store)
+    assert (compared.returncode, "got worse" in compared.stdout) == (Exit.VIOLATED, True), compared
+    opened = []
+    monkeypatch.setattr("webbrowser.open", lambda address: opened.append(address) or True)
+    assert fencepost("open", store / "latest").returncode == 0
+    assert opened == [(store / "latest" / "report.html").resolve().as_uri()]
+    night(load=CALM)
+    night(load=CALM)
+    assert fencepost("gc", "--store", store, "--keep", "1", "--age", "1ms", "--delete").returncode == 0
+    assert [run.verdict for run in index.runs(store)] == ["valid", "invalid"]
