@@ -90,7 +90,12 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     ),
     "told": lambda case: claims.told.check(case.history, case.narrator, case.terms),
     "answers": lambda case: claims.answers.check(
-        case.history, case.narrator, case.timeline, case.terms, alone=not case.promises.several
+        case.history,
+        case.narrator,
+        case.timeline,
+        case.terms,
+        alone=not case.promises.several,
+        session=case.promises.lease == "session",
     ),
     "timely": lambda case: claims.timely.check(case.history, case.narrator, case.timeline),
     "protects": lambda case: claims.protects.check(

@@ -9,6 +9,9 @@ the same grant had an unknown outcome, or another one was under way: it may have
 
 A release is held to more. What stands still, or loses a reply, takes no lock from anybody that would outlive it. So a
 library that asks again after it has to know its own work; only while it can't reach the service it may guess.
+
+To release a lock that is a session is to let go of that session, which works when it is over already: its client hears
+of that some time after the server has ended it. Whether it still had the lock is a question of its own, see `told`.
 """
 
 from __future__ import annotations
@@ -35,8 +38,10 @@ LATE = (LOST_REPLY, "pause", "client-pause", "client-partition")
 EARLY_NS = NANOSECONDS // 10
 
 
-def check(history: History, narrator: Narrator, timeline: Timeline, terms: Terms, *, alone: bool = True) -> ClaimResult:
-    """`alone`: the lock promises that nobody shares it."""
+def check(
+    history: History, narrator: Narrator, timeline: Timeline, terms: Terms, *, alone: bool = True, session: bool = False
+) -> ClaimResult:
+    """`alone`: the lock promises that nobody shares it. `session`: it ends with its connection."""
     calm, safe = Calm(history, timeline), Calm(history, timeline, harmless=LATE)
     reached = Calm(history, timeline, harmless=(LOST_REPLY,))
     findings: list[Finding] = []
@@ -46,6 +51,8 @@ def check(history: History, narrator: Narrator, timeline: Timeline, terms: Terms
         for hold in holders.holds:
             grant, answer = holders.grant(hold), _first_answer(holders.uses(hold))
             if answer is None or answer.completion is None:
+                continue
+            if session and answer.f == "release" and answer.outcome == "ok":
                 continue
             excused = safe if answer.f == "release" else calm
             if excused.broken(grant.invoke.time, answer.completion.time, grant.process):

@@ -41,7 +41,9 @@ CLAIM = "available"
 REFUSALS = ("held", "timeout")
 GAVE_UP = ("gave up", "gave-up")
 #: What the call of a waiter ends with that never came back.
-UNANSWERED = ("timeout", "no-end")
+UNANSWERED = ("timeout", "no-end", "abandoned")
+#: How that begins where it is a library's.
+SILENT = "no answer within "
 
 #: Waiters poll, or sleep until they are woken; and a busy service answers some too late.
 FREE_NS = 3 * NANOSECONDS
@@ -118,7 +120,9 @@ def _may_have_it(one: Operation) -> bool:
 
 def _unanswered(one: Operation) -> bool:
     """Whether it waited as long as it was to, and heard nothing."""
-    if one.completion is None or one.outcome != "info" or one.error not in UNANSWERED:
+    if one.completion is None or one.outcome != "info":
+        return False
+    if one.error not in UNANSWERED and not (one.error or "").startswith(SILENT):
         return False
     return one.completion.time >= _patient_until(one) > one.invoke.time
 

@@ -51,6 +51,13 @@ class Calm:
         still = sum(one.ends - one.begins for one in felt)
         return still if still <= MOMENT_NS and all(one.kind == "client-pause" for one in felt) else None
 
+    def until(self, operation: Operation) -> int:
+        """When the first fault befell this operation, or else it ended; its beginning if it never knew calm."""
+        begins = operation.invoke.time
+        end = begins if operation.completion is None else operation.completion.time
+        felt = self._felt(begins - SETTLE_NS, end, operation.process)
+        return max(begins, min((one.begins for one in felt), default=end))
+
     def since(self, operation: Operation) -> int | None:
         """From when on this operation is held to what calm promises: its beginning, or a while after its client was
         late for the last time. None: never, as something else befell it."""

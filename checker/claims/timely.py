@@ -2,8 +2,8 @@
 
 An acquire that takes longer than its `wait_ms`, by more than the slack that a busy machine needs, violates it; and so
 does one that raises in the middle of its wait. Who lets through how a library refuses raises at once, or at the end.
-Calls that a fault had touched are not judged, nor is the first call of a process, which may have to connect. A client
-that stood still for a moment, or whose machine was too busy, may be later by that time.
+A call is judged until a fault touches it, and the first call of a process, which may have to connect, not at all. A
+client that stood still for a moment, or whose machine was too busy, may be later by that time.
 """
 
 from __future__ import annotations
@@ -37,16 +37,22 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
         wait_ms = one.value.get("wait_ms")
         if one.f != "acquire" or not isinstance(wait_ms, int | float) or one.completion is None:
             continue
-        held_up_ns = calm.held_up_ns(one)
-        if first[one.process] is one or held_up_ns is None or "abandon_ms" in one.value:
+        if first[one.process] is one or "abandon_ms" in one.value:
             continue
+        began, end = one.invoke.time, one.completion.time
+        excused_ns = calm.held_up_ns(one)
+        if excused_ns is None:
+            if (until := calm.until(one)) == began:
+                continue
+            excused_ns = end - until
+        excused_s = (excused_ns + timeline.busy_ns(began, end)) / NANOSECONDS
         judged += 1
-        late_s = (one.completion.time - one.invoke.time) / NANOSECONDS - wait_ms / 1000
-        longest_s = max(longest_s, late_s)
-        took_s = wait_ms / 1000 + late_s
+        took_s = (end - began) / NANOSECONDS
+        late_s = took_s - wait_ms / 1000
+        longest_s = max(longest_s, late_s - excused_s)
         raised = (one.error or "").startswith(RAISED) and took_s >= MIDDLE_S and late_s <= -MIDDLE_S
-        excused_s = (held_up_ns + timeline.busy_ns(one.invoke.time, one.completion.time)) / NANOSECONDS
-        raised = raised and not excused_s  # it may have cost the client its session
+        # Whatever befell the client may have cost it its session.
+        raised = raised and not excused_s and not calm.broken(began, end, one.process)
         if late_s - excused_s <= SLACK_S and not raised:
             continue
         violations += 1

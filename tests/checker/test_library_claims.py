@@ -38,6 +38,9 @@ LATE = fault("client-pause", "client-2") + "2 acquire a wait_ms=20000\n@ UNTIL\n
         ("@ 9\n2 acquire a wait_ms=5000\n@ 14\n2 info gave up", Verdict.INVALID),
         ("@ 9\n2 acquire a wait_ms=100\n@ 9.1\n2 info gave up", Verdict.VALID),  # a slow answer is no refusal
         ("@ 1\n2 acquire a wait_ms=9000\n@ 14\n2 info no-end", Verdict.INVALID),
+        ("@ 1\n2 acquire a wait_ms=9000\n@ 14\n2 info no answer within 13 s", Verdict.INVALID),
+        ("@ 1\n2 acquire a wait_ms=9000\n@ 14\n2 info abandoned", Verdict.INVALID),
+        ("@ 1\n2 acquire a wait_ms=9000\n@ 9\n2 info abandoned", Verdict.VALID),  # the run was over before its wait
         ("@ 1\n2 acquire a wait_ms=4000\n@ 14\n2 info no-end", Verdict.VALID),  # it was free for a moment only
         (
             "@ 1\n2 acquire a wait_ms=9000\n3 acquire a wait_ms=9000\n@ 14\n2 info no-end",
@@ -173,6 +176,17 @@ def test_who_stood_still_for_a_moment_may_be_late_by_that(
 ) -> None:
     text = ASKS.format(3000) + fault(kind, "client-1") + f"@ {until_s}\n{HEALED}@ {took_s}\n1 ok"
     assert judge("timely", text) is verdict
+
+
+@pytest.mark.parametrize(("at_s", "verdict"), [(7, Verdict.VALID), (9, Verdict.INVALID)])
+def test_a_fault_excuses_nobody_who_was_late_before_it(at_s: int, verdict: Verdict) -> None:
+    assert judge("timely", ASKS.format(3000) + f"@ {at_s}\n" + fault("kill", "n1") + "@ 30\n1 ok") is verdict
+
+
+def test_a_session_can_be_let_go_before_its_client_has_heard_of_its_end() -> None:
+    text = HELD + fault("client-pause", "client-1") + "@ 3\n2 acquire a\n2 ok\n@ 4\n" + HEALED + "1 release a\n1 ok"
+    assert judge("answers", text, promises=Promises(lease="session")) is Verdict.VALID
+    assert judge("answers", text, promises=Promises(lease="renewed")) is Verdict.INVALID
 
 
 BUSY = 'nemesis busy {"ms": 4000}\n'
