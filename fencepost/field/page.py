@@ -56,6 +56,7 @@ def _told(story: Story, seen: Mapping[str, Seen]) -> bool:
 def _lines(stories: Sequence[Story], seen: Mapping[str, Seen]) -> Iterator[str]:
     # Those of one kind differ in how they are started, which the scenarios tell.
     servers = sorted({re.sub(r"[-_:]\S*", "", one.server) for one in seen.values()})
+    servers = [one for one in servers if not one.startswith("files")]  # a folder, whose version is Python's
     yield HEAD.format(servers=", ".join(servers) or "no server yet").rstrip("\n")
     for kind, (title, remark) in TITLES.items():
         rows = sorted((one for one in stories if one.kind == kind), key=lambda one: one.name)

@@ -99,7 +99,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         kind="worker",
         clients=4,
         keys=work.keys,
-        rate=draws.choice((4.0, 8.0)),
+        rate=draws.choice((8.0, 16.0)),
         lease_ms=work.lease_ms,
         hold_ms=work.hold_ms,
         wait_ms=work.wait_ms,

@@ -38,6 +38,7 @@ scenarios:
   - {scenario: redis-lock-long-wait-control, seeds: 0..19}
   - {scenario: redis-lock-lost-signal-control, seeds: 0..19}
   - {scenario: redis-lock-lost-signal-newest-control, seeds: 0..19}
+  - {scenario: redis-lock-py-acquire-retry-control, seeds: 0..19}
   - {scenario: redis-lock-release-retry-control, seeds: 0..19}
   - {scenario: redis-lock-renewal-dies-control, seeds: 0..19}
   - {scenario: redis-lock-renewal-dies-longer-control, seeds: 0..19}
@@ -46,6 +47,7 @@ scenarios:
   - {scenario: redis-reacquire-control, seeds: 0..19}
   - {scenario: redis-release-outage-control, seeds: 0..19}
   - {scenario: redis-release-retry-control, seeds: 0..19}
+  - {scenario: redis-sentinel-failover-control, seeds: 0..19}
   - {scenario: redis2-killed-client-control, seeds: 0..19}
   - {scenario: redis2-late-delete-control, seeds: 0..19}
   - {scenario: redis2-lost-reply-control, seeds: 0..19}
@@ -65,4 +67,6 @@ scenarios:
   - {scenario: tooz-redis-restart-control, seeds: 0..19}
   - {scenario: tooz-second-acquire-control, seeds: 0..19}
   - {scenario: tooz-zookeeper-session-control, seeds: 0..19}
+  - {scenario: walrus-release-retry-control, seeds: 0..19}
+  - {scenario: walrus-short-ttl-control, seeds: 0..19}
   - {scenario: zookeeper-lock, seeds: 0..19}

@@ -71,6 +71,8 @@ scenarios:
   - redis-lock-lost-signal-control
   - redis-lock-lost-signal-newest
   - redis-lock-lost-signal-newest-control
+  - redis-lock-py-acquire-retry
+  - redis-lock-py-acquire-retry-control
   - redis-lock-release-retry
   - redis-lock-release-retry-control
   - redis-lock-renewal-dies
@@ -87,6 +89,8 @@ scenarios:
   - redis-release-outage-control
   - redis-release-retry
   - redis-release-retry-control
+  - redis-sentinel-failover
+  - redis-sentinel-failover-control
   - redis2-killed-client
   - redis2-killed-client-control
   - redis2-late-delete
@@ -125,4 +129,8 @@ scenarios:
   - tooz-second-acquire-control
   - tooz-zookeeper-session
   - tooz-zookeeper-session-control
+  - walrus-release-retry
+  - walrus-release-retry-control
+  - walrus-short-ttl
+  - walrus-short-ttl-control
   - zookeeper-lock

@@ -20,3 +20,9 @@ class RedisSentinel:
 
     def release(self, lock):
         lock.release()
+
+
+class Trusting(RedisSentinel):
+    """A program that counts on its lock to outlive a failover."""
+
+    promises = {"survives": ["restart", "failover", "minority"]}

@@ -1,0 +1,32 @@
+"""walrus' lock on Redis. It waits for ever or not at all, so who has a limit asks again and again."""
+
+import time
+
+import walrus
+
+
+class Walrus:
+    server = "redis"
+    packages = ["walrus==0.9.8", "redis==8.2.1"]
+
+    def __init__(self, server):
+        self.database = walrus.Database(host=server.host, port=server.port)
+
+    def acquire(self, key, lease_s, wait_s):
+        lock, end = self.database.lock(key, ttl=int(lease_s * 1000)), time.monotonic() + wait_s
+        while not lock.acquire(block=False):
+            if time.monotonic() >= end:
+                return None
+            time.sleep(0.1)
+        return lock
+
+    def release(self, lock):
+        return lock.release()
+
+
+class Blocking(Walrus):
+    """Who waits at all does so as `with` does: without a limit."""
+
+    def acquire(self, key, lease_s, wait_s):
+        lock = self.database.lock(key, ttl=int(lease_s * 1000))
+        return lock if lock.acquire(block=wait_s > 0) else None

@@ -1,0 +1,24 @@
+# Redis' documentation of Sentinel: it "does not guarantee that acknowledged writes are retained during failures". The
+# primary grants a lock that its replica does not hear of, and is killed. The replica takes over, and grants it again.
+name: redis-sentinel-failover
+library: redis-sentinel:Trusting
+version: "8.2.1"
+nodes: 3
+time_limit: 32s
+workload:
+  kind: mutex
+  clients: 2
+  keys: 1
+  rate: 10/s
+  lease: 20s
+  hold: 10ms..50ms
+  steps:
+    - {at: 15s, client: 0, do: acquire, key: k1, value: {lease_ms: 20000, wait_ms: 0}, grant: first}
+    - {at: 25s, client: 1, do: acquire, key: k1, value: {lease_ms: 20000, wait_ms: 0}, grant: second}
+    - {at: 26s, client: 1, do: release, key: k1, grant: second}
+    - {at: 27s, client: 0, do: release, key: k1, grant: first}
+nemesis:
+  - {fault: partition, cuts: [[n1, n2], [n2, n1]], at: 13s, for: 16s}
+  - {fault: kill, target: [n1], at: 17s, for: 12s}
+checks: [mutual-exclusion]
+expect: {invalid: [mutual-exclusion]}

@@ -1,0 +1,20 @@
+# walrus' documentation of Lock.acquire: it "will block until the lock becomes free (either by being released or
+# expiring)". A waiter whose ttl is below a second waits for a release without a limit, and sleeps on when the lock
+# expires.
+name: walrus-short-ttl
+library: walrus:Blocking
+version: "0.9.8"
+time_limit: 15s
+workload:
+  kind: mutex
+  clients: 2
+  keys: 1
+  rate: 10/s
+  lease: 3s
+  hold: 10ms..50ms
+  steps:
+    - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: left}
+    - {at: 1s, client: 1, do: acquire, key: k1, value: {lease_ms: 900, wait_ms: 12000}, grant: waits}
+    - {at: 2s, client: 1, do: release, key: k1, grant: waits}
+checks: [mutual-exclusion, available]
+expect: {invalid: [available]}
