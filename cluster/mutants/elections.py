@@ -15,7 +15,7 @@ from cluster.node.raft import Raft, Role
 class VoteNotPersisted(Core):
     class raft_type(Raft):
         def _state_to_save(self) -> HardState:
-            return HardState(self.term, None, self.birth)
+            return HardState(self.term, None, self.instance_id)
 
 
 class TermNotPersisted(Core):
@@ -27,7 +27,7 @@ class TermNotPersisted(Core):
             self._found_term = self.term
 
         def _state_to_save(self) -> HardState:
-            return HardState(self._found_term, self.hard_state.vote, self.birth)
+            return HardState(self._found_term, self.hard_state.vote, self.instance_id)
 
 
 class VotesTwice(Core):
@@ -73,9 +73,9 @@ class NeverStepsDown(Core):
         def _quorum_heard(self) -> bool:
             return True
 
-        def _heard_from(self, sender: str, term: int, round: int, birth: int) -> Progress | None:
+        def _heard_from(self, sender: str, term: int, round: int, instance_id: int) -> Progress | None:
             leads = self.role is Role.LEADER
-            return super()._heard_from(sender, self.term if leads else term, round, birth)
+            return super()._heard_from(sender, self.term if leads else term, round, instance_id)
 
 
 class DeafLeaderStays(Core):

@@ -44,7 +44,7 @@ class DoneBeforeCommit(Core):
     class raft_type(Raft):
         def __init__(self, *parts: Any, **named: Any) -> None:
             super().__init__(*parts, **named)
-            self.birth = 0
+            self.instance_id = 0
 
     class handler_type(RequestHandler):
         def _change(self, caller: Caller, node: str, members: Members, *, gone: bool) -> None:

@@ -5,7 +5,7 @@ majority after it have a node in common. A new server is first a learner: it get
 
 That argument needs nodes that forget nothing. One that was removed, lost everything and was added again has forgotten
 its votes and what it had confirmed, and others may not know yet that it was removed. So it is another node of the same
-name: whoever joins with nothing draws a number, its `birth`, and counts only where the configuration has that number.
+name: one that joins with nothing draws an `instance_id`, and counts only where the configuration has that number.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from cluster.node.message import Message
 
 class Member(Message, frozen=True):
     """`address` is "HOST:PORT" where other nodes find it, unless they were told otherwise; empty: they were told.
-    `birth` is known of voters; 0: it began with the cluster."""
+    `instance_id` is known of voters; 0: it began with the cluster."""
 
     id: str
     address: str
     voter: bool
-    birth: int = 0
+    instance_id: int = 0
 
 
 class Members(Message, frozen=True, dict=True, gc=True):
@@ -44,9 +44,9 @@ class Members(Message, frozen=True, dict=True, gc=True):
     def votes(self, id: str) -> bool:
         return any(member.id == id and member.voter for member in self.all)
 
-    def counts(self, id: str, birth: int) -> bool:
+    def counts(self, id: str, instance_id: int) -> bool:
         """Whether what this very node says counts towards a majority."""
-        return any(member.id == id and member.voter and member.birth == birth for member in self.all)
+        return any(member.id == id and member.voter and member.instance_id == instance_id for member in self.all)
 
     @cached_property
     def voters(self) -> tuple[str, ...]:
@@ -70,8 +70,8 @@ class Members(Message, frozen=True, dict=True, gc=True):
     def with_learner(self, member: Member) -> Members:
         """With `member` as one that learns; one that already votes goes on voting, under the address that is given."""
         known = self.get(member.id)
-        voter, birth = (False, 0) if known is None else (known.voter, known.birth)
-        return self.with_member(Member(member.id, member.address, voter, birth))
+        voter, instance_id = (False, 0) if known is None else (known.voter, known.instance_id)
+        return self.with_member(Member(member.id, member.address, voter, instance_id))
 
     def without(self, id: str) -> Members:
         return Members(tuple(member for member in self.all if member.id != id))

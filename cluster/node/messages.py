@@ -1,6 +1,6 @@
 """What Raft nodes say to each other and keep on disk.
 
-Answers that may count towards a majority carry the node's `birth` (see `cluster.node.members`).
+Answers that may count towards a majority carry the node's `instance_id` (see `cluster.node.members`).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ class HardState(Message, frozen=True):
 
     term: int
     vote: str | None
-    birth: int = 0
+    instance_id: int = 0
 
 
 class Snapshot(Message, frozen=True):
@@ -42,7 +42,7 @@ class VoteReply(Message, frozen=True):
     term: int
     granted: bool
     pre: bool
-    birth: int = 0
+    instance_id: int = 0
 
 
 class Append(Message, frozen=True):
@@ -65,7 +65,7 @@ class AppendReply(Message, frozen=True):
     index: int
     rejected: int
     round: int
-    birth: int = 0
+    instance_id: int = 0
 
 
 class SnapshotChunk(Message, frozen=True):
@@ -86,7 +86,7 @@ class SnapshotReply(Message, frozen=True):
     index: int
     received: int
     round: int
-    birth: int = 0
+    instance_id: int = 0
 
 
 class TimeoutNow(Message, frozen=True):

@@ -47,12 +47,12 @@ class Install:
 @dataclass(slots=True)
 class Progress:
     """`next` is the first entry to send; `match` the last that is known to agree; `round` the newest read round that
-    was answered; `heard` when the follower last answered (ns). `birth` is who it is; None: it has not said yet.
+    was answered; `heard` when the follower last answered (ns). `instance_id` is who it is; None: it has not said yet.
     `replaced`: somebody else answers under its name."""
 
     next: int
     heard: int
-    birth: int | None
+    instance_id: int | None
     replaced: bool = False
     match: int = 0
     probing: bool = True

@@ -68,7 +68,7 @@ class Role(StrEnum):
 
 
 #: Among so many numbers two of one name hardly draw the same.
-BIRTHS = 2**53 - 1
+INSTANCE_IDS = 2**53 - 1
 
 #: Names of their own for what every message asks about: looking into an enumeration takes as long as a call.
 FOLLOWER, CANDIDATE, LEADER = Role
@@ -130,7 +130,7 @@ class Raft:
         self.draw, self.now, self.timing, self._sizes = draw, now, timing, sizes
         self.hard_state = found.hard_state
         self.term = found.hard_state.term
-        self.birth = found.hard_state.birth
+        self.instance_id = found.hard_state.instance_id
         self.snapshot = found.snapshot
         self.log = RaftLog(found.entries, found.base_index, found.base_term)
         self.role = FOLLOWER
@@ -160,8 +160,8 @@ class Raft:
         self._now_box: list[tuple[str, RaftMessage]] = []
         self._after_box: list[tuple[str, RaftMessage]] = []
         if found.empty and not members.all:
-            self.birth = 1 + self.draw(BIRTHS)
-            self._set_hard_state(HardState(0, None, self.birth))
+            self.instance_id = 1 + self.draw(INSTANCE_IDS)
+            self._set_hard_state(HardState(0, None, self.instance_id))
         self._await_election()
 
     # ---- what the driver and the lock service ask
@@ -311,7 +311,7 @@ class Raft:
 
     def _become_follower(self, term: int, leader: str | None) -> None:
         if term > self.term:
-            self._set_hard_state(HardState(term, None, self.birth))
+            self._set_hard_state(HardState(term, None, self.instance_id))
         if self.role is not FOLLOWER or leader is not None:
             self._await_election()
         self.role = FOLLOWER
@@ -324,7 +324,7 @@ class Raft:
         self._pre, self._votes = pre, set()
         self._await_election()
         if not pre:
-            self._set_hard_state(HardState(self.term + 1, self.id, self.birth))
+            self._set_hard_state(HardState(self.term + 1, self.id, self.instance_id))
         request = VoteRequest(self.term + pre, self.log.last_index, self.log.last_term, pre, transfer)
         self._after_box.extend((voter, request) for voter in self.members.voters if voter != self.id)
         if pre:
@@ -357,10 +357,10 @@ class Raft:
             self._become_follower(request.term, None)
         granted = self._may_vote_for(sender, request)
         if granted and not request.pre:
-            self._set_hard_state(HardState(self.term, sender, self.birth))
+            self._set_hard_state(HardState(self.term, sender, self.instance_id))
             self._await_election()
         self._after_box.append(
-            (sender, VoteReply(request.term if granted else self.term, granted, request.pre, self.birth)),
+            (sender, VoteReply(request.term if granted else self.term, granted, request.pre, self.instance_id)),
         )
 
     def _may_vote_for(self, sender: str, request: VoteRequest) -> bool:
@@ -377,7 +377,7 @@ class Raft:
             return
         expected = self.term + self._pre
         granted = reply.granted and reply.pre == self._pre and reply.term == expected
-        if self.role is CANDIDATE and granted and self.members.counts(sender, reply.birth):
+        if self.role is CANDIDATE and granted and self.members.counts(sender, reply.instance_id):
             self._count_vote(sender)
 
     def _hears_leader(self) -> bool:
@@ -421,7 +421,9 @@ class Raft:
         self._heard_leader = self.now
 
     def _answer_append(self, leader: str, append: Append, *, ok: bool, index: int) -> None:
-        self._after_box.append((leader, AppendReply(self.term, ok, index, append.prev_index, append.round, self.birth)))
+        self._after_box.append(
+            (leader, AppendReply(self.term, ok, index, append.prev_index, append.round, self.instance_id))
+        )
 
     def _agrees_with(self, append: Append) -> bool:
         """What lies before the base is in a snapshot, so it was committed, so every leader has it."""
@@ -477,13 +479,13 @@ class Raft:
         return bool(appends)
 
     def _on_append_reply(self, sender: str, reply: AppendReply) -> None:
-        peer = self._heard_from(sender, reply.term, reply.round, reply.birth)
+        peer = self._heard_from(sender, reply.term, reply.round, reply.instance_id)
         if peer is not None and peer.on_append_reply(reply):
             if peer.match > self.commit:
                 self._advance_commit()
             self._try_transfer()
 
-    def _heard_from(self, sender: str, term: int, round: int, birth: int) -> Progress | None:
+    def _heard_from(self, sender: str, term: int, round: int, instance_id: int) -> Progress | None:
         """The follower that answered this leader, in this term; None when this is no such answer, or one of somebody
         who only bears its name."""
         if term > self.term:
@@ -491,11 +493,11 @@ class Raft:
         peer = self.peers.get(sender)
         if self.role is not LEADER or term < self.term or peer is None:
             return None
-        if birth != peer.birth:
+        if instance_id != peer.instance_id:
             if self.members.votes(sender):
                 peer.replaced = True
                 return None
-            peer = self.peers[sender] = Progress(self.log.last_index + 1, self.now, birth)
+            peer = self.peers[sender] = Progress(self.log.last_index + 1, self.now, instance_id)
         peer.heard, peer.replaced = self.now, False  # what was said before may have come late
         if round > peer.round:
             peer.round = round
@@ -525,7 +527,7 @@ class Raft:
 
     def _on_snapshot_chunk(self, sender: str, chunk: SnapshotChunk) -> None:
         if chunk.term < self.term:
-            self._after_box.append((sender, SnapshotReply(self.term, chunk.index, 0, chunk.round, self.birth)))
+            self._after_box.append((sender, SnapshotReply(self.term, chunk.index, 0, chunk.round, self.instance_id)))
             return
         self._follow(sender, chunk.term)
         if chunk.index <= self.commit:
@@ -541,7 +543,7 @@ class Raft:
         self._answer_chunk(sender, chunk, received)
 
     def _answer_chunk(self, leader: str, chunk: SnapshotChunk, received: int) -> None:
-        self._after_box.append((leader, SnapshotReply(self.term, chunk.index, received, chunk.round, self.birth)))
+        self._after_box.append((leader, SnapshotReply(self.term, chunk.index, received, chunk.round, self.instance_id)))
 
     def _install(self, snapshot: Snapshot) -> None:
         """Replace the state by `snapshot`; keep of the log only what is known to follow it (5.3)."""
@@ -557,7 +559,7 @@ class Raft:
         self._unsaved.whole_log()
 
     def _on_snapshot_reply(self, sender: str, reply: SnapshotReply) -> None:
-        peer = self._heard_from(sender, reply.term, reply.round, reply.birth)
+        peer = self._heard_from(sender, reply.term, reply.round, reply.instance_id)
         if peer is not None and peer.on_snapshot_reply(reply):
             self._on_progress()
 
@@ -567,7 +569,7 @@ class Raft:
         """Follow exactly the members of the configuration that holds."""
         self.peers = {
             member.id: self.peers.get(member.id)
-            or Progress(self.log.last_index + 1, self.now, member.birth if member.voter else None)
+            or Progress(self.log.last_index + 1, self.now, member.instance_id if member.voter else None)
             for member in self.members.all
             if member.id != self.id
         }
@@ -578,19 +580,21 @@ class Raft:
         return not self._votes_itself() and not self.changing
 
     def _votes_itself(self) -> bool:
-        return self.members.counts(self.id, self.birth)
+        return self.members.counts(self.id, self.instance_id)
 
     def _may_be_needed(self) -> bool:
         """Until its removal is known to be committed, a node may be the only one that can win (4.2.2)."""
-        return self.changing and self._configurations.at(self.commit).counts(self.id, self.birth)
+        return self.changing and self._configurations.at(self.commit).counts(self.id, self.instance_id)
 
     def _promote_learners(self) -> None:
         for member in self.members.all:
             peer = self.peers.get(member.id)
-            if member.voter or peer is None or peer.birth is None:
+            if member.voter or peer is None or peer.instance_id is None:
                 continue
             if peer.match >= max(self.commit, self.term_start):
-                self.propose_members(self.members.with_member(Member(member.id, member.address, True, peer.birth)))
+                self.propose_members(
+                    self.members.with_member(Member(member.id, member.address, True, peer.instance_id))
+                )
                 return
 
     def _try_transfer(self) -> None:

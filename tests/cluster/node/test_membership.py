@@ -102,7 +102,7 @@ def test_a_voter_that_lost_everything_has_to_be_removed_before_it_is_added() -> 
     assert admin.add(lost)[0] == "ok"
     assert members(net) == ("n1", "n2", "n3")
     raft = net.await_leader().core.raft  # type: ignore[union-attr]
-    raft.receive(net.now, lost, AppendReply(raft.term, True, 1, 0, 0, birth=0))
+    raft.receive(net.now, lost, AppendReply(raft.term, True, 1, 0, 0, instance_id=0))
     net.run_for(500)
     assert admin.add(lost)[0] == "ok", "a late answer of the one before says nothing of this one"
 
