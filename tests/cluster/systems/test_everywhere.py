@@ -95,13 +95,20 @@ async def runs_already(place: Place, folder: Path) -> None:
     await existing.start()
     try:
         await serve(existing, nodes)
-        assert await place.system.ready(existing.client_address(nodes[0]), PATIENCE_S)
+        await serves_clients(existing, nodes[0])
         await existing.cut_clients(nodes)
         assert not await place.system.ready(existing.client_address(nodes[0]), 0.5)
         await existing.cut_clients([])
-        assert await place.system.ready(existing.client_address(nodes[0]), PATIENCE_S)
+        await serves_clients(existing, nodes[0])
     finally:
         await existing.close()
+
+
+async def serves_clients(place: ExistingPlace, node: str) -> None:
+    """A cluster that elects anew, as one does on a busy machine, answers with an error meanwhile."""
+    async with asyncio.timeout(PATIENCE_S):
+        while not await place.system.ready(place.client_address(node), PATIENCE_S):
+            await asyncio.sleep(0.1)
 
 
 async def outlives_a_cut(place: Place, *, led: bool) -> None:
