@@ -2,6 +2,9 @@
 
 Raft expects messages to be lost now and then, so nothing is kept for a peer that can't be reached, or that doesn't
 read as fast as this node writes: such messages are dropped, and the leader finds out from the answers.
+
+A client's request is forwarded only once, though, and a node may hear of a leader before its own connection to it is
+there. So a peer counts as out of reach only when an attempt to connect has failed that began after the message came.
 """
 
 from __future__ import annotations
@@ -21,6 +24,8 @@ log = logging.getLogger("lockd")
 
 #: What may wait in the process for a peer that doesn't read. Beyond it new messages are dropped.
 UNSENT_BYTES_MAX = 4 << 20
+#: How many messages may wait for the next attempt to connect.
+WAITING_MAX = 256
 
 RECONNECT_S_MIN = 0.02
 RECONNECT_S_MAX = 0.5
@@ -89,6 +94,7 @@ class PeerLink:
         self._peer, self._host, self._port = peer, host, port
         self._lost = lost
         self._connection: Outbound | None = None
+        self._waiting: list[PeerMessage] = []
         self._refusal_logged: str | None = None
         self._task = asyncio.create_task(self._keep_connected(), name=f"link to {peer}")
 
@@ -99,7 +105,9 @@ class PeerLink:
     def send(self, messages: Sequence[PeerMessage]) -> None:
         """Send them, in order, in as few packets as they take."""
         connection = self._connection
-        if connection is not None and connection.keeps_up():
+        if connection is None:
+            self._waiting += messages[: WAITING_MAX - len(self._waiting)]
+        elif connection.keeps_up():
             connection.send(messages)
 
     async def close(self) -> None:
@@ -112,15 +120,18 @@ class PeerLink:
         loop = asyncio.get_running_loop()
         pause = RECONNECT_S_MIN
         while True:
+            tried_for = len(self._waiting)
             try:
                 async with asyncio.timeout(CONNECT_S_MAX):
                     _, connection = await loop.create_connection(lambda: Outbound(self._secret), self._host, self._port)
             except OSError:
+                del self._waiting[:tried_for]
                 await asyncio.sleep(pause)
                 pause = min(2 * pause, RECONNECT_S_MAX)
                 continue
             log.info("peer=%s event=connected", self._peer)
-            connection.send([self._hello])
+            connection.send([self._hello, *self._waiting])
+            self._waiting.clear()
             self._connection = connection
             connected_at = loop.time()
             if self._secret is not None:
