@@ -21,6 +21,8 @@ from nemesis.targets import Leader, ask_node
 
 #: A leader that lasted less than this may go unseen; asking more often would be load of its own.
 INTERVAL_S = 0.2
+#: A library's only server has no leaders to tell of, and the questions would be most of its work.
+LONE_INTERVAL_S = 1.0
 TIMEOUT_S = 0.5
 
 #: Often enough to plot; a fault is shown to have taken effect by readings of its own.
@@ -85,7 +87,8 @@ def _ms(ns: int) -> float:
 class Monitor:
     """`await run()` until it is cancelled; then `record_counters()`."""
 
-    def __init__(self, place: Place, *, record: Recorder) -> None:
+    def __init__(self, place: Place, *, record: Recorder, interval_s: float = INTERVAL_S) -> None:
+        self._interval_s = interval_s
         self._place = place
         self._record = record
         self._leaders: list[Leader] = []
@@ -139,14 +142,14 @@ class Monitor:
         while True:
             for node in self._place.nodes:
                 self._note(node, place.seen(node), round(time() * 1e9))
-            await asyncio.sleep(INTERVAL_S)
+            await asyncio.sleep(self._interval_s)
 
     async def _watch(self, node: str) -> None:
         loop = asyncio.get_running_loop()
         while True:
             started = loop.time()
             await self._ask(node)
-            await asyncio.sleep(max(0.0, started + INTERVAL_S - loop.time()))
+            await asyncio.sleep(max(0.0, started + self._interval_s - loop.time()))
 
     async def _sample_clocks(self) -> None:
         while True:

@@ -36,7 +36,7 @@ from nemesis.faults.clients import ClientPauses
 from nemesis.faults.clocks import ClockBound
 from nemesis.faults.replies import LostReplies
 from nemesis.ledger import Ledger
-from nemesis.monitor import Monitor
+from nemesis.monitor import INTERVAL_S, LONE_INTERVAL_S, Monitor
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
 from workloads import kinds
@@ -92,7 +92,8 @@ class Recording:
             ],
             clock_bound=ClockBound(scenario.clock_error, scenario.workload.lease_ms * NS_PER_MS),
         )
-        self._monitor = Monitor(place, record=record)
+        lone = service.library is not None and len(place.nodes) == 1
+        self._monitor = Monitor(place, record=record, interval_s=LONE_INTERVAL_S if lone else INTERVAL_S)
         self._problems: list[str] = []
         self._lost = asyncio.Event()
         #: The nodes that served when the faults were healed.
