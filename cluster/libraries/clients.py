@@ -241,6 +241,10 @@ class LibraryClient:
             answer = await self._process.ask(limit_s, call, **more)
         except ClientGone as gone:
             return Outcome("info", error=str(gone))
+        except asyncio.CancelledError:
+            # The library is still in that call. The next one would wait behind it, and be blamed for the time.
+            self._process.doomed = True
+            raise
         finally:
             self._busy = False
         if "raised" not in answer:

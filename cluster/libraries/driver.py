@@ -183,6 +183,8 @@ class Channel:
         while True:
             try:
                 while b"\n" not in self.pending:
+                    # An interrupt by another thread is raised when this wait ends, and would take the call with it.
+                    self.socket.recv(1, socket.MSG_PEEK)
                     piece = self.socket.recv(65536)
                     if not piece:
                         return

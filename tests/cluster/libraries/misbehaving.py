@@ -1,5 +1,6 @@
 """An adapter whose keys say what it does: a library that does to its process whatever a library can."""
 
+import _thread
 import os
 import signal
 import subprocess
@@ -48,6 +49,19 @@ class Misbehaving:
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             signal.signal(number, signal.SIG_IGN)
         time.sleep(3600)
+
+    def interrupts(self):
+        """When the main thread waits for its next call, as portalocker tells of a lost lock."""
+
+        def interrupt():
+            while sys._current_frames()[threading.main_thread().ident].f_code.co_name != "calls":
+                time.sleep(0.01)
+            _thread.interrupt_main()
+            (self.home / "interrupted").touch()
+
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        sys.setswitchinterval(60)  # the main thread gives way where it waits, and nowhere else
+        threading.Thread(target=interrupt).start()
 
     def prints(self):
         print('{"id": 1, "ok": {}}')

@@ -98,6 +98,24 @@ async def test_a_client_that_is_closed_in_a_call_is_gone(clients: LibraryClients
     assert (await call).type == "info"
 
 
+async def test_no_call_waits_behind_one_that_was_given_up(clients: LibraryClients) -> None:
+    client = await connect(clients)
+    call = asyncio.create_task(client.acquire("hangs", 1000, 0))
+    await asyncio.sleep(0)
+    call.cancel()
+    await asyncio.wait({call})
+    assert client.gone
+    await client.close()
+    assert (await (await connect(clients)).acquire("behaves", 1000, 0)).type == "ok"
+
+
+async def test_an_interrupt_between_two_calls_loses_neither(clients: LibraryClients, tmp_path: Path) -> None:
+    client = await connect(clients)
+    assert (await client.acquire("interrupts", 1000, 0)).type == "ok"
+    await eventually((tmp_path / "interrupted").exists, "the interrupt")
+    assert (await client.acquire("behaves", 1000, 0)).type == "ok"
+
+
 async def test_a_client_that_is_closed_late_leaves_the_next_one_alone(clients: LibraryClients) -> None:
     """The process is the same."""
     client = await connect(clients)
