@@ -16,7 +16,7 @@ from checker.history import Event
 from tests.checker import exhaustive, script
 from tests.checker.compare import history_of, timed_history_of
 from tests.checker.scripts import SCRIPTS
-from tests.checker.test_together import TOGETHER
+from tests.checker.together import TOGETHER
 
 FOLDER = Path(__file__).parent / "golden"
 RANDOM = 40

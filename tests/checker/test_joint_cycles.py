@@ -22,7 +22,7 @@ from checker.verifier.counting import Lock, count
 from checker.verifier.cycles import NEVER, Point, Reach, Step, Wrong
 from tests.checker import exhaustive, generate, script
 from tests.checker.compare import history_of
-from tests.checker.test_together import TOGETHER
+from tests.checker.together import TOGETHER
 
 SAMPLE = 1000
 FITTING = 20

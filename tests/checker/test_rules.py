@@ -14,7 +14,7 @@ from checker.search import rules
 from checker.search.calls import OPEN, Call
 from checker.search.models import create
 from checker.search.rules import Contradiction
-from tests.checker.test_search import try_everything
+from tests.checker.all_orders import try_everything
 
 PER_MODEL = 800
 

@@ -15,6 +15,7 @@ from checker.search import wgl
 from checker.search.calls import OPEN, Call
 from checker.search.models import Model, ModelError, create
 from checker.search.windows import refuse
+from tests.checker.all_orders import try_everything
 from tests.patience import PATIENCE_S
 
 #: For each model, what a random history of it is made of: (function, values to choose from, results to choose from).
@@ -77,30 +78,6 @@ def _plausible(rng: random.Random, name: str) -> list[tuple[str, list[Any], list
     """Now and then only some of the functions, so that more histories fit."""
     vocabulary = VOCABULARY[name]
     return rng.sample(vocabulary, rng.randint(1, len(vocabulary))) if rng.random() < 0.3 else None
-
-
-def try_everything(calls: Sequence[Call], model: Model) -> bool:
-    """Event by event, with all configurations that can be reached; no order of trying, no memory, no short cuts."""
-    steps = sorted(
-        [(call.start, True, i) for i, call in enumerate(calls)]
-        + [(c.end, False, i) for i, c in enumerate(calls) if c.end < OPEN]
-    )
-    reached: set[tuple[Any, frozenset[int]]] = {(model.initial, frozenset())}
-    for _, starts, number in steps:
-        if starts:
-            reached = {(state, waiting | {number}) for state, waiting in reached}
-        else:
-            reached = {(state, waiting) for state, waiting in reached if number not in waiting}
-        frontier = list(reached)
-        while frontier:
-            state, waiting = frontier.pop()
-            for one in waiting:
-                for after in model.step(state, calls[one]):
-                    configuration = (after, waiting - {one})
-                    if configuration not in reached:
-                        reached.add(configuration)
-                        frontier.append(configuration)
-    return bool(reached)
 
 
 @pytest.mark.parametrize("name", search.MODELS)

@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from tests.fencepost.test_cli import fencepost
+from tests.fencepost.typed import fencepost
 
 CALM = """
 place: sim

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import io
 import json
 import os
@@ -12,43 +11,17 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-import msgspec
 import pytest
 from rich.console import Console
 
-from checker.history import Event
-from fencepost import cli, commands
 from fencepost.runs import analysis, runner
 from fencepost.store import folders
 from fencepost.store.run_folder import RunFolder
 from tests.fencepost.synthetic import chaos
+from tests.fencepost.typed import ROOT, TINY, fencepost, written
 from tests.patience import PATIENCE_S
 
-ROOT = Path(__file__).parents[2]
-
-TINY = """
-name: x
-place: sim
-nodes: 1
-time_limit: 2s
-workload: {kind: mutex, clients: 1, keys: 1, rate: 5/s, lease: 500ms, hold: 5ms..20ms, timeout: 500ms}
-"""
-
 KEYS = {"verdict", "claims", "operations", "coverage", "seconds"}
-
-
-def fencepost(*arguments: str | Path, cwd: Path = Path()) -> subprocess.CompletedProcess[str]:
-    """The commands in this process: to start another one takes longer than most of them do. Not `cli.main`, which sees
-    to it that its process ends."""
-    argv, stdout, stderr = ["fencepost", *map(str, arguments)], io.StringIO(), io.StringIO()
-    with (
-        mock.patch.object(sys, "argv", argv),
-        contextlib.chdir(cwd),
-        contextlib.redirect_stdout(stdout),
-        contextlib.redirect_stderr(stderr),
-    ):
-        code = cli._exit_code(commands.app)
-    return subprocess.CompletedProcess(argv, code, stdout.getvalue(), stderr.getvalue())
 
 
 def started(*arguments: str | Path, cwd: Path | None = None) -> subprocess.CompletedProcess[str]:
@@ -57,11 +30,6 @@ def started(*arguments: str | Path, cwd: Path | None = None) -> subprocess.Compl
     result = subprocess.run(command, capture_output=True, text=True, cwd=cwd, timeout=PATIENCE_S, check=False)
     assert "Traceback" not in result.stderr + result.stdout
     return result
-
-
-def written(path: Path, events: list[Event]) -> Path:
-    path.write_bytes(b"".join(msgspec.json.encode(event) + b"\n" for event in events))
-    return path
 
 
 @pytest.fixture(scope="module")

@@ -12,7 +12,7 @@ import pytest
 
 from fencepost.search import simulation
 from fencepost.terminal import quoted
-from tests.fencepost.test_cli import fencepost
+from tests.fencepost.typed import fencepost
 from tests.patience import PATIENCE_S
 
 SHORT = """

@@ -14,8 +14,8 @@ import pytest
 
 from cluster.places.docker import engine as docker_engine
 from nemesis.ledger import unfinished
-from tests.fencepost.test_every_fault import told
-from tests.fencepost.test_runs import finish, start
+from tests.fencepost.started import finish, start
+from tests.fencepost.traces import told
 from tests.own_engine import OwnEngine, own_engine
 from tests.patience import until
 

@@ -21,7 +21,7 @@ from fencepost import scenario as scenarios
 from fencepost.exits import Exit
 from fencepost.search import engines, fuzz
 from fencepost.search.fuzz import Ran, Tally
-from tests.fencepost.test_cli import fencepost
+from tests.fencepost.typed import fencepost
 from tests.patience import PATIENCE_S
 
 FOLDER = Path(__file__).parents[2] / "workloads" / "scenarios"

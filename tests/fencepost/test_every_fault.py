@@ -7,21 +7,17 @@ import asyncio
 import contextlib
 import itertools
 import json
-import os
-import subprocess
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 import yaml
 
 from checker.history import HistoryWriter
 from cluster import places
-from cluster.places import leftovers
 from cluster.places.base import CutsClients, Place, usable
 from cluster.places.processes import vdso
 from cluster.readiness import await_ready
@@ -37,7 +33,8 @@ from nemesis.ledger import unfinished
 from nemesis.spec import FaultSpec
 from nemesis.targets import find_leader
 from tests.docker_engine import engine
-from tests.fencepost.test_runs import finish, nodes_of, start
+from tests.fencepost.started import finish, start
+from tests.fencepost.traces import left, told
 from tests.nemesis.arena import Arena
 from tests.nemesis.each_kind import ALONE, TOGETHER, kind
 from tests.patience import PATIENCE_S, until
@@ -118,13 +115,6 @@ def possible(faults: Sequence[str], place: str) -> list[str]:
         if (need := needs(options["fault"], options)) is None or need in able:
             found.append(line)
     return found
-
-
-def told(folder: Path) -> list[dict[str, Any]]:
-    """What the nemesis did, in order; of a run that goes on, up to the last whole line."""
-    text = (folder / "history.jsonl").read_text() if (folder / "history.jsonl").exists() else ""
-    events = [json.loads(line) for line in text[: text.rfind("\n") + 1].splitlines()]
-    return [event["value"] for event in events if event["process"] == "nemesis" and "action" in event["value"]]
 
 
 def test_no_kind_and_no_place_is_left_out() -> None:
@@ -222,24 +212,6 @@ async def clients_of(loaded: Scenario, place: Place, folder: Path) -> AsyncItera
 
 def _doubtful(evidence: str) -> bool:
     return any(words in evidence for words in ("not shown", "no probe passed", "undone, but", "no client reached"))
-
-
-def left(folder: Path) -> list[str]:
-    """What there is outside of a run's folder that names it: processes, containers, networks, mounts, rules, groups."""
-    found, without_docker = leftovers.find()
-    assert without_docker is None or not os.environ.get("CI")
-    things = [leftover.what for leftover in found if leftover.folder == folder]
-    things += [f"process {process.pid}" for process in nodes_of(folder)]
-    things += [line for line in Path("/proc/self/mountinfo").read_text().splitlines() if str(folder) in line]
-    things += [str(path) for path in Path("/sys/fs/cgroup").glob("**/*fencepost*") if folder.name in path.name]
-    for command in (["nft", "list", "ruleset"], ["iptables-save"], ["ip", "link"], ["ip", "netns"]):
-        try:
-            output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-        except FileNotFoundError:
-            continue
-        # Docker's own rules and bridges have numbers for names; rules of ours say so.
-        things += [line for line in output.splitlines() if "fencepost" in line.lower()]
-    return things
 
 
 def killed_in_the_middle(tmp_path: Path, place: str, more: str, nodes: int, faults: Sequence[str]) -> None:

@@ -12,7 +12,7 @@ from fencepost.exits import UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
 from fencepost.runs import evidence
-from tests.fencepost.test_cli import fencepost
+from tests.fencepost.typed import fencepost
 
 GRANT = '{"index":1,"term":2,"command":["Grant","a",500],"result":["Granted",1],"at":1500}\n'
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fencepost.test_runs import finish, start
+from tests.fencepost.started import finish, start
 from tests.patience import until
 
 BROKEN = """

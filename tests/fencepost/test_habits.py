@@ -15,8 +15,8 @@ import yaml
 
 from fencepost.scenario import shipped
 from fencepost.scenario.schema import schema
-from tests.fencepost.test_cli import ROOT, TINY, fencepost
 from tests.fencepost.test_start import ran
+from tests.fencepost.typed import ROOT, TINY, fencepost
 
 
 @pytest.fixture

@@ -22,7 +22,7 @@ from checker.verdict import CitedOperation, ClaimResult, Finding, Results, Verdi
 from fencepost import cli, commands
 from fencepost.histories import check as checking
 from tests.checker import script
-from tests.checker.test_formats import HAZELCAST, JEPSEN_LOG
+from tests.checker.foreign import HAZELCAST, JEPSEN_LOG
 
 GOOD = "1 acquire a\n1 ok 1\n2 acquire a\n2 fail held\n1 release a 1\n1 ok"
 BAD = "1 acquire a\n1 ok 1\n2 acquire a\n2 ok 1"

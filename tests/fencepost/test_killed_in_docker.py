@@ -12,7 +12,7 @@ import pytest
 
 from cluster.places import leftovers
 from tests.docker_engine import engine
-from tests.fencepost.test_runs import history_has, start
+from tests.fencepost.started import history_has, start
 from tests.patience import PATIENCE_S, until
 
 pytestmark = pytest.mark.containers

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from fencepost.scenario import ScenarioError, adapters, load
-from tests.patience import PATIENCE_S
+from tests.fencepost.typed_apart import fencepost
 
 FIELD = adapters.SHIPPED.parent
 
@@ -35,12 +33,6 @@ library: {}
 time_limit: 5s
 workload: {{kind: worker, clients: 2, keys: 1, rate: 10/s, lease: 1s, hold: 10ms}}
 """
-
-
-def fencepost(*words: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-c", "from fencepost.cli import main; main()", *map(str, words)]
-    # Packages may have to be installed first.
-    return subprocess.run(command, capture_output=True, text=True, cwd=cwd, timeout=5 * PATIENCE_S, check=False)
 
 
 def written(folder: Path, library: str, adapter: str = ADAPTER) -> Path:

@@ -9,7 +9,7 @@ import checker
 from checker.history import NEMESIS, paused_collector
 from fencepost.report import About, render
 from tests.fencepost.synthetic import chaos
-from tests.fencepost.test_story import two_holders
+from tests.fencepost.violations import two_holders
 from tests.patience import until
 
 CLAIMS = ("linearizable", "mutual-exclusion", "fencing")

@@ -11,7 +11,7 @@ import docker
 import pytest
 
 from tests import ordinary_user
-from tests.fencepost.test_remapped_users import SCENARIO
+from tests.fencepost.other_engines import SCENARIO
 from tests.needed import needs
 from tests.rootless_engine import missing, rootless_engine
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.fencepost.test_libraries import fencepost
+from tests.fencepost.typed_apart import fencepost
 
 SCENARIO = """
 library: {}

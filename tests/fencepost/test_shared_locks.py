@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from fencepost.scenario import ScenarioError, load
-from tests.fencepost.test_libraries import fencepost
+from tests.fencepost.typed_apart import fencepost
 
 ADAPTERS = Path(__file__).with_name("shared_locks.py")
 SCENARIO = """

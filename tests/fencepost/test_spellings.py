@@ -11,8 +11,8 @@ import pytest
 
 from fencepost import scenario
 from fencepost.scenario import Scenario, ScenarioError, hosts_file, suite_file
-from tests.fencepost.test_cli import fencepost
-from tests.fencepost.test_story import two_holders
+from tests.fencepost.typed import fencepost
+from tests.fencepost.violations import two_holders
 
 PLAIN = """\
 name: mine

@@ -13,8 +13,8 @@ import yaml
 
 from cluster.places.ssh import resources
 from tests import ssh_hosts
-from tests.fencepost.test_docker_runs import LASTING, actions, shortened
-from tests.fencepost.test_runs import ROOT, finish, history_has, start
+from tests.fencepost.remote_runs import LASTING, actions, shortened
+from tests.fencepost.started import ROOT, finish, history_has, start
 from tests.patience import until
 from tests.ssh_hosts import Lab
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from fencepost import start
-from tests.fencepost.test_cli import TINY
+from tests.fencepost.typed import TINY
 from tests.patience import PATIENCE_S
 
 ROOT = Path(__file__).parents[2]

@@ -23,7 +23,7 @@ from fencepost.suites import junit, night, suite, trust
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
 from tests.fencepost.outcomes import outcome, results
-from tests.fencepost.test_cli import fencepost
+from tests.fencepost.typed import fencepost
 
 VALID = outcome(results())
 VIOLATED = outcome(results(Verdict.INVALID))

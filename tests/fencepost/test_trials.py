@@ -16,7 +16,7 @@ from fencepost.scenario import Expectation, Scenario
 from fencepost.search.shrink import NothingToShrink, Shrinker
 from fencepost.search.simulation import Simulated, simulate
 from fencepost.search.trials import SAMPLE, Trials, rate_at_least, repeats_for
-from tests.fencepost.test_runs import finish, start
+from tests.fencepost.started import finish, start
 from tests.patience import PATIENCE_S
 
 TWICE = """

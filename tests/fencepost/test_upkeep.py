@@ -14,7 +14,7 @@ from cluster.places.ownership import Harness
 from fencepost.exits import Exit, UserError
 from fencepost.maintenance import cleanup as upkeep
 from nemesis.ledger import Entry, Ledger, unfinished
-from tests.fencepost.test_runs import SHORT, finish, history_has, nodes_of, start
+from tests.fencepost.started import SHORT, finish, history_has, nodes_of, start
 from tests.patience import until
 
 DEAD = Harness(Harness.this().machine, Harness.this().pid, "1.0")

@@ -16,7 +16,7 @@ from cluster.places.ownership import Harness
 from fencepost.findings import folder
 from fencepost.runs.outcome import Status
 from fencepost.suites.suite import Entry
-from tests.fencepost.test_story import two_holders
+from tests.fencepost.violations import two_holders
 from tests.patience import PATIENCE_S, until
 
 HOSTILE = "<script>document.title='taken'</script>"

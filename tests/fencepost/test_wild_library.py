@@ -5,7 +5,7 @@ from pathlib import Path
 
 import psutil
 
-from tests.fencepost.test_libraries import fencepost
+from tests.fencepost.typed_apart import fencepost
 
 ADAPTER = Path(__file__).with_name("wild_library.py")
 SCENARIO = """

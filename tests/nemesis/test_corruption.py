@@ -9,7 +9,7 @@ from cluster.systems.base import Feature
 from nemesis.spec import validate
 from tests.cluster.standin import Standin
 from tests.nemesis.arena import LIMIT_NS, fault
-from tests.nemesis.test_faults_on_lockd import NODES, one_after_the_other, under_load
+from tests.nemesis.loaded import NODES, one_after_the_other, under_load
 
 
 async def test_garbage_is_refused_and_nodes_go_on(tmp_path: Path) -> None:

@@ -11,7 +11,7 @@ import pytest
 from fencepost.scenario import Scenario, load
 from fencepost.search.simulation import simulate
 from tests.docs.markdown import DOCS, ROOT, table
-from tests.fencepost.test_runs import finish, start
+from tests.fencepost.started import finish, start
 
 STORIES = sorted((ROOT / "workloads" / "stories").glob("*.yaml"))
 EACH = pytest.mark.parametrize("path", STORIES, ids=lambda path: path.stem)

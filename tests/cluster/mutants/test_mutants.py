@@ -14,10 +14,10 @@ from cluster.node.core import Core
 from cluster.node.members import Members
 from cluster.node.messages import VoteReply, VoteRequest
 from cluster.node.raft import Persistent, Raft, Timing
+from tests.cluster.node.random_runs import SAFETY, run
+from tests.cluster.node.scripted import Script, followers
+from tests.cluster.node.scripted import cluster as elected
 from tests.cluster.node.simulated import SimulatedCluster
-from tests.cluster.node.test_core import Script, followers
-from tests.cluster.node.test_core import cluster as elected
-from tests.cluster.node.test_random_runs import SAFETY, run
 
 
 def violated(net: SimulatedCluster) -> set[str]:

@@ -20,8 +20,8 @@ from cluster.node.raft import Persistent, Raft, Role, Timing
 from cluster.node.raftlog import Entry
 from cluster.node.snapshots import pack_state
 from cluster.node.storage import Base, Contents
+from tests.cluster.node.scripted import Script, followers
 from tests.cluster.node.simulated import SimulatedCluster
-from tests.cluster.node.test_core import Script, followers
 from tests.patience import HOUR_MS
 
 

@@ -8,8 +8,8 @@ from cluster.node.messages import Append, AppendReply, HardState, TimeoutNow, Vo
 from cluster.node.protocol import AddMember, MoveLeadership, Refused, RemoveMember
 from cluster.node.raft import Persistent, Raft, Role, Timing
 from cluster.node.raftlog import Entry
+from tests.cluster.node.scripted import Script, cluster, followers
 from tests.cluster.node.simulated import SimulatedCluster, SimulatedNode
-from tests.cluster.node.test_core import Script, cluster, followers
 
 VOTERS = Members.of_voters({"n1": "", "n2": "", "n3": ""})
 

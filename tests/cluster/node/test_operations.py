@@ -19,8 +19,8 @@ from cluster.node.client import Reply, connect
 from cluster.node.protocol import Ping
 from cluster.node.server import Server
 from cluster.node.wire import REQUEST_BYTES_MAX, frame
-from tests.cluster.node.test_core import Script, cluster
-from tests.cluster.node.test_server import LOCKD, RealCluster, lockd
+from tests.cluster.node.real import LOCKD, RealCluster, lockd
+from tests.cluster.node.scripted import Script, cluster
 from tests.fuzz.targets import FakeTransport, QuietServer
 from tests.patience import HOUR_MS, PATIENCE_S
 from tests.ports import free_ports

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from cluster.node.client import Client, Reply
-from tests.cluster.node.test_server import RealCluster
+from tests.cluster.node.real import RealCluster
 from tests.patience import HOUR_MS, PATIENCE_S
 
 CLIENTS = 30

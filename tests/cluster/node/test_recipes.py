@@ -6,8 +6,8 @@ import pytest
 
 import checker
 from cluster.node.commands import Expired, Grant
+from tests.cluster.node.scripted import Script, cluster, commands, followers
 from tests.cluster.node.simulated import SimulatedClient, SimulatedCluster
-from tests.cluster.node.test_core import Script, cluster, commands, followers
 
 SAFETY = ("linearizable", "mutual-exclusion", "fencing")
 

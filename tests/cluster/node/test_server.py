@@ -7,96 +7,20 @@ import json
 import os
 import signal
 import socket
-import subprocess
-import sys
 import time
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from cluster.node.client import Client, Reply, connect
+from cluster.node.client import Client, Reply
 from cluster.node.clock import Setting
 from cluster.node.messages import Append
 from cluster.node.protocol import Acquire, Hello, Ping, Pong, spoken_in
 from cluster.node.wire import FrameReader, frame
+from tests.cluster.node.real import RealCluster, lockd
 from tests.patience import HOUR_MS, PATIENCE_S
-from tests.ports import free_ports
-
-LOCKD = [sys.executable, "-m", "cluster.node"]
-
-
-class RealCluster:
-    def __init__(self, folder: Path, size: int, extra: Sequence[str] = (), secret: bytes | None = None) -> None:
-        self.folder, self.extra, self.secret = folder, extra, secret
-        self.ports = dict(zip((f"n{i}" for i in range(1, size + 1)), free_ports(size), strict=True))
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
-        for node in self.ports:
-            self.start(node)
-
-    def argv(self, node: str) -> list[str]:
-        peers = [f"--peer={other}=127.0.0.1:{port}" for other, port in self.ports.items() if other != node]
-        listen = f"127.0.0.1:{self.ports[node]}"
-        return [
-            *LOCKD,
-            "serve",
-            "--id",
-            node,
-            "--listen",
-            listen,
-            "--data",
-            str(self.folder / node),
-            *peers,
-            *(self.extra or ["--insecure"]),
-        ]
-
-    def join(self, node: str) -> None:
-        """Start one more node, which waits to be added."""
-        [self.ports[node]] = free_ports(1)
-        with (self.folder / f"{node}.log").open("ab") as log:
-            self.processes[node] = subprocess.Popen([*self.argv(node), "--join"], stderr=log)
-
-    def start(self, node: str) -> None:
-        with (self.folder / f"{node}.log").open("ab") as log:
-            self.processes[node] = subprocess.Popen(self.argv(node), stderr=log)
-
-    def kill(self, node: str) -> None:
-        self.processes[node].kill()
-        self.processes[node].wait()
-
-    async def client(self, node: str, timeout_s: float = PATIENCE_S) -> Client:
-        async with asyncio.timeout(PATIENCE_S):
-            while True:
-                try:
-                    return await connect("127.0.0.1", self.ports[node], timeout_s=timeout_s, secret=self.secret)
-                except OSError:
-                    await asyncio.sleep(0.02)
-
-    async def serving(self, node: str) -> Client:
-        """A client of `node`, once a linearizable read succeeds there."""
-        client = await self.client(node)
-        async with asyncio.timeout(PATIENCE_S):
-            while (await client.inspect("ready?")).type != "ok":
-                await asyncio.sleep(0.02)
-        return client
-
-    async def leader(self) -> str:
-        async with asyncio.timeout(PATIENCE_S):
-            while True:
-                for node in self.ports:
-                    if self.processes[node].poll() is None:
-                        client = await self.client(node)
-                        status = await client.status()
-                        await client.close()
-                        if status["role"] == "leader":
-                            return node
-                await asyncio.sleep(0.02)
-
-    def close(self) -> None:
-        for process in self.processes.values():
-            process.kill()
-            process.wait()
 
 
 @pytest.fixture
@@ -277,11 +201,6 @@ async def test_a_paused_node_answers_nobody_and_says_so_in_time(three: RealClust
             await client.status()
     finally:
         three.processes[node].send_signal(signal.SIGCONT)
-
-
-def lockd(*arguments: str, node: int | None = None) -> subprocess.CompletedProcess[str]:
-    environment = dict(os.environ) | ({"LOCKD_NODE": f"127.0.0.1:{node}"} if node else {})
-    return subprocess.run([*LOCKD, *arguments], capture_output=True, text=True, env=environment, timeout=PATIENCE_S)
 
 
 async def test_the_command_line(one: tuple[RealCluster, Client]) -> None:

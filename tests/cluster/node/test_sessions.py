@@ -11,8 +11,8 @@ from cluster.node.commands import Confirm
 from cluster.node.core import Core
 from cluster.node.protocol import Ack, Answer, GrantedTo
 from cluster.node.wire import frame
+from tests.cluster.node.scripted import Script, cluster, followers
 from tests.cluster.node.simulated import SimulatedClient, SimulatedCluster
-from tests.cluster.node.test_core import Script, cluster, followers
 from tests.fuzz.targets import FakeTransport
 from tests.patience import HOUR_MS
 

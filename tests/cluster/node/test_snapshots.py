@@ -14,8 +14,8 @@ from cluster.node.progress import Sizes
 from cluster.node.raftlog import Entry
 from cluster.node.snapshots import pack_state, unpack_state
 from cluster.node.storage import Storage
+from tests.cluster.node.scripted import Script, followers
 from tests.cluster.node.simulated import SimulatedCluster
-from tests.cluster.node.test_core import Script, followers
 
 MEMBERS = Members.of_voters({"n1": "", "n2": ""})
 
