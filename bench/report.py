@@ -26,7 +26,7 @@ _STEPS = {"loaded and drawn": None, "zoomed out to the whole run": "all", "zoome
 
 
 def main() -> None:
-    from tests.fencepost.test_report_in_browser import long_report
+    from tests.fencepost.report.long_run import long_report
 
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "report.html"

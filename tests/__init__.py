@@ -15,7 +15,9 @@ docker_engine      the machine's Docker engine; `own_engine` is a second one tha
 rootless_engine    one that an ordinary user runs
 ssh_hosts          containers with sshd, as hosts
 
-And in the suites: `cluster/standin` (a node that does nothing), `cluster/writer` (one that only writes),
+No test module imports another: what they share has a module beside them, whose name has no `test_`. Most used are
+`fencepost/typed` (the command line), `fencepost/started` (a run as a process), `cluster/node/scripted` (a simulated
+cluster), `cluster/standin` (a node that does nothing), `cluster/writer` (one that only writes),
 `nemesis/arena` (faults on stand-ins), `checker/compare` and `checker/proofs` (the checker against an exhaustive search;
 run by hand for millions of histories), `fencepost/histories` (digests of simulated runs).
 """

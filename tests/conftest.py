@@ -8,6 +8,9 @@ from collections.abc import Generator
 import pytest
 from hypothesis import settings
 
+# What tests share asserts as well, and says as much when that fails.
+pytest.register_assert_rewrite("tests.checker", "tests.cluster", "tests.fencepost", "tests.nemesis")
+
 # Machines are noisy: how long one example takes says nothing of the code. Time is measured by `bench/`.
 settings.register_profile("fencepost", deadline=None)
 settings.load_profile("fencepost")

@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from tests.docs.markdown import DOCS, ROOT, blocks
-from tests.fencepost.test_nights import CALM
+from tests.fencepost.suites.calm import CALM
 from tests.patience import PATIENCE_S
 
 

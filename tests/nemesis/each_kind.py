@@ -1,7 +1,7 @@
 """Each kind of fault as a line of a scenario, without `at` and `for`: for tests that try all of them at every place.
 
 Whoever adds a kind adds it to `ALONE`, and to one group of `TOGETHER`;
-`tests/fencepost/test_every_fault.py` runs them.
+`tests/fencepost/places/test_every_fault.py` runs them.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from checker.recordings.calls import Call, Recording
 from fencepost.watching import recorder
 from tests.patience import PATIENCE_S
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 
 
 @pytest.fixture

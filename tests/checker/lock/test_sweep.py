@@ -24,7 +24,7 @@ from tests.checker import exhaustive, generate, script
 from tests.checker.compare import compare, sweep_accepts
 from tests.checker.scripts import SCRIPTS
 
-GOLDEN = Path(__file__).parent / "golden"
+GOLDEN = Path(__file__).parents[1] / "golden"
 VERDICTS: dict[str, dict[str, bool]] = json.loads((GOLDEN / "verdicts.json").read_text())
 
 #: A sample; the command `python -m tests.checker.compare` does as many as one likes.

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import pytest
-from msgspec.structs import replace
 
 import checker
-from checker.history import NEMESIS, paused_collector
+from checker.history import paused_collector
 from fencepost.report import About, render
-from tests.fencepost.synthetic import chaos
+from tests.fencepost.report.long_run import long_report
 from tests.fencepost.violations import two_holders
 from tests.patience import until
 
@@ -35,20 +34,6 @@ def opened(browser, address, width=1400, **options):
 @pytest.mark.parametrize("width", [400, 1400])
 def test_the_first_screen_tells_the_violation(browser, address, width, scheme):
     tells_the_violation(opened(browser, address, width, color_scheme=scheme), width)
-
-
-def long_report(operations):
-    """Of some minutes on many keys, with the two holders of k1 among them."""
-    keys = tuple(f"other{number}" for number in range(60))
-    # More than are wanted, since the run ends with its time.
-    load = chaos(operations=operations * 3 // 2, seconds=600, keys=keys)
-    last = [event.index for event in load if event.type == "invoke"][operations]
-    others = (
-        event if event.process == NEMESIS else replace(event, process=event.process + 10) for event in load[:last]
-    )
-    mixed = sorted([*two_holders().events(), *others], key=lambda event: event.time)
-    events = [replace(event, index=index) for index, event in enumerate(mixed)]
-    return render(events, checker.check(events, ["mutual-exclusion"]).to_dict(), About(title="night"))
 
 
 @pytest.mark.parametrize("operations", [10_000, pytest.param(250_000, marks=pytest.mark.slow)])

@@ -36,7 +36,7 @@ from nemesis.spec import FaultSpec
 from workloads.spec import Step
 from workloads.steps import ACTIONS
 
-FOLDER = Path(__file__).parents[2] / "workloads" / "scenarios"
+FOLDER = Path(__file__).parents[3] / "workloads" / "scenarios"
 
 
 def shipped(name: str, **changes: Any) -> Scenario:

@@ -24,7 +24,7 @@ from fencepost.search.fuzz import Ran, Tally
 from tests.fencepost.typed import fencepost
 from tests.patience import PATIENCE_S
 
-FOLDER = Path(__file__).parents[2] / "workloads" / "scenarios"
+FOLDER = Path(__file__).parents[3] / "workloads" / "scenarios"
 
 
 @contextmanager

@@ -47,7 +47,7 @@ async def main():
 asyncio.run(main())
 """
 
-REPOSITORY = Path(__file__).parents[3]
+REPOSITORY = Path(__file__).parents[4]
 
 
 NETWORKS = pytest.mark.parametrize(

@@ -10,10 +10,8 @@ from fencepost.exits import Exit
 from fencepost.findings import folder
 from fencepost.findings.finding import State
 from fencepost.store import index
+from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
-
-LOAD = "kind: mutex, clients: 4, keys: 2, rate: 50/s, lease: 1s, hold: 5ms..100ms"
-CALM = f"place: sim\nnodes: 3\ntime_limit: 2s\nworkload: {{{LOAD}}}\nchecks: [mutual-exclusion]\n"
 
 
 @pytest.fixture

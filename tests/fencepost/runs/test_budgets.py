@@ -74,6 +74,6 @@ def test_what_is_lost_ends_the_run_at_once_and_blames_nobody_else(tmp_path: Path
 
 
 def test_the_watchdog_waits_for_all_of_them() -> None:
-    scenario = runner.load(Path(__file__).parents[2] / "workloads" / "scenarios" / "demo.yaml")
+    scenario = runner.load(Path(__file__).parents[3] / "workloads" / "scenarios" / "demo.yaml")
     all_phases = budgets.START_BUDGET_S + budgets.READY_BUDGET_S + budgets.HEAL_BUDGET_S + budgets.RECOVERY_BUDGET_S
     assert budgets.budget_s(scenario) > all_phases + budgets.STOP_BUDGET_S + scenario.time_limit_ns / 1e9

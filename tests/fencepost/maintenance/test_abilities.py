@@ -13,7 +13,7 @@ from fencepost.maintenance.abilities import closed, impossible, lacks
 from fencepost.maintenance.doctor import Check
 from fencepost.scenario import load
 
-SCENARIOS = Path(__file__).parents[2] / "workloads" / "scenarios"
+SCENARIOS = Path(__file__).parents[3] / "workloads" / "scenarios"
 
 
 def test_where_everything_is_there_local_nodes_and_containers_suffer_all_faults() -> None:

@@ -15,7 +15,7 @@ import yaml
 
 from fencepost.scenario import shipped
 from fencepost.scenario.schema import schema
-from tests.fencepost.test_start import ran
+from tests.fencepost.commands.scripts import ran
 from tests.fencepost.typed import ROOT, TINY, fencepost
 
 

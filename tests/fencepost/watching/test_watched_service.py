@@ -27,7 +27,7 @@ from tests.needed import needs_program
 from tests.patience import PATIENCE_S, until
 from tests.ports import free_ports
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 HERE = Path(__file__).with_name("watched")
 
 pytestmark = needs_program("redis-server")

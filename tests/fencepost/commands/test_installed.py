@@ -13,7 +13,7 @@ import pytest
 
 from tests.patience import PATIENCE_S
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 #: In the environment of these tests, with a cache that all share.
 UV = Path(sys.executable).parent / "uv"
 

@@ -20,7 +20,7 @@ from fencepost.search.simulation import simulate
 from fencepost.search.variants import UNUSUAL_FROM, all_seeds, variant
 from workloads.names import ALIKE
 
-FOLDER = Path(__file__).parents[2] / "workloads" / "scenarios"
+FOLDER = Path(__file__).parents[3] / "workloads" / "scenarios"
 
 
 def shipped(name, **changes):

@@ -2,25 +2,16 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
 from fencepost import start
+from tests.fencepost.commands.scripts import ran
 from tests.fencepost.typed import TINY
-from tests.patience import PATIENCE_S
 
-ROOT = Path(__file__).parents[2]
-SCRIPTS = {"fencepost": "from fencepost.cli import main; main()", "lockd": "from fencepost.start import lockd; lockd()"}
-
-
-def ran(script: str, *words: str, cwd: Path, path: list[Path], **more: str) -> subprocess.CompletedProcess[str]:
-    env = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, path))} | more
-    command = [sys.executable, "-c", SCRIPTS[script], *words]
-    return subprocess.run(command, capture_output=True, text=True, cwd=cwd, env=env, timeout=PATIENCE_S, check=False)
+ROOT = Path(__file__).parents[3]
 
 
 @pytest.fixture

@@ -100,7 +100,7 @@ async def test_who_is_forgotten_ends_its_node(config: AgentConfig, monkeypatch: 
 def started(config: AgentConfig) -> Iterator[tuple[subprocess.Popen[str], int]]:
     """An agent as a connection starts it: who starts it ends, and it goes on."""
     command = [sys.executable, "-P", "-m", "cluster.places.ssh.agent"]
-    env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[3]), script.RUN_VARIABLE: RUN}
+    env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[4]), script.RUN_VARIABLE: RUN}
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=env)
     stdout, _ = process.communicate(json.dumps(asdict(config)) + "\n", timeout=PATIENCE_S)
     try:
