@@ -15,19 +15,23 @@ from cluster.systems.server import AS_USER, Server, shell
 PROGRAMS = "/usr/lib/postgresql"
 
 #: The database is there as a whole or not at all, also when its making was interrupted. Whoever gets this far may in.
-#: $2 is a folder of programs, if not that of the newest version.
+#: $2 is a folder of programs, if not that of the newest version. PostgreSQL names its files by whole paths, and its user
+#: may not get through the folders above its own, such as root's home: so the path leads through an open descriptor.
 START = f"""cd "$1"
 {AS_USER}
 exec $as sh -euc '
 PATH="${{2:-$(ls -d {PROGRAMS}/*/bin | sort -V | tail -n 1)}}:$PATH"
-if ! [ -e db ]; then
-  rm -rf db.new
-  initdb -D db.new -U postgres -A trust -E UTF8 --locale=C --no-sync >&2
-  echo "host all all all trust" >>db.new/pg_hba.conf
-  mv db.new db
+exec 7<.
+data=/proc/self/fd/7/db
+cd /
+if ! [ -e $data ]; then
+  rm -rf $data.new
+  initdb -D $data.new -U postgres -A trust -E UTF8 --locale=C --no-sync >&2
+  echo "host all all all trust" >>$data.new/pg_hba.conf
+  mv $data.new $data
 fi
 shift 2
-exec postgres -D db -k "" "$@"' sh "$@"
+exec postgres -D $data -k "" "$@"' sh "$@"
 """
 
 BOUNCE = f"""cd "$1"
