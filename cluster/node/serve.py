@@ -60,6 +60,9 @@ def add_serve(to: typer.Typer, parts: Callable[[], Parts]) -> None:
         insecure: Annotated[
             bool, typer.Option(help="Ask nobody for the cluster's secret; only on a loopback address.")
         ] = False,
+        secluded: Annotated[
+            bool, typer.Option(help="For tests: no other machine can reach this address, so it counts as loopback.")
+        ] = False,
         log_level: Annotated[str, typer.Option(help="debug, info, warning or error.")] = "info",
     ) -> None:
         """Run a node in the foreground, until SIGTERM."""
@@ -89,7 +92,7 @@ def add_serve(to: typer.Typer, parts: Callable[[], Parts]) -> None:
             raise typer.BadParameter(
                 "give the cluster's secret (--secret-file, or LOCKD_SECRET), or say --insecure to do without; not both"
             )
-        if insecure and not is_loopback(host):
+        if insecure and not (secluded or is_loopback(host)):
             raise typer.BadParameter(f"--insecure needs a loopback address, and {host} is none: give a secret instead")
         config = Config(
             id=id,

@@ -172,6 +172,7 @@ class LocalPlace(Linked):
                 controls.clock,
                 None if mounts else controls.disk,
                 hostile=Capability.CORRUPT_LINKS in self._equipment,
+                secluded=True,
                 ports={port: network.port(node, port) for port in ports},
             )
             process = NodeProcess(

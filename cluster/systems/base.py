@@ -90,6 +90,7 @@ class NodeView:
     `clock` and `disk` are control files, where the run is going to use them and the system has the feature.
     `ports` are those beside the one of `listen`, by the names that the system gives them (`HasPorts`).
     `hostile`: what nodes send to each other is going to be changed on its way; only with Feature.SEALED.
+    `secluded`: no other machine can reach the node, whatever its address.
     `join`: the node has lost its data, and waits to be added to the cluster of its peers; only with Feature.MEMBERS.
     """
 
@@ -104,6 +105,7 @@ class NodeView:
     join: bool = False
     ports: Mapping[str, Port] = field(default_factory=dict)
     hostile: bool = False
+    secluded: bool = False
 
     @property
     def applied(self) -> Path:

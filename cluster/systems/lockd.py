@@ -88,9 +88,11 @@ class Lockd:
             arguments += ["--advertise", str(node.advertise)]
         if node.clock is not None:
             arguments += ["--clock-file", str(node.clock)]
-        if is_loopback(node.listen.host) and not node.hostile:
+        # Unsealed where that is safe: with a seal, frames that come twice or out of order never reach Raft.
+        loopback = is_loopback(node.listen.host)
+        if (loopback or node.secluded) and not node.hostile:
             self._insecure = True
-            return Launch([*program, *arguments, "--insecure"], node.python.env)
+            return Launch([*program, *arguments, "--insecure", *([] if loopback else ["--secluded"])], node.python.env)
         self._secret = self._secret or _secret_of_the_run()
         return Launch([*program, *arguments], {**node.python.env, "LOCKD_SECRET": self._secret})
 

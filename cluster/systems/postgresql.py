@@ -15,8 +15,8 @@ from cluster.systems.server import AS_USER, Server, shell
 PROGRAMS = "/usr/lib/postgresql"
 
 #: The database is there as a whole or not at all, also when its making was interrupted. Whoever gets this far may in.
-#: $2 is a folder of programs, if not that of the newest version. PostgreSQL names its files by whole paths, and its user
-#: may not get through the folders above its own, such as root's home: so the path leads through an open descriptor.
+#: $2 is a folder of programs, if not that of the newest version. PostgreSQL names its files by whole paths, and its
+#: user may not get through the folders above its own, such as root's home: so the path leads through a descriptor.
 START = f"""cd "$1"
 {AS_USER}
 exec $as sh -euc '

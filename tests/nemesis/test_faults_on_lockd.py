@@ -32,6 +32,8 @@ async def test_faults_of_links(tmp_path: Path) -> None:
                 (fault("reset", "all", interval=(100, 200)), r"[1-9]\d* resets? of connections"),
             ],
         )
+    logs = "".join((tmp_path / "nodes" / node / "node.log").read_text() for node in NODES)
+    assert "not sealed" not in logs, "frames that come twice or out of order reach Raft, on either network"
 
 
 async def test_faults_of_clocks(tmp_path: Path) -> None:
