@@ -12,22 +12,31 @@ import pytest
 import workloads
 from cluster.places.networks import rights
 from cluster.places.networks.choice import NAMES
+from fencepost import scenario
 from tests.needed import needs
 
 SCENARIOS = Path(workloads.__file__).parent / "scenarios"
+
+
+def ends(files: list[Path], network: str, jobs: int, store: Path) -> dict[str, tuple[str, str, str]]:
+    """By scenario: status, verdict, and why."""
+    program = [sys.executable, "-m", "fencepost", "suite", *files, "--network", network, "--jobs", str(jobs)]
+    done = subprocess.run([*program, "--store", store, "--json"], capture_output=True, text=True, check=False)
+    runs = json.loads(done.stdout)["runs"]
+    return {run["scenario"]: (run["status"], (run["results"] or {}).get("verdict"), run["message"]) for run in runs}
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(2 * 3600)
 @needs(rights.unsupported())
 def test_every_shipped_scenario_ends_alike_on_both_networks(tmp_path: Path) -> None:
+    longest_first = sorted(SCENARIOS.glob("*.yaml"), key=lambda file: -scenario.load(file).time_limit_ns)
     ended = {}
     for network in NAMES:
-        program = [sys.executable, "-m", "fencepost", "suite", str(SCENARIOS), "--network", network, "--jobs", "2"]
-        store = ["--store", str(tmp_path / network), "--json"]
-        done = subprocess.run([*program, *store], capture_output=True, text=True, check=False)
-        runs = json.loads(done.stdout)["runs"]
-        ended[network] = {run["scenario"]: (run["status"], run["results"]["verdict"], run["message"]) for run in runs}
+        ended[network] = ends(longest_first, network, 2, tmp_path / network)
+        # Too little happened in these, which is no verdict: they get the machine for themselves.
+        if short := [SCENARIOS / f"{name}.yaml" for name, end in ended[network].items() if end[0] == "coverage"]:
+            ended[network] |= ends(short, network, 1, tmp_path / network)
     first, second = ended.values()
     assert {name: (first[name], second[name]) for name in first if first[name][:2] != second[name][:2]} == {}
     assert {name: end for name, end in first.items() if end[0] != "passed"} == {}
