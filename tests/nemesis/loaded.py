@@ -15,6 +15,7 @@ from cluster.systems.lockd import Lockd
 from nemesis.faults.clocks import ClockBound
 from nemesis.spec import FaultSpec
 from tests.nemesis.arena import Arena, open_arena
+from tests.patience import PATIENCE_S
 
 NODES = ("n1", "n2", "n3")
 
@@ -26,7 +27,7 @@ async def under_load(folder: Path, *equipment: Capability) -> AsyncIterator[Aren
     clients = [asyncio.create_task(_use(arena, node)) for node in NODES]
     try:
         yield arena
-        readiness = await await_ready(arena.place, NODES, 15)
+        readiness = await await_ready(arena.place, NODES, PATIENCE_S)
         assert readiness.complete, readiness.describe()
     finally:
         for client in clients:
@@ -62,5 +63,5 @@ async def one_after_the_other(
         found = arena.event("f1", "injected")["evidence"]
         assert re.search(evidence, found), (spec, found)
         assert "undone, but" not in arena.event("f1", "healed")["evidence"], arena.events
-        readiness = await await_ready(arena.place, NODES, 10)
+        readiness = await await_ready(arena.place, NODES, PATIENCE_S)
         assert readiness.complete, readiness.describe()

@@ -10,6 +10,7 @@ from cluster.readiness import await_ready
 from cluster.systems.lockd import Lockd
 from nemesis.monitor import Monitor
 from tests.nemesis.arena import fault, open_arena
+from tests.patience import PATIENCE_S
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 
@@ -32,7 +33,7 @@ async def test_every_kind_of_fault_and_the_cluster_serves_again(tmp_path: Path) 
             fault("kill", "all", at=10_500, lasts=600),
         ]
         await arena.nemesis(specs).run()
-        readiness = await await_ready(arena.place, NODES, 15)
+        readiness = await await_ready(arena.place, NODES, PATIENCE_S)
         assert readiness.complete, readiness.describe()
         for number in range(1, len(specs) + 1):
             assert arena.actions(f"f{number}") == ["inject", "injected", "heal", "healed"], arena.events

@@ -17,6 +17,7 @@ from cluster.node.messages import Batch, HardState
 from cluster.node.raftlog import Entry
 from cluster.node.storage import Storage
 from cluster.places.base import DiskMode
+from tests.patience import PATIENCE_S
 
 
 class Disk:
@@ -82,7 +83,7 @@ def test_a_stalled_write_waits_and_is_seen_to(disk: Disk) -> None:
     writer.join(0.1)
     assert writer.is_alive()
     disk.order(None)
-    writer.join(5)
+    writer.join(PATIENCE_S)
     assert not writer.is_alive()
     assert disk.control.report() == Report(1, 1, 0, False)
     storage.close()
@@ -195,7 +196,7 @@ def test_a_held_sync_ends_when_the_order_does_and_a_kill_before_loses_something(
     assert disk.control.report().unsynced_bytes > 0
     assert found_beside(disk) == 1
     disk.order(None)
-    writer.join(5)
+    writer.join(PATIENCE_S)
     assert not writer.is_alive()
     storage.close()
     assert found(disk.folder) == 2

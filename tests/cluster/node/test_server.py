@@ -80,7 +80,7 @@ async def test_sigterm_stops_a_node_cleanly(one: tuple[RealCluster, Client], tmp
     cluster, client = one
     assert (await client.acquire("a", HOUR_MS)).token == 1
     cluster.processes["n1"].send_signal(signal.SIGTERM)
-    assert cluster.processes["n1"].wait(10) == 0
+    assert cluster.processes["n1"].wait(PATIENCE_S) == 0
     assert "event=stopped" in (tmp_path / "n1.log").read_text()
     with pytest.raises(ConnectionError):
         await client.ping()

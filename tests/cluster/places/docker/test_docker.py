@@ -124,7 +124,7 @@ class Pinger:
 
     async def says(self) -> str:
         assert self._process.stdout is not None
-        return (await asyncio.wait_for(self._process.stdout.readline(), 15)).decode().strip()
+        return (await asyncio.wait_for(self._process.stdout.readline(), PATIENCE_S)).decode().strip()
 
     async def ping(self, seconds: float) -> str:
         assert self._process.stdin is not None
