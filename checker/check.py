@@ -148,11 +148,18 @@ def check(
         if settles(options) and "linearizable" in results:
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
+        warnings = (*history.warnings, *_excused(case, results.get("mutual-exclusion")))
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
     for operation in history.operations:
         outcomes[operation.outcome] += 1
     seconds = time.perf_counter() - started
-    return _remarked(Results(results, outcomes, found, round(seconds, 6), history.warnings), options)
+    return _remarked(Results(results, outcomes, found, round(seconds, 6), warnings), options)
+
+
+def _excused(case: _Case, exclusion: ClaimResult | None) -> tuple[str, ...]:
+    if exclusion is None or exclusion.verdict is not Verdict.VALID:
+        return ()
+    return claims.mutual_exclusion.excused(case.settled.history, case.terms, ordered=case.promises.tokens != "none")
 
 
 def _not_promised(claim: str, reason: str) -> ClaimResult:

@@ -41,6 +41,28 @@ def check(
     return tally.result(*measured(history, terms))
 
 
+def excused(history: History, terms: Terms, *, ordered: bool) -> tuple[str, ...]:
+    """Of a history that is valid by `terms`, a warning if it is so only because locks need not outlive some faults. The
+    lock has kept its promise then, and its users have still worked at once."""
+    strict = Terms(terms.clock_error, terms.endless)
+    if terms == strict:
+        return ()
+    met = [
+        (clash.second.shown[0], key)
+        for key, operations in history.by_key.items()
+        if not isinstance(found := clashes(operations, strict, ordered=ordered), Undecided)
+        for clash in found
+    ]
+    if not met:
+        return ()
+    time, key = min(met)
+    return (
+        f"{len(met):,} time{'s' * (len(met) > 1)} a client got a lock that another had not given up, first {key!r} at"
+        f" {time / NANOSECONDS:.3f} s. That is no violation: the lock does not promise to outlive what went wrong"
+        " before. The claim 'protects' judges the harm",
+    )
+
+
 def measured(history: History, terms: Terms) -> tuple[int, int]:
     """How many grants clients were told of, and how many of these have no lease that is known."""
     grants = [one for one in history.operations if one.f == "acquire" and one.outcome == "ok" and one.settled is None]

@@ -225,3 +225,13 @@ def test_an_update_that_an_earlier_holder_overwrites_is_lost() -> None:
     assert judge("protects", both, outlive=True) is Verdict.VALID, "its lease was over"
     assert judge("protects", LOST + WRITE.format(1) + WRITE.format(2)) is Verdict.VALID
     assert judge("protects", LOST) is Verdict.UNKNOWN, "nobody wrote"
+
+
+def test_two_clients_that_meet_after_a_fault_are_told_of_where_that_is_no_violation() -> None:
+    options = Options(promises=Promises(lease="session"))
+    after = fault("kill", "n1") + "2 acquire a\n2 ok\n"
+    met = checker.check(script.events(HELD + after), ["mutual-exclusion"], options)
+    assert met.verdict is Verdict.VALID
+    assert met.warnings[0].startswith("1 time a client got a lock that another had not given up, first 'a' at")
+    apart = checker.check(script.events(HELD + "1 release a\n1 ok\n" + after), ["mutual-exclusion"], options)
+    assert apart.warnings == ()
