@@ -28,13 +28,15 @@ class Subject:
 
 @dataclass(frozen=True, slots=True)
 class Audit:
-    """`rows` compare with the last release, if there was one to compare with."""
+    """`rows` compare with the last release, if there was one to compare with. `ran`: versions and places, as the runs
+    have recorded them; the subject is only what the user says that they stand for."""
 
     subject: Subject
     summary: Summary
     rows: Sequence[Row]
     baseline: str | None
     seed: int
+    ran: Sequence[str]
 
     @property
     def headline(self) -> str:
@@ -73,6 +75,7 @@ class Audit:
     def facts(self) -> Mapping[str, str]:
         return {
             "sha256": self.subject.sha256,
+            "what ran": "; ".join(self.ran) or "nothing",
             "compared with": self.baseline or "nothing",
             "suite, seed": f"{self.summary.name}, {self.seed}",
             "runs": str(len(self.summary.entries)),
@@ -96,6 +99,7 @@ class Audit:
                 "passedTests": named(Status.PASSED),
                 "warnedTests": named(Status.COVERAGE, Status.UNKNOWN, Status.UNMET, Status.NOT_RUN, Status.HARNESS),
                 "failedTests": named(Status.VIOLATION, Status.BAD_FILE),
+                "ran": list(self.ran),
                 "gotWorse": [row.scenario for row in self.rows if row.change is Change.WORSE],
                 "distrust": list(self.summary.distrust),
                 "untested": self.untested,

@@ -70,7 +70,8 @@ def audit_run(
     summary = suites.Summary(name, tuple(entries), tuple(trust.doubts(entries)))
     after = index.runs(store, keep=False)
     rows = comparison.compare(before, after) if before else []
-    audit = Audit(released, summary, rows, None if baseline is None else str(baseline), seed)
+    ran = sorted({f"{run.version or run.scenario} at {run.place}" for run in after})
+    audit = Audit(released, summary, rows, None if baseline is None else str(baseline), seed, ran)
     for run in after:
         if why := evidence.prove(store / run.folder):
             console.print(f"no proof    {run.folder}: {why}", style="dim", markup=False)
@@ -81,6 +82,7 @@ def audit_run(
     if key is not None:
         evidence.sign(out, key)
     console.print(tables.summary_table(summary), soft_wrap=True)
+    console.print(f"what ran    {audit.facts['what ran']}", markup=False, highlight=False)
     console.print(f"audit       {audit.headline}: {out / evidence.PAGE}", markup=False, highlight=False)
     raise Finished(summary.exit)
 

@@ -40,6 +40,10 @@ def test_a_planted_bug_got_worse_and_is_named(audits):
     page = (audits / "bad" / "audit.html").read_text()
     assert "<h1>release.whl got worse in 1 of 1 scenarios</h1>" in page
     assert "faults of partitions" in page, "what was not tested"
+    [ran] = statement["predicate"]["ran"]
+    assert ran.startswith("lockd (every-node-grants)")
+    assert ran.endswith("at sim")
+    assert ran in page
 
 
 def test_an_audit_is_whole_until_a_byte_changes(audits):
