@@ -81,7 +81,7 @@ def try_adapter(
     served_by = system or found.server
     if served_by is None:
         raise UserError(f'{found.file} names no server: give it `server = "redis"`, or use --system')
-    folder = folders.create(store, f"try-{found.class_name}").path
+    folder = folders.create(store, f"try-{found.class_name}", link=False).path
     colours = {Mark.FINE: "green", Mark.NOTE: "yellow", Mark.WRONG: "bold red"}
     wrong = 0
 

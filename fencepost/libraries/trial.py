@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from checker import Promises
+from checker.claims.excuses import RENEWED_WITH_LEFT
+from checker.promises import Lease
 from cluster.libraries.clients import GAVE_UP, HELD, LibraryClient, LibraryClients
 from cluster.places.base import PlaceError
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
@@ -214,7 +216,9 @@ class Trial:
             self.lease = "never"
             yield self._promised(what, f"stays, and for {SESSION_S:g} s also when its client is killed")
         else:
-            self.lease = self._promises.lease if self._promises.lease in ("renewed", "session") else "renewed"
+            # What was renewed has some of its lease left; what ends at once has ended with its connection.
+            seems: Lease = "session" if free < SHORT_LEASE_S * RENEWED_WITH_LEFT else "renewed"
+            self.lease = self._promises.lease if self._promises.lease in ("renewed", "session") else seems
             yield self._promised(what, f"stays while its client lives, and ends {free:.1f} s after that is killed")
 
     def _promised(self, what: str, found: str) -> Answer:
