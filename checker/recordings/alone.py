@@ -119,7 +119,7 @@ def check(
 def _finding(key: str, pair: Pair, joined: Joined, narrator: Narrator, clock_error: float) -> Finding:
     first, second = pair.first, pair.second
     both_s = (min(first.end, second.end) - second.start) / NANOSECONDS
-    lasted = f" for {both_s:.3f} s" if both_s else ""
+    lasted = f" for {both_s:.{3 if both_s >= 0.001 else 6}f} s" if both_s else ""
     headline = (
         f"key {key!r}: two had the lock at once{lasted}: {_who(first)} from"
         f" {_day(first.start, joined):%Y-%m-%d} {_clock(first, joined)} UTC, and {_who(second)} from"

@@ -17,7 +17,7 @@ from checker.settle import SETTLED_NUMBERS
 from checker.verdict import COVERAGE, Results, Verdict
 from fencepost.terminal import harmless
 
-#: Findings of one claim on the terminal; the report has them all.
+#: Findings of one claim on the terminal; the report has more.
 FINDINGS_MAX = 3
 
 #: Columns of what is printed into a file or a pipe, which have no width of their own.
@@ -86,8 +86,9 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
         for part in harmless(finding.message).splitlines()
         for line in _wrapped(part, room)
     ]
-    more = len(result.findings) - FINDINGS_MAX
-    return [*lines, dim(f"and {more} more")] if more > 0 else lines
+    # Only the first violations are findings; all are counted.
+    more = max(len(result.findings), int(result.numbers.get("violations", 0))) - len(result.findings[:FINDINGS_MAX])
+    return [*lines, dim(f"and {more:,} more")] if more > 0 else lines
 
 
 def _wrapped(text: str, room: int) -> list[str]:

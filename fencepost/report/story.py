@@ -356,7 +356,7 @@ def _begins(scene: _Scene, call: Call) -> int:
 def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
     rows: dict[tuple[int | str, bool], list[Bar]] = {}
     where: dict[int | str, str] = {}
-    held = 0
+    drawn: list[Grant] = []
     # Who asked first may have got the lock last.
     for call in sorted(scene.calls, key=lambda call: _begins(scene, call)):
         invoke = call.invoke
@@ -364,11 +364,12 @@ def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
         where.setdefault(invoke.process, f"{'' if scene.own_words else 'at '}{node}" if node else "")
         grant, step = scene.grants.get(invoke.index), numbers.get(invoke.index)
         if grant is not None:
-            held += 1
             token = f", token {grant.token}" if grant.fenced else ""
-            words = f"has {grant.key}{' too' if held > 1 else ''}{token}"
+            too = any(other.key == grant.key and other.start <= grant.start < other.in_force_until for other in drawn)
+            words = f"has {grant.key}{' too' * too}{token}"
             end = max(grant.in_force_until, grant.start)
-            bar = Bar(Kind.HELD, grant.start, end, words, step, numbers.get(END_OF_FIRST) if held == 1 else None)
+            bar = Bar(Kind.HELD, grant.start, end, words, step, None if drawn else numbers.get(END_OF_FIRST))
+            drawn.append(grant)
         else:
             end = scene.end if call.completion is None else call.completion.time
             bar = Bar(Kind.CALL, invoke.time, end, asked_and_answered(call), step)

@@ -164,3 +164,14 @@ def test_explain_tells_of_a_history_and_of_none(tmp_path):
     assert "4. 9.126 s  Client 8 gets k1 as well" in result.stdout
     assert json.loads(fencepost("explain", violated, "--json").stdout)["claim"] == "mutual-exclusion"
     assert fencepost("explain", calm).returncode == 0
+
+
+def test_grants_that_never_met_are_not_drawn_as_if_they_had(tmp_path):
+    script = Script()
+    for turn in range(30):
+        script.at(turn * 2000, turn, "invoke", "acquire", {"lease_ms": 1000}, key="k1", node="n1")
+        script.at(turn * 2000 + 5, turn, "ok", "acquire", {"token": 100 - turn}, key="k1", node="n1")
+    assert " too" not in repr(told(script, "fencing").rows)
+    assert "has k1 too" in repr(told(two_holders()).rows)
+    checked = fencepost("check", written(tmp_path / "history.jsonl", script.events()), "--claims", "fencing")
+    assert "and 26 more" in checked.stdout, "all 29 count, not only those that are findings"
