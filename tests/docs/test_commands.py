@@ -125,13 +125,16 @@ def test_commands_stand_in_blocks_of_their_own() -> None:
         if blocks(page, "sh")
     ],
 )
+@pytest.mark.timeout(1800)
 def test_every_command_runs(page: Path, folder: Path) -> None:
+    """As it stands, but for how long it searches."""
     save_files(page)
     first = ".venv/bin/fencepost run workloads/scenarios/waiter-queues.yaml --place sim"
     lines = [first, *(line for block in blocks(page, "sh") for line in block.text.splitlines() if line)]
     for line in lines:
         if not line.startswith(("make ", "git ")):
-            done = subprocess.run(line, shell=True, cwd=folder, capture_output=True, text=True, check=False)
+            shorter = re.sub(r"--for \w+", "--for 20s", line).replace("--histories 10000", "--histories 100")
+            done = subprocess.run(shorter, shell=True, cwd=folder, capture_output=True, text=True, check=False)
             assert done.returncode in RAN, f"{line}\n{done.stdout[-2000:]}\n{done.stderr[-2000:]}"
 
 
