@@ -93,7 +93,8 @@ class ClientFaults:
                 self._freeze([chosen])
                 return [chosen]
             await asyncio.sleep(HOLDER_POLL_S)
-        raise Skipped(f"no client held a lock within {HOLDER_BUDGET_S:g} s")
+        but = ", but for those that stand still already" if self._clients.holding() else ""
+        raise Skipped(f"no client held a lock within {HOLDER_BUDGET_S:g} s{but}")
 
     def _freeze(self, threads: Sequence[int]) -> None:
         self._clients.freeze(threads)
