@@ -43,13 +43,15 @@ class Ready(msgspec.Struct, frozen=True):
 @dataclass(frozen=True, slots=True)
 class Timeline:
     """`counters` are the run's totals, None when they were never recorded. `busy`: from when to when, in nanoseconds,
-    clients may have stood still as their machine was too busy; in order, and apart from each other."""
+    clients may have stood still as their machine was too busy; in order, and apart from each other. `clients`: how
+    many there were, if that is told."""
 
     faults: tuple[Fault, ...]
     leaders: tuple[Leader, ...]
     ready: tuple[Ready, ...]
     counters: dict[str, int] | None
     busy: tuple[tuple[int, int], ...] = ()
+    clients: int | None = None
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -59,6 +61,7 @@ class Timeline:
         ready: list[Ready] = []
         counters: dict[str, int] | None = None
         busy: list[tuple[int, int]] = []
+        clients: int | None = None
         for event in events:
             if event.process != NEMESIS or event.value is None:
                 continue
@@ -80,6 +83,8 @@ class Timeline:
                 while busy and busy[-1][1] >= start:
                     start = min(start, busy.pop()[0])
                 busy.append((start, event.time))
+            elif event.f == "phase" and (told := _whole(value.get("clients")) or 0) > 0:
+                clients = told
             elif event.f == "counters":
                 counters = {name: number for name, number in value.items() if _whole(number) is not None}
             elif isinstance(value.get("fault"), str) and isinstance(value.get("action"), str):
@@ -90,6 +95,7 @@ class Timeline:
             tuple(ready),
             counters,
             tuple(busy),
+            clients,
         )
 
     def active(self, start: int, end: int) -> tuple[Fault, ...]:

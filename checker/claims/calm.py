@@ -33,7 +33,7 @@ class Calm:
     none for it."""
 
     def __init__(self, history: History, timeline: Timeline, harmless: Collection[str] = ()) -> None:
-        self._clients = clients.count(history.operations)
+        self._clients = timeline.clients or clients.count(history.operations)
         self._faults: list[_Felt] = []
         for fault in timeline.faults:
             if fault.kind not in harmless:

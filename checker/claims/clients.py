@@ -22,10 +22,17 @@ def touched(fault: Fault) -> frozenset[int] | None:
 
 
 def count(operations: Iterable[Operation]) -> int:
-    """How many clients there were: after an unknown outcome, each goes on under its number plus so many."""
-    processes = {one.process for one in operations}
-    gone = {one.process for one in operations if one.outcome == "info"}
-    most = max(processes, default=0) + 1
-    return next(
-        (count for count in range(1, most) if all(one < count or one - count in gone for one in processes)), most
-    )
+    """How many clients there were, where the history does not say: after an unknown outcome, and no sooner, each goes
+    on under its number plus so many."""
+    began: dict[int, int] = {}
+    gone: dict[int, int] = {}
+    for one in operations:
+        began.setdefault(one.process, one.index)
+        if one.outcome == "info" and one.completion is not None:
+            gone[one.process] = one.completion.index
+
+    def fits(count: int) -> bool:
+        return all(one < count or gone.get(one - count, first) < first for one, first in began.items())
+
+    most = max(began, default=0) + 1
+    return next(filter(fits, range(1, most)), most)

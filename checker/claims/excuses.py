@@ -35,7 +35,7 @@ def terms_of(promises: Promises, clock_error: float, timeline: Timeline, operati
     ends = _ending(promises, timeline)
     faults = [fault for fault in timeline.faults if connected or ends(fault)]
     failovers = [] if "failover" in promises.survives else [after for _, after in timeline.leader_changes()]
-    count = clients.count(operations)
+    count = timeline.clients or clients.count(operations)
     busy = timeline.busy if connected else ()
     return Terms(clock_error, endless, _end(faults, busy, failovers, count, renewed=promises.lease == "renewed"))
 

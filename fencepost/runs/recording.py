@@ -160,7 +160,9 @@ class Recording:
         """A load that a signal ended early says so, for whoever has nothing but the history."""
         logger.info("phase %s", name)
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
-        self._record(NEMESIS, "info", "phase", value={"name": name, **cut})
+        # By that the checker knows whose locks a fault of one client can have ended.
+        clients = {"clients": self._scenario.workload.clients} if name == "main" and self._library is not None else {}
+        self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **clients})
 
     async def _main(self) -> None:
         """The load until its end, the user's or a failure; then everything is healed while clients still drain."""
