@@ -3,6 +3,7 @@
 import base64
 import json
 import math
+import time
 import urllib.request
 
 
@@ -22,6 +23,7 @@ class EtcdLock:
         after = base64.b64encode(f"{key}0".encode()).decode()
         if not wait_s and self.call("kv/range", key=name, range_end=after, limit=1).get("kvs"):
             return None
+        end = time.monotonic() + wait_s
         lease = self.call("lease/grant", TTL=math.ceil(lease_s))["ID"]
         try:
             lock = self.call("lock/lock", wait_s or 10, name=base64.b64encode(key.encode()).decode(), lease=lease)
@@ -30,8 +32,10 @@ class EtcdLock:
             return None
         # A lease runs from its grant, not from that of the lock: so it begins anew here, if it isn't over.
         self.call("lease/keepalive", ID=lease)
-        (entry,) = self.call("kv/range", key=lock["key"])["kvs"]
-        return lock["key"], int(entry["create_revision"])
+        if found := self.call("kv/range", key=lock["key"]).get("kvs"):
+            return lock["key"], int(found[0]["create_revision"])
+        # It was over, and etcd says "locked" all the same (etcd-lock-dead-lease): so queue again.
+        return self.acquire(key, lease_s, max(0, end - time.monotonic()))
 
     def release(self, lock):
         return self.call("kv/deleterange", key=lock[0]).get("deleted") == "1"
