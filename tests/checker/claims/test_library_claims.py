@@ -189,6 +189,21 @@ def test_a_session_can_be_let_go_before_its_client_has_heard_of_its_end() -> Non
     assert judge("answers", text, promises=Promises(lease="renewed")) is Verdict.INVALID
 
 
+@pytest.mark.parametrize(
+    "before",
+    [
+        "0 acquire b\n1 acquire b\n0 info gave up\n1 info gave up\n",
+        'nemesis phase {"name": "main", "clients": 2}\n0 acquire b\n0 info gave up\n1 acquire b\n1 info gave up\n',
+    ],
+)
+def test_a_fault_excuses_its_client_under_whatever_number_that_goes_on(before: str) -> None:
+    """The numbers alone would fit a single client as well."""
+    holds = before + "2 acquire b\n2 info gave up\n3 acquire a\n3 ok\n3 acquire b\n3 info gave up\n"
+    for client, verdict in (("client-1", Verdict.VALID), ("client-0", Verdict.INVALID)):
+        text = holds + fault("client-pause", client) + "@ 9\n4 acquire a\n4 ok"
+        assert judge("mutual-exclusion", text, promises=Promises(lease="session")) is verdict
+
+
 BUSY = 'nemesis busy {"ms": 4000}\n'
 
 
