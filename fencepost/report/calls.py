@@ -6,7 +6,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import IntEnum
 
+from checker.claims import clients
 from checker.history import NEMESIS, Event
+from checker.timeline import Timeline
 
 
 class Ending(IntEnum):
@@ -56,6 +58,15 @@ def pair(events: Iterable[Event]) -> list[Call]:
         elif (call_ := running.pop(event.process, None)) is not None:
             call_.completion = event
     return calls
+
+
+def renumbered(some: Iterable[Call], events: Iterable[Event]) -> dict[int, str]:
+    """What faults call the clients of some calls, where these go on under new numbers and the history tells how."""
+    count = Timeline.of(events).clients
+    if count is None:
+        return {}
+    processes = (call.invoke.process for call in some)
+    return {one: f"{clients.CLIENT}{one % count}" for one in processes if isinstance(one, int) and one >= count}
 
 
 def _number(event: Event, name: str) -> int | None:

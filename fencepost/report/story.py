@@ -13,7 +13,7 @@ from typing import Any
 
 from checker.history import Event
 from fencepost.report import late_release, series
-from fencepost.report.calls import Call, Ending, pair
+from fencepost.report.calls import Call, Ending, pair, renumbered
 from fencepost.report.lanes import Grant, grants_of
 from fencepost.report.leaders import Reign, leaders
 from fencepost.report.phrases import asked_and_answered, fault_words, headline, lasting
@@ -174,8 +174,11 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
         if fault.state != "skipped" and fault.start <= end and (fault.healed is None or fault.healed >= start)
     ]
     reigns = [reign for reign in leaders(events, last) if reign.time <= end and reign.end >= start]
+    renamed = renumbered(scene.calls, events) if faults else {}
     for position, fault in enumerate(faults[:FAULTS_MAX]):
-        scene.tell(fault.start, fault_words(fault.kind, fault.targets, fault.shape).rstrip("."), ".", -10 - position)
+        what = fault_words(fault.kind, fault.targets, fault.shape).rstrip(".")
+        more = "".join(f" Client {process} is {name}." for process, name in renamed.items() if name in fault.targets)
+        scene.tell(fault.start, what, f".{more}", -10 - position)
     for place, reign in enumerate(reigns):
         rivals = [other.node for other in reigns if other.term == reign.term is not None]
         if len(rivals) > 1 and rivals[0] == reign.node:

@@ -175,3 +175,15 @@ def test_grants_that_never_met_are_not_drawn_as_if_they_had(tmp_path):
     assert "has k1 too" in repr(told(two_holders()).rows)
     checked = fencepost("check", written(tmp_path / "history.jsonl", script.events()), "--claims", "fencing")
     assert "and 26 more" in checked.stdout, "all 29 count, not only those that are findings"
+
+
+def test_a_client_with_a_new_number_is_known_as_the_one_that_a_fault_names():
+    script = Script()
+    script.nemesis(0, "phase", name="main", clients=2)
+    script.at(1, 1, "invoke", "inspect", None, key="k1", node="n1")
+    script.at(2, 1, "info", "inspect", None, key="k1", node="n1")
+    for at, process in ((10, 3), (30, 0)):
+        script.at(at, process, "invoke", "acquire", {"lease_ms": 1000}, key="k1", node="n1")
+        script.at(at + 1, process, "ok", "acquire", {"token": at}, key="k1", node="n1")
+    script.nemesis(20, "client-pause", action="inject", fault="f1", targets=["client-1"])
+    assert ". Client 3 is client-1." in [step.more for step in told(script).steps]
