@@ -16,6 +16,9 @@ def serve(
     host: Annotated[str, typer.Option(metavar="ADDRESS", help="Where it listens.")] = "127.0.0.1",
     port: Annotated[int, typer.Option(min=0, max=65535, help="0: any that is free.")] = 7480,
     findings: Annotated[Path | None, typer.Option(metavar="DIR", help="Findings; else those in the store.")] = None,
+    accepted: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Findings that you have decided to live with (YAML).")
+    ] = None,
     folder: StoreOption = Path("store"),
 ) -> None:
     """Show the store in a browser.
@@ -27,10 +30,12 @@ def serve(
 
     import uvicorn
 
+    from fencepost.findings.accepted import load
     from fencepost.web.app import make
 
     if not folder.is_dir():
         raise UserError(f"{folder}: there is no such folder; --store names the one with the runs")
+    decided = None if accepted is None else load(accepted)
     local = _is_loopback(host)
     token = None if local else secrets.token_urlsafe(16)
     try:
@@ -42,7 +47,7 @@ def serve(
     shown = f"[{host}]" if ":" in host else host
     print(f"http://{shown}:{number}/{f'?token={token}' if token else ''}", flush=True)
     config = uvicorn.Config(
-        make(folder, findings or folder / "findings", names, token), log_level="warning", access_log=False
+        make(folder, findings or folder / "findings", names, token, decided), log_level="warning", access_log=False
     )
     uvicorn.Server(config).run(sockets=[listening])
     raise Finished(Exit.VALID)

@@ -9,7 +9,8 @@ token as well.
 from __future__ import annotations
 
 import hmac
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 
 import jinja2
@@ -23,7 +24,9 @@ from starlette.responses import FileResponse, HTMLResponse, PlainTextResponse, R
 from starlette.routing import Route
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from fencepost.findings import accepted
 from fencepost.findings import folder as findings
+from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.store.index import Run
 from fencepost.store.run_folder import RunFolder
@@ -56,7 +59,8 @@ Endpoint = Callable[[Request], Awaitable[Response]]
 class Pages:
     """What answers each address."""
 
-    def __init__(self, store: Path, findings_folder: Path, token: str | None) -> None:
+    def __init__(self, store: Path, findings_folder: Path, token: str | None, decided: Mapping[str, Accepted]) -> None:
+        self._decided = decided
         self._runs = Runs(store)
         self._store = store
         self._findings = findings_folder
@@ -115,7 +119,7 @@ class Pages:
         return self._page(
             "findings.html",
             "findings",
-            groups={state: [one for one in found if one.state is state] for state in State},
+            groups={state: [one for one in found if self._state(one) is state] for state in State},
             nights=self._nights(known),
             last=journal.last(self._store),
             runs=self._going(),
@@ -128,7 +132,11 @@ class Pages:
         bad = None if one.run is None else self._runs.named(one.run)
         good = next((run for run in self._runs.all() if _was_good(run, one)), None)
         repro = quoted(str(self._findings / one.id / "repro.yaml"))
-        return self._page("finding.html", "findings", finding=one, repro=repro, bad=bad, good=good)
+        state = self._state(one)
+        reason = self._decided[one.id].reason if state is State.ACCEPTED else None
+        return self._page(
+            "finding.html", "findings", finding=one, state=state, reason=reason, repro=repro, bad=bad, good=good
+        )
 
     async def picture(self, request: Request) -> Response:
         return FileResponse(self._findings / self._finding(request).id / "picture.svg", media_type="image/svg+xml")
@@ -188,6 +196,10 @@ class Pages:
     def _going(self) -> list[Progress]:
         return [progress(run, RunFolder(self._store / run.folder)) for run in self._runs.going()]
 
+    def _state(self, one: Finding) -> State:
+        lived_with = one.nights[-1].seen and accepted.of([one], self._decided, datetime.now(UTC).date())
+        return State.ACCEPTED if lived_with else one.state
+
     def _finding(self, request: Request) -> Finding:
         name = request.path_params["name"]
         found = next((one for one in findings.load(self._findings) if one.id == name), None)
@@ -237,7 +249,13 @@ class _Headers:
         await self._app(scope, receive, answer)
 
 
-def make(store: Path, findings_folder: Path, hosts: Sequence[str], token: str | None = None) -> Starlette:
+def make(
+    store: Path,
+    findings_folder: Path,
+    hosts: Sequence[str],
+    token: str | None = None,
+    decided: Mapping[str, Accepted] | None = None,
+) -> Starlette:
     """The application. `hosts`: names under which a browser may ask for it."""
     middleware = [Middleware(TrustedHostMiddleware, allowed_hosts=list(hosts)), Middleware(_Headers)]
-    return Starlette(routes=Pages(store, findings_folder, token).routes(), middleware=middleware)
+    return Starlette(routes=Pages(store, findings_folder, token, decided or {}).routes(), middleware=middleware)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import re
 import shutil
@@ -65,8 +66,14 @@ def store(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def address(store):
+    with served(store) as found:
+        yield found
+
+
+@contextlib.contextmanager
+def served(store, *options):
     command = "from fencepost.cli import main; main()"
-    arguments = [sys.executable, "-c", command, "serve", "--port", "0", "--store", str(store)]
+    arguments = [sys.executable, "-c", command, "serve", "--port", "0", "--store", str(store), *options]
     server = subprocess.Popen(arguments, stdout=subprocess.PIPE, text=True)
     try:
         yield server.stdout.readline().strip().rstrip("/")
@@ -101,6 +108,16 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
     assert page.locator(".steps li").count() > 1
     page.click("text=the last good one")
     assert page.locator("h1").inner_text() == "the report"
+
+
+def test_what_is_accepted_is_no_news_and_says_why(page, store, tmp_path):
+    [new] = [one for one in folder.load(store / "findings") if one.state == "new"]
+    (tmp_path / "accepted.yaml").write_text(f"accepted: [{{signature: {new.id}, reason: our runbook says so}}]")
+    with served(store, "--accepted", tmp_path / "accepted.yaml") as address:
+        page.goto(address)
+        assert page.locator("h2").all_inner_texts() == ["Not seen", "Accepted"]
+        page.goto(f"{address}/findings/{new.id}")
+        assert "accepted (our runbook says so)" in page.locator(".lead").inner_text()
 
 
 def test_runs_are_filtered_and_names_stay_text(page, address):

@@ -42,6 +42,16 @@ def test_a_mutant_that_is_swapped_for_another_is_news_and_the_first_is_not_gone_
     assert [word for word in ("new", "not seen", "resolved") if f"  {word}  " in said] == ["new", "not seen"]
 
 
+def test_a_finding_that_is_accepted_is_no_news_on_any_machine(night, tmp_path):
+    night(load=f"mutant: every-node-grants\n{CALM}")
+    [found] = folder.load(tmp_path / "store" / "findings")
+    accepted = tmp_path / "accepted.yaml"
+    accepted.write_text(f"accepted: [{{signature: {found.signature.id}, reason: planted}}]")
+    elsewhere = ["suite", tmp_path / "suite", "--store", tmp_path / "empty", "--fail-on", "new"]
+    done = fencepost(*elsewhere, "--accepted", accepted)
+    assert (done.returncode, "  accepted  " in done.stdout) == (Exit.VALID, True)
+
+
 def test_a_suite_whose_faults_were_all_skipped_is_not_trustworthy(night):
     """There is no holder to pause where clients only look."""
     skipped = CALM.replace("lease:", "reads: 100%, lease:")
