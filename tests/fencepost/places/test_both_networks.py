@@ -16,6 +16,8 @@ from fencepost import scenario
 from tests.needed import needs
 
 SCENARIOS = Path(workloads.__file__).parent / "scenarios"
+#: An ensemble can't form through proxies, so there these are refused before anything starts.
+ON_ZOOKEEPER = ("read-write", "semaphore")
 
 
 def ends(files: list[Path], network: str, jobs: int, store: Path) -> dict[str, tuple[str, str, str]]:
@@ -38,5 +40,7 @@ def test_every_shipped_scenario_ends_alike_on_both_networks(tmp_path: Path) -> N
         if short := [SCENARIOS / f"{name}.yaml" for name, end in ended[network].items() if end[0] == "coverage"]:
             ended[network] |= ends(short, network, 1, tmp_path / network)
     first, second = ended.values()
-    assert {name: (first[name], second[name]) for name in first if first[name][:2] != second[name][:2]} == {}
+    for name in ON_ZOOKEEPER:
+        assert "need addresses of their own" in second.pop(name)[2]
+    assert {name: (first[name], second[name]) for name in second if first[name][:2] != second[name][:2]} == {}
     assert {name: end for name, end in first.items() if end[0] != "passed"} == {}
