@@ -242,6 +242,8 @@ class Core:
             if self.handler.has_output:
                 self._route(self.handler.take_answers())
                 self._proposed += self.handler.take_proposed()
+        if self.sessions.disowned:
+            self.sessions.plan(now)
         raft = self.raft.collect()
         outputs = Outputs(
             raft.persist,

@@ -36,11 +36,13 @@ USUAL_SIZES = Sizes()
 
 @dataclass(slots=True)
 class Install:
-    """A snapshot on its way. `sent_at` is when the chunk at `offset` left (ns)."""
+    """A snapshot on its way. `sent_at` is when the chunk at `offset` left (ns); `received` how much the follower
+    last said that it has."""
 
     snapshot: Snapshot
     data: bytes
     offset: int = 0
+    received: int = 0
     sent_at: int | None = None
 
 
@@ -94,11 +96,12 @@ class Progress:
         self.install = Install(snapshot, _encode(snapshot))
 
     def chunk(self, term: int, round: int, now: int, again_after: int, bytes_max: int) -> SnapshotChunk | None:
-        """The chunk to send now: the next one, or the same again when no answer came for `again_after` ns."""
+        """The chunk to send now: the next one, or what the follower asked for last when it got no further for
+        `again_after` ns."""
         install = self.install
         if install is None or (install.sent_at is not None and now - install.sent_at < again_after):
             return None
-        install.sent_at = now
+        install.offset, install.sent_at = install.received, now
         data = install.data[install.offset : install.offset + bytes_max]
         return SnapshotChunk(term, install.snapshot.index, install.offset, len(install.data), data, round)
 
@@ -119,7 +122,11 @@ class Progress:
         if install is None or reply.index != install.snapshot.index:
             return False
         if reply.received < len(install.data):
-            install.offset, install.sent_at = reply.received, None
+            # Only news is answered at once. A chunk for each copy of an answer, and an answer for each copy of a chunk,
+            # would multiply without end.
+            if reply.received > install.offset or reply.received == 0 < install.offset:
+                install.sent_at = None
+            install.received = reply.received
             return False
         self.install = None
         self.next = max(self.next, reply.index + 1)

@@ -20,7 +20,7 @@ Rules, and why they are right:
    an acknowledgement that comes after that is not confirmed. A grant that an earlier leader left without a client that
    was told of it is released when the client's node disowns it (`sessions`, rule 2).
 5. **Nothing twice.** Requests of one session come in order on one connection, so a number that isn't larger than the
-   last one's is a copy and is dropped.
+   last one's is a copy and is dropped. A copy may outlive its client, and its node: so does the number.
 6. **A leader's own clients outlive it.** What it confirms to clients of other nodes, these nodes know. For its own ones
    the confirmation is committed first. A new leader takes over the grants that lack it, as if it had just made them:
    their clients may still acknowledge, and if none is there, the lock is released.
@@ -66,6 +66,9 @@ NODE_SILENT_MAX = 1_500 * MS
 
 #: Acquires that wait in all queues of a leader together.
 WAITERS_MAX = 10_000
+
+#: Of so many sessions that have ended a leader still knows the last request (rule 5).
+ENDED_MAX = 20_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,8 +148,9 @@ class RequestHandler:
     _unsaid: list[int] = field(default_factory=list)
     _unacknowledged: dict[Caller, Unacknowledged] = field(default_factory=dict)
     _reads: deque[Read] = field(default_factory=deque)
-    #: The sessions' newest requests (rule 5), of each node's present incarnation.
+    #: The sessions' newest requests (rule 5); and the sessions that have ended, the first to be forgotten first.
     _last_request: dict[Session, int] = field(default_factory=dict)
+    _ended: deque[Session] = field(default_factory=deque)
     _incarnations: dict[str, int] = field(default_factory=dict)
     _changes: list[MemberChange] = field(default_factory=list)
     _answers: list[tuple[Session, Answer]] = field(default_factory=list)
@@ -193,12 +197,14 @@ class RequestHandler:
         if isinstance(request, Cancel):
             self._cancel(Caller(session, request.id))
             return
-        if self._incarnations.get(session.node) != session.incarnation:
-            self._incarnations[session.node] = session.incarnation
-            for earlier in [s for s in self._last_request if s.node == session.node]:
-                del self._last_request[earlier]
         if request.id <= self._last_request.get(session, 0):
             return
+        if (before := self._incarnations.get(session.node)) != session.incarnation:
+            self._incarnations[session.node] = session.incarnation
+            ended = set(self._ended)
+            for earlier in [s for s in self._last_request if (s.node, s.incarnation) == (session.node, before)]:
+                if earlier not in ended:
+                    self._end(earlier)
         self._last_request[session] = request.id
         caller = Caller(session, request.id, getattr(request, "tag", ""))
         match request:
@@ -229,7 +235,8 @@ class RequestHandler:
 
     def gone(self, now: int, session: Session) -> None:
         """The client of this session can't be reached any more."""
-        self._last_request.pop(session, None)
+        if session in self._last_request:
+            self._end(session)
         for waiter in [waiter for waiter in self._waiters() if waiter.caller.session == session]:
             self._leave_queue(waiter, None)
         for index, caller in self._grants.items():
@@ -241,6 +248,11 @@ class RequestHandler:
             del self._confirming[grant.token]
             self._clean_up(grant.key, grant.token, now)
         self._reads = deque(read for read in self._reads if read.caller.session != session)
+
+    def _end(self, session: Session) -> None:
+        self._ended.append(session)
+        if len(self._ended) > ENDED_MAX:
+            self._last_request.pop(self._ended.popleft(), None)
 
     def disown(self, now: int, node: str, token: int) -> None:
         """No client of `node` will ever be told of this grant."""
