@@ -16,8 +16,9 @@ from workloads.spec import WorkloadSpec
 #: The share of the turns that take a lock to leave it, or find it taken: where there are a few such locks, and many.
 FEW, FEW_SHARE, MANY_SHARE = 10, 0.2, 0.8
 
-#: Leases in ms: an hour or two, and little more than two bytes can count. What is drawn comes on top.
-LEASES_MS = (3_600_000, 7_200_000, 1 << 16)
+#: Leases in ms: an hour or two, and a power of two, of which a counter that is too narrow leaves nothing. What is drawn
+#: comes on top. None may end within a run: a node that starts counts it anew, and nobody waits for that in the end.
+LEASES_MS = (3_600_000, 7_200_000, 1 << 22)
 MORE_MS = 2_000
 
 

@@ -7,7 +7,8 @@ that was not given back, or an acquire of unknown outcome), nothing is said; unl
 asked (`abandon_ms` 0): it can't have acknowledged anything, so such a lock must not last. Only the node that took the
 request knows that, though, and the leader; so this counts only for clients that came after the last fault and the last
 change of leaders. An acquire of unknown outcome that says of itself that its client was told of no token (`"token":
-null`) holds nothing either, at any time: such a system promises to release what nobody was told of.
+null`) holds nothing either: such a system promises to release what nobody was told of. But only the client's node knows
+that for good, so the promise ends with a node that went down before there were some quiet seconds to keep it in.
 A history without that phase leaves the claim unknown, and so does a key that was not taken in it, or of which no
 acquire was answered.
 """
@@ -16,6 +17,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import NEMESIS, History, Operation
@@ -30,13 +32,30 @@ REFUSALS = ("held", "timeout")
 #: Keys that a finding names; a long run has thousands.
 KEYS_NAMED_MAX = 5
 
+#: Faults that may end the process of a node, and with it what it knows of its clients.
+ENDING = frozenset(
+    {"kill", "stop", "crash-loop", "membership", "starve", "disk-full", "disk-error", "disk-lose-unsynced", "disk-flip",
+     "disk-truncate", "disk-restore", "disk-wipe"}
+)  # fmt: skip
+
+#: Without a fault or a new leader, a node gives up on a client and has its grant released within this time.
+QUIET_NS = 3_000_000_000
+
+
+class _Unrest(NamedTuple):
+    """A fault, a new leader, or the time in which a majority had to serve alone (ns); and who may have gone down."""
+
+    start: float
+    end: float
+    down: tuple[str, ...] = ()
+
 
 def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResult:
     start = _final_phase(history)
     if start is None:
         return _unknown("the history has no final phase, in which every key is taken once more", "no-phase")
     findings: list[Finding] = []
-    calm = _calm_from(timeline)
+    calm, unrest = _calm_from(timeline), _unrest(history, timeline)
     keys = not_had = 0
     untried: list[str] = []
     for key, operations in history.by_key.items():
@@ -46,7 +65,7 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
             continue
         keys += 1
         had = any(operation.outcome == "ok" for operation in acquires)
-        if not had and not _may_be_held(operations, acquires[-1], calm):
+        if not had and not _may_be_held(operations, acquires[-1], calm, unrest):
             not_had += 1
             findings.append(_finding(key, acquires[-1], _culprit(operations, start), narrator))
     if not history.by_key:
@@ -77,7 +96,35 @@ def _calm_from(timeline: Timeline) -> float:
     return max([*ends, *(after.index for _, after in timeline.leader_changes())], default=0)
 
 
-def _may_be_held(operations: Sequence[Operation], last: Operation, calm: float) -> bool:
+def _unrest(history: History, timeline: Timeline) -> list[_Unrest]:
+    """In the order in which it began."""
+    events = history.events
+    unrest = [_Unrest(events[after.index].time, events[after.index].time) for _, after in timeline.leader_changes()]
+    for fault in timeline.faults:
+        end = math.inf if fault.end is None else events[fault.end].time
+        unrest.append(_Unrest(events[fault.start].time, end, fault.targets if fault.kind in ENDING else ()))
+    for ready in timeline.ready:
+        event = events[ready.index]
+        if isinstance(alone := (event.value or {}).get("nodes"), list):
+            others = {one.node for one in history.operations if one.node and one.node not in alone}
+            unrest.append(_Unrest(event.time - (ready.seconds or 0) * 1e9, event.time, tuple(sorted(others))))
+    return sorted(unrest)
+
+
+def _forgotten(operation: Operation, unrest: Sequence[_Unrest]) -> bool:
+    """Whether its node may have gone down before it could see to what came of it."""
+    assert operation.completion is not None
+    quiet_from: float = operation.completion.time
+    for start, end, down in unrest:
+        if start >= quiet_from + QUIET_NS:
+            break
+        if end >= operation.invoke.time and operation.node in down:
+            return True
+        quiet_from = max(quiet_from, end)
+    return False
+
+
+def _may_be_held(operations: Sequence[Operation], last: Operation, calm: float, unrest: Sequence[_Unrest]) -> bool:
     """Whether somebody may hold the key, under a lease that is not over, when the attempt `last` ends."""
     if last.completion is None:
         return False
@@ -90,7 +137,7 @@ def _may_be_held(operations: Sequence[Operation], last: Operation, calm: float) 
         if operation.f != "acquire" or operation.outcome == "fail" or operation.index >= last.index:
             continue
         hung_up = operation.value.get("abandon_ms") == 0 and operation.outcome == "info"
-        if (hung_up and operation.index >= calm) or _untold(operation):
+        if (hung_up and operation.index >= calm) or (_untold(operation) and not _forgotten(operation, unrest)):
             continue
         if operation.token is not None and operation.token in returned:
             continue

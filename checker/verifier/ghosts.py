@@ -6,11 +6,18 @@ lease under which somebody may have held the key was over by then. Otherwise one
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import math
 
-from checker.history import NEMESIS, History, Operation
+from checker.history import NEMESIS, OPEN, History, Operation
 from checker.verifier import faults
 from checker.verifier.document import Promises, Proof, Rejected
+
+#: Faults under which a node may forget its clients; and the quiet time that it needs to clean up after one, in ns.
+FORGETFUL = (
+    "kill", "stop", "crash-loop", "membership", "starve", "disk-full", "disk-error", "disk-lose-unsynced", "disk-flip",
+    "disk-truncate", "disk-restore", "disk-wipe",
+)  # fmt: skip
+CLEAN_UP_NS = 3 * 10**9
 
 
 def verify(history: History, _: Promises, proof: Proof) -> None:
@@ -29,28 +36,56 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
     if proof.verdict == "invalid":
         attempt = next((one for one in last.values() if [one.index] == proof.operations and one.key not in had), None)
         refused = attempt is not None and attempt.outcome == "fail" and attempt.error in ("held", "timeout")
-        if attempt is not None and refused and not _may_be_held(history.by_key[attempt.key], attempt, calm):
+        if attempt is not None and refused and not _may_be_held(history, attempt, calm):
             return
         raise Rejected("the operation that it names does not show that nobody could have a key")
     if not last or set(last) != set(history.by_key):
         raise Rejected("not every key was tried in the last phase")
     for key in set(last) - had:
-        if not _may_be_held(history.by_key[key], last[key], calm):
+        if not _may_be_held(history, last[key], calm):
             raise Rejected(f"key {key!r} could not be had")
 
 
 def _calm_from(history: History) -> int:
     """Behind the last fault and the last change of leaders, by position; never while a fault was not healed."""
+    return max([0, *_changes(history), *(fault.ends for fault in faults.active(history.events))])
+
+
+def _changes(history: History) -> list[int]:
+    """Where another leader was seen, by position."""
     leaders = [one for one in history.events if one.process == NEMESIS and one.f == "leader" and one.value]
     terms = [((one.value or {}).get("node"), (one.value or {}).get("term")) for one in leaders]
-    changes = [leaders[at].index for at in range(1, len(leaders)) if terms[at] != terms[at - 1]]
-    return max([0, *changes, *(fault.ends for fault in faults.active(history.events))])
+    return [leaders[at].index for at in range(1, len(leaders)) if terms[at] != terms[at - 1]]
 
 
-def _may_be_held(operations: Sequence[Operation], attempt: Operation, calm: int) -> bool:
+def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
+    """Whether the node of an acquire stayed up until it had had the time to release what came of it."""
+    events = history.events
+    spans: list[tuple[float, float, bool]] = [(events[at].time, events[at].time, False) for at in _changes(history)]
+    for fault in faults.active(events):
+        first = events[fault.begins]
+        targets = (first.value or {}).get("targets")
+        hit = first.f in FORGETFUL and isinstance(targets, list) and acquire.node in targets
+        spans.append((first.time, math.inf if fault.ends == OPEN else events[fault.ends].time, hit))
+    for event in events:
+        said = event.value or {}
+        if event.process == NEMESIS and event.f == "ready" and isinstance(said.get("nodes"), list):
+            took = said["seconds"] if isinstance(said.get("seconds"), int | float) else 0
+            spans.append(
+                (event.time - took * 1e9, event.time, bool(acquire.node) and acquire.node not in said["nodes"])
+            )
+    done: float = ended_ns + CLEAN_UP_NS
+    for begins, ends, _ in sorted(spans):
+        if begins < done:
+            done = max(done, ends + CLEAN_UP_NS)
+    return not any(hit and begins < done and ends >= acquire.invoke.time for begins, ends, hit in spans)
+
+
+def _may_be_held(history: History, attempt: Operation, calm: int) -> bool:
     """Whether a lease may still have run when the attempt ended."""
     if attempt.completion is None:
         return False
+    operations = history.by_key[attempt.key]
     given_back = {
         one.token for one in operations if one.f == "release" and (one.outcome == "ok" or one.error == "not-held")
     }
@@ -66,6 +101,7 @@ def _may_be_held(operations: Sequence[Operation], attempt: Operation, calm: int)
             one.outcome == "info"
             and one.completion is not None
             and (one.completion.value or {}).get("token", 0) is None
+            and _cleaned_up(history, one, one.completion.time)
         ):
             continue
         end = attempt.completion if one.completion is None else one.completion
