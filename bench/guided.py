@@ -1,58 +1,90 @@
 """How soon fuzzing finds mutants for which no scenario is meant: guided by what earlier runs reached, and not. For all
-of them it takes hours, so `python -m bench` leaves it out.
+of them it may take an hour, so `python -m bench` leaves it out.
 
-python -m bench.guided [--most SECONDS] [MUTANT...]
+python -m bench.guided [--most SECONDS] [--first SEED] [--only guided|unguided] [MUTANT...]
 
-Both take turns, on one core, in all shipped scenarios in which nothing is violated by design; processor seconds.
+Both take turns, on one core, with the runs of `fencepost fuzz --for` without scenarios; processor seconds. A mutant is
+found when a claim is violated, and the true node passes the very same run.
 """
 
 from __future__ import annotations
 
 import argparse
 import logging
+import math
 import statistics
 import time
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from cluster.mutants import MUTANTS
-from fencepost.search import kill_matrix as matrix
-from fencepost.search.fuzz import Guide, Job, Tally, jobs, work
-from fencepost.search.variants import all_seeds
+from fencepost.scenario import Scenario
+from fencepost.search import turns
+from fencepost.search.fuzz import Guide, jobs_of, work
+from fencepost.search.kill_matrix import SEED_STRIDE, SUITED
+from fencepost.search.simulation import simulate
 
 MOST_S = 600.0
+WAYS = ("unguided", "guided")
+
+
+class Search(NamedTuple):
+    """`seconds` are infinite where nothing was found."""
+
+    seconds: float
+    runs: int
+    claims: tuple[str, ...] = ()
 
 
 def command() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.guided", description=__doc__)
     parser.add_argument("mutants", nargs="*", metavar="MUTANT", default=[])
     parser.add_argument("--most", type=float, default=MOST_S, help="give up after so many seconds of a core")
+    parser.add_argument("--first", type=int, default=0, help="no seed of a kind is lower")
+    parser.add_argument("--only", choices=WAYS, help="search in one way alone")
     chosen = parser.parse_args()
+    if unknown := set(chosen.mutants) - set(MUTANTS):
+        parser.error(f"no mutant {', '.join(sorted(unknown))}; `fencepost mutants list` names them")
     logging.disable(logging.CRITICAL)
-    took: dict[bool, list[float]] = {False: [], True: []}
-    print(f"{'mutant':<28}{'unguided s':>12}{'guided s':>12}")
-    for mutant in chosen.mutants or sorted(set(MUTANTS) - set(matrix.SUITED)):
-        for guided in took:
-            took[guided].append(seconds(mutant, chosen.most, guided=guided))
-        print(f"{mutant:<28}{took[False][-1]:>12.1f}{took[True][-1]:>12.1f}", flush=True)
-    print(f"{'median':<28}{statistics.median(took[False]):>12.1f}{statistics.median(took[True]):>12.1f}")
+    shipped = turns.shipped()
+    simulate(replace(min(shipped, key=turns.cost), place="sim"))  # what is loaded once is nobody's time
+    ways: dict[str, list[Search]] = {way: [] for way in WAYS if chosen.only in (None, way)}
+    print(f"{'mutant':<28}" + "".join(f"{way + ' s':>12}{'runs':>7}" for way in ways))
+    for mutant in chosen.mutants or sorted(set(MUTANTS) - set(SUITED)):
+        scenarios = [replace(one, mutant=mutant) for one in shipped]
+        # Seeds of its own for each: one lucky run would count for many otherwise.
+        first = chosen.first + SEED_STRIDE * sorted(MUTANTS).index(mutant)
+        for way, searches in ways.items():
+            searches.append(search(scenarios, first, chosen.most, guided=way == "guided"))
+        row = [searches[-1] for searches in ways.values()]
+        claims = ", ".join(dict.fromkeys(claim for one in row for claim in one.claims))
+        print(f"{mutant:<28}" + "".join(f"{one.seconds:>12.1f}{one.runs:>7}" for one in row), claims, flush=True)
+    for way, searches in ways.items():
+        found = sum(bool(one.claims) for one in searches)
+        minutes = sum(one.seconds if one.claims else chosen.most for one in searches) / 60
+        median = statistics.median(one.seconds for one in searches)
+        print(f"{way}: {found} of {len(searches)} found, {found / minutes:.1f} a minute; median {median:.1f} s")
 
 
-def seconds(mutant: str, most_s: float, *, guided: bool) -> float:
-    """Until it is found; infinity where that takes more than `most_s`."""
-    scenarios = [replace(one, place="sim", mutant=mutant) for one in matrix.scenarios_for(mutant)]
-    planned: Iterable[Job] = jobs(scenarios, all_seeds())
-    guide = Guide(planned) if guided else None
-    tally, started = Tally(), time.process_time()
-    for job in guide or planned:
-        ran = work(replace(job, twice=False))
+def search(scenarios: Sequence[Scenario], first: int, most_s: float, *, guided: bool) -> Search:
+    """Until their mutant is found, for `most_s` at most."""
+    planned = jobs_of(turns.turns(scenarios, turns.SHIPPED_SHARE, first))
+    guide = Guide(planned)
+    started, runs = time.process_time(), 0
+    while time.process_time() - started < most_s:
+        ran = work(replace(next(guide if guided else planned), twice=False))
+        runs += 1
         if ran.finding:
-            return time.process_time() - started
-        if time.process_time() - started > most_s:
-            break
-        if tally.add(ran, twice=False) and guide is not None:
-            guide.keep(job)
-    return float("inf")
+            took = time.process_time() - started
+            assert ran.plan is not None
+            true = simulate(replace(ran.plan, mutant=None))
+            if ran.violated and not true.violated and true.failure is None:
+                return Search(took, runs, ran.violated)
+            print(f"not counted: {ran.scenario}, seed {ran.seed}: {ran.failure or 'the true node fails as well'}")
+        if guided:
+            guide.learn(ran)
+    return Search(math.inf, runs)
 
 
 if __name__ == "__main__":

@@ -63,8 +63,8 @@ def client(behaviour: Behaviour, seed: Seed) -> Generator:
 
 def names(event: Event) -> dict[str, Any] | None:
     """What the operations on a grant name it by: its fencing token, the number that the testbed gave it, or both. None
-    for an event that brought no grant."""
-    if event.f != "acquire" or event.type != "ok":
+    for an event that brought no grant, or one that can't be named: that is for the claims to judge."""
+    if event.f != "acquire" or event.type != "ok" or event.value == {"token": None}:
         return None
     return {name: value for name, value in (event.value or {}).items() if name in ("token", "grant")}
 

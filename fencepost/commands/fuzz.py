@@ -31,7 +31,10 @@ PROGRESS_S = 2.0
 
 @app.command(epilog=EPILOG)
 def fuzz(
-    scenarios: Annotated[list[Path], typer.Argument(metavar="SCENARIO...", help="Scenario files (YAML).")],
+    scenarios: Annotated[
+        list[Path] | None,
+        typer.Argument(metavar="SCENARIO...", help="Scenario files (YAML); else those shipped for lockd."),
+    ] = None,
     seeds: Annotated[str | None, typer.Option(metavar="A..B", help="The seeds, both ends included.")] = None,
     for_: Annotated[
         str | None, typer.Option("--for", metavar="DURATION", help="Seeds without end, for so long, such as 10m.")
@@ -59,8 +62,9 @@ def fuzz(
     Clients of a library run in real time, some scenarios side by side; of such a scenario only the library and its
     server stay, and work and faults are drawn.
 
-    With --for, every second run is a change of an earlier one that reached something new in the nodes; with --seeds
-    only if you ask for it with --guide.
+    With --for, a part of the time goes to short variants, of which load, faults and settings are all drawn. And every
+    second run is a change of an earlier one that reached something new in the nodes; with --seeds only if
+    you ask for it with --guide.
     """
     import itertools
 
@@ -68,7 +72,7 @@ def fuzz(
     from cluster.words import counted
     from fencepost.runs import runner
     from fencepost.runs.interrupts import terminable
-    from fencepost.search import engines, libraries, variants
+    from fencepost.search import engines, libraries, turns, variants
     from fencepost.search import fuzz as fuzzing
 
     console = make_console(as_json, quiet=quiet)
@@ -78,7 +82,7 @@ def fuzz(
         chosen: Iterable[int] | None = None if seeds is None else variants.seeds_of(seeds)
     except ValueError as problem:
         raise UserError(f"--seeds: found {seeds!r}; expected {problem}") from None
-    loaded = [with_mutant(runner.load(path), mutant) for path in scenarios]
+    loaded = [with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else turns.shipped())]
     if any(one.library is not None for one in loaded):
         if others := [one.name for one in loaded if one.library is None]:
             raise UserError(f"{', '.join(others)}: no library; these are simulated, so search them by themselves")
@@ -89,7 +93,8 @@ def fuzz(
     for one in loaded:
         if (why := places.unfit("sim", systems.create(one.system, one.mutant))) is not None:
             raise UserError(f"the place sim can't run {one.system}: {why}")
-    planned = fuzzing.jobs(loaded, variants.all_seeds() if chosen is None else chosen)
+    share = turns.NAMED_SHARE if scenarios else turns.SHIPPED_SHARE
+    planned = fuzzing.jobs_of(turns.turns(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
     guided = seeds is None if guide is None else guide
     watch = _Watch(console, folder)
     where = engine_named(engine, jobs)

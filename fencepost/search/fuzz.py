@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import hashlib
 import itertools
+import math
 import random
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from dataclasses import dataclass, field, replace
@@ -26,6 +27,7 @@ from fencepost.exits import Exit
 from fencepost.scenario import Scenario
 from fencepost.search.engines import LOST, Deadly, abandon
 from fencepost.search.simulation import simulate
+from fencepost.search.turns import cost
 from fencepost.search.variants import changed, variant
 
 #: One seed in so many is run twice and compared.
@@ -34,8 +36,8 @@ TWICE_EVERY = 50
 #: How often a seed is given to the executor again when its worker died.
 ATTEMPTS_MAX = 3
 
-#: Of the runs that reached something new, so many are remembered.
-KEPT_MAX = 200
+#: Of the runs that reached something new, so many are remembered; the best of so many that are drawn is changed.
+KEPT_MAX, RIVALS = 200, 3
 
 #: What is added up over all runs, beside what is listed in a run's coverage.
 COUNTED = ("operations", "leader_changes", "expiries", "ghosts", "faults")
@@ -83,12 +85,14 @@ class Ran:
 
 class Guide:
     """Where to look next. Runs that reached an edge that none before them did are kept; every second job is one of
-    these, changed (`variants.changed`), the newest ones more often. So what comes next depends on what came back
-    first; what was run, a run itself says."""
+    these, changed (`variants.changed`), and more often one that reached rare edges at a low cost. So what comes next
+    depends on what came back first; what was run, a run itself says."""
 
     def __init__(self, planned: Iterable[Job]) -> None:
         self._planned = iter(planned)
-        self._kept: list[Scenario] = []
+        self._kept: deque[tuple[Scenario, frozenset[int]]] = deque(maxlen=KEPT_MAX)
+        #: By how many runs each edge was reached.
+        self._reached: Counter[int] = Counter()
         self._number = 0
 
     def __iter__(self) -> Iterator[Job]:
@@ -96,16 +100,22 @@ class Guide:
 
     def __next__(self) -> Job:
         self._number += 1
-        if self._number % 2 or not self._kept:
+        if self._number % 2 or len(self._kept) < RIVALS:
             return next(self._planned)
-        draws = random.Random(f"{self._number}/guide")
-        newest = self._kept[-KEPT_MAX:]
-        plan = changed(newest[int(len(newest) * max(draws.random(), draws.random()))], self._number)
-        return Job(plan, plan.seed, twice=self._number % TWICE_EVERY == 0, exact=True)
+        rivals = random.Random(f"{self._number}/guide").sample(self._kept, RIVALS)
+        plan = changed(max(rivals, key=self._worth)[0], self._number)
+        return Job(plan, plan.seed, twice=self._number % (2 * TWICE_EVERY) == 0, exact=True)
 
-    def keep(self, job: Job) -> None:
-        """Its run reached something new."""
-        self._kept.append(job.variant())
+    def _worth(self, kept: tuple[Scenario, frozenset[int]]) -> float:
+        """It wears off as changes of the run reach the same edges again."""
+        plan, edges = kept
+        return math.fsum(1 / self._reached[edge] for edge in edges) / cost(plan)
+
+    def learn(self, ran: Ran) -> None:
+        known = len(self._reached)
+        self._reached.update(ran.edges)
+        if ran.plan is not None and len(self._reached) > known:
+            self._kept.append((ran.plan, ran.edges))
 
 
 @dataclass(slots=True)
@@ -130,8 +140,7 @@ class Tally:
     found: list[Ran] = field(default_factory=list)
     failed: list[Ran] = field(default_factory=list)
 
-    def add(self, ran: Ran, *, twice: bool) -> bool:
-        """Whether it reached an edge that none before it had."""
+    def add(self, ran: Ran, *, twice: bool) -> None:
         self.runs += 1
         self.twice += twice
         self.simulated_s += ran.simulated_s
@@ -146,11 +155,9 @@ class Tally:
             self.found.append(ran)
         elif ran.verdict == Verdict.UNKNOWN and not ran.expected:
             self.undecided += 1
-        before = len(self.edges)
         self.edges |= ran.edges
         if not self.grown or len(self.edges) > 1.1 * self.grown[-1][1]:
             self.grown.append((self.runs, len(self.edges)))
-        return len(self.edges) > before
 
     @property
     def exit(self) -> Exit:
@@ -196,11 +203,12 @@ class Tally:
 
 def jobs(scenarios: Sequence[Scenario], seeds: Iterable[int]) -> Iterator[Job]:
     """Every scenario with the first seed, then every one with the next."""
-    number = 0
-    for seed in seeds:
-        for scenario in scenarios:
-            yield Job(scenario, seed, twice=number % TWICE_EVERY == 0)
-            number += 1
+    return jobs_of((scenario, seed) for seed in seeds for scenario in scenarios)
+
+
+def jobs_of(turns: Iterable[tuple[Scenario, int]]) -> Iterator[Job]:
+    for number, (scenario, seed) in enumerate(turns):
+        yield Job(scenario, seed, twice=number % TWICE_EVERY == 0)
 
 
 def work(job: Job) -> Ran:
@@ -280,8 +288,9 @@ def fuzz(
                     for one in lost:
                         running |= _again(pool, one)
                     break
-                if tally.add(ran, twice=job.twice) and isinstance(planned, Guide):
-                    planned.keep(job)
+                tally.add(ran, twice=job.twice)
+                if isinstance(planned, Guide):
+                    planned.learn(ran)
                 tally.seconds = clock() - started
                 observe(tally, ran)
     except KeyboardInterrupt:

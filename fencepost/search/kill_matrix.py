@@ -23,10 +23,10 @@ from typing import Any
 from cluster.mutants import MUTANTS
 from cluster.words import counted
 from fencepost.scenario import Scenario, load
-from fencepost.search import exploring
+from fencepost.search import exploring, turns
 from fencepost.search.fuzz import Job, Ran, work
 from fencepost.search.trials import repeats_for
-from fencepost.search.variants import UNUSUAL_FROM
+from fencepost.search.variants import SHORT_FROM
 
 #: The scenarios that are meant for a mutant's kind of fault, by their files' names.
 SUITED: Mapping[str, tuple[str, ...]] = MappingProxyType(
@@ -132,16 +132,16 @@ def all_names() -> list[str]:
 
 
 def scenarios_for(mutant: str) -> list[Scenario]:
-    """Those that are meant for it; where none are, all in which nothing is violated by design. Raises ScenarioError."""
+    """Those that are meant for it; where none are, all that `fuzz` takes by itself. Raises ScenarioError."""
     folder = Path(str(resources.files("workloads"))) / "scenarios"
     if mutant in SUITED:
         return [load(folder / f"{name}.yaml") for name in SUITED[mutant]]
-    return [one for one in map(load, sorted(folder.glob("*.yaml"))) if not one.expect.invalid]
+    return turns.shipped()
 
 
 def first_seed(mutant: str, number: int) -> int:
-    """Where no scenario is meant for a mutant, unusual variants find it soonest."""
-    return number if mutant in SUITED else UNUSUAL_FROM + number
+    """Where no scenario is meant for a mutant, short variants find it soonest."""
+    return number if mutant in SUITED else SHORT_FROM + number
 
 
 def simulated(scenario: Scenario, seed: int) -> Ran:

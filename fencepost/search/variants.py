@@ -8,7 +8,8 @@ leads, which lasts for milliseconds and is hardly ever met by a fault at a time.
 run the scenario as it is written.
 
 What a seed stands for never changes, so what came later has seeds of its own: those from `UNUSUAL_FROM` on also get
-things that are unusual (`fencepost.search.unusual`).
+things that are unusual (`fencepost.search.unusual`), and those from `SHORT_FROM` on stand for short variants
+(`fencepost.search.short`).
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
 from fencepost.scenario.rules import complaints
 from fencepost.scenario.values import SEED_MAX
+from fencepost.search import short
 from fencepost.search.unusual import unusual
 from nemesis.kinds import CRASH_LOOP, KILL, MEMBERSHIP, PARTITION, PAUSE, RANDOM, TRANSFER
 from nemesis.spec import FaultSpec, Moment
@@ -43,6 +45,7 @@ TRANSITION_SHARE = 0.15
 
 #: More seeds than anybody has tried.
 UNUSUAL_FROM = 10**12
+SHORT_FROM = 2 * UNUSUAL_FROM
 
 
 def variant(scenario: Scenario, seed: int) -> Scenario:
@@ -50,6 +53,8 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
     everything. The same for the same seed everywhere."""
     plain = replace(scenario, place="sim", seed=seed, coverage={})
     draws = random.Random(f"{seed}/variant/{scenario.name}")
+    if is_short(plain):
+        return short.short(scenario, seed, draws)
     if seed == 0 or (seed < UNUSUAL_FROM and draws.random() < PLAIN_SHARE):
         return plain
     drawn = replace(
@@ -66,9 +71,14 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
     return drawn if _sound(drawn) else plain
 
 
-def all_seeds() -> Iterator[int]:
+def is_short(plan: Scenario) -> bool:
+    """Whether a variant is a short one."""
+    return SHORT_FROM <= plan.seed < SHORT_FROM + UNUSUAL_FROM and short.suits(plan)
+
+
+def all_seeds(first: int = 0) -> Iterator[int]:
     """Without end, those of ordinary and of unusual variants in turn."""
-    for number in itertools.count():
+    for number in itertools.count(first):
         yield number
         yield UNUSUAL_FROM + number
 
@@ -84,7 +94,9 @@ def _with_bounds_for(own: Sequence[FaultSpec], drawn: Scenario) -> Scenario:
 def changed(scenario: Scenario, number: int) -> Scenario:
     """A variant of a variant: the same with another seed, and mostly one thing about it drawn anew. The same for the
     same number everywhere."""
-    draws = random.Random(f"{number}/changed/{scenario.name}")
+    draws = random.Random(f"{number}/changed/{scenario.name}/{scenario.seed}")
+    if is_short(scenario):
+        return short.redrawn(replace(scenario, seed=SHORT_FROM + draws.randrange(UNUSUAL_FROM)), draws)
     seeded = replace(scenario, seed=draws.randrange(2**32))
     match draws.randrange(6):
         case 0:

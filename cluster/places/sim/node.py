@@ -28,6 +28,7 @@ from cluster.places.oddities import USUAL, Oddities
 from cluster.places.sim.clocks import START_MAX_NS, SimClock
 from cluster.places.sim.disk import SimDisk
 from cluster.places.sim.draws import stream
+from cluster.places.sim.elections import Elections
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, Connection, Latency, SimLink
 from cluster.places.sim.reached import Reached, idle, state
@@ -50,8 +51,8 @@ WALL_START_NS = 1_780_000_000_000_000_000
 
 
 class SimNode:
-    """`links` are this node's ways to its peers; they are filled in once all nodes are there. `on_leader` is told each
-    time that this node begins to lead a term."""
+    """`links` are this node's ways to its peers; they are filled in once all nodes are there. `elections` are told of
+    its votes, and of each term that it begins to lead."""
 
     def __init__(
         self,
@@ -63,7 +64,7 @@ class SimNode:
         storage_type: type[Storage],
         fsync: Latency,
         snapshot_every: int,
-        on_leader: Callable[[str, int], None],
+        elections: Elections,
         odd: Oddities = USUAL,
     ) -> None:
         self.id, self.life = id, 0
@@ -76,7 +77,7 @@ class SimNode:
         #: What the core reaches is noted only where somebody asks for it.
         self.reached: Reached | None = None
         self.log: list[str] = []
-        self._loop, self._seed, self._members, self._on_leader = loop, seed, members, on_leader
+        self._loop, self._seed, self._members, self._elections = loop, seed, members, elections
         self._core_type, self._fsync, self._snapshot_every = core_type, fsync, snapshot_every
         self._timing, self._sizes = _timing(odd), _sizes(odd)
         draws = stream(seed, "node", id)
@@ -299,9 +300,11 @@ class SimNode:
         except Exception as problem:
             self._fail(problem)
 
-    @staticmethod
-    def _receive(core: Core, now: int, sender: str, message: Any) -> None:
+    def _receive(self, core: Core, now: int, sender: str, message: Any) -> None:
+        before = None if self.reached is None or idle(message) else state(core)
         core.receive(now, sender, message)
+        if self.reached is not None and before is not None:
+            self.reached.note(message, before, state(core))
 
     def accept(self, connection: Connection) -> bool:
         if self.core is None:
@@ -356,6 +359,8 @@ class SimNode:
             connection = self._connections.get(number)
             if connection is not None:
                 connection.answer(answer)
+        if out.after_persist:
+            self._elections.says(self.id, out.after_persist)
         if out.persist is not None or (out.after_persist and self._writing):
             self._writing.append((out.persist, out.after_persist))
             if not self._in_fsync:
@@ -374,7 +379,7 @@ class SimNode:
             where = f"role={raft.role} term={raft.term} leader={raft.leader}"
             self._say(f"event=role {where} commit={raft.commit} last={raft.log.last_index}")
             if core.leads:
-                self._on_leader(self.id, raft.term)
+                self._elections.leads(self.id, raft.term, raft.members)
         self._set_timer(core)
 
     def _set_timer(self, core: Core) -> None:

@@ -35,6 +35,7 @@ from cluster.places.base import (
 )
 from cluster.places.oddities import USUAL
 from cluster.places.sim.draws import Quick, stream
+from cluster.places.sim.elections import Elections
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, PLAIN, US, Connection, Copies, Gateway, Latency, SimLink, connect
 from cluster.places.sim.node import SimNode
@@ -102,8 +103,7 @@ class SimPlace:
         self._closed = False
         self._notes_edges = False
         self.oddities = USUAL
-        self._leaders: dict[int, str] = {}
-        self._rivals: list[str] = []
+        self._elections = Elections()
 
     @staticmethod
     def unfit(system: System) -> str | None:
@@ -123,7 +123,7 @@ class SimPlace:
         for node in self.nodes:
             self._nodes[node] = SimNode(
                 loop, self._seed, node, members, self._core_type, self._storage_type, conditions.fsync,
-                wished or conditions.snapshot_every, self._see_leader, odd,
+                wished or conditions.snapshot_every, self._elections, odd,
             )  # fmt: skip
             if self._notes_edges:
                 self._nodes[node].reached = Reached()
@@ -301,13 +301,8 @@ class SimPlace:
         return self._node(node).seen()
 
     def failures(self) -> Sequence[str]:
-        """Nodes that ended by themselves, and terms with two leaders."""
-        return [*self._rivals, *(failure for node in self._nodes.values() for failure in node.failures)]
-
-    def _see_leader(self, node: str, term: int) -> None:
-        first = self._leaders.setdefault(term, node)
-        if first != node:
-            self._rivals.append(f"{first} and {node} both led term {term}")
+        """Nodes that ended by themselves, terms with two leaders, and leaders without a majority."""
+        return [*self._elections.wrong, *(failure for node in self._nodes.values() for failure in node.failures)]
 
     def _node(self, node: str) -> SimNode:
         try:

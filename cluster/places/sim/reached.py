@@ -1,8 +1,9 @@
 """Which transitions of the core a run has reached: what steers fuzzing to where it has not been yet.
 
 A transition is what a message of one kind, heartbeats left out, did to a node: the role before and after, whether its
-log and what is committed grew or shrank. An edge is two transitions of one node, one after the other. Nothing of it
-depends on how Python runs the code, so the same seed reaches the same edges on every version.
+log and what is committed grew or shrank, and whether the message was of an earlier term. An edge is two transitions of
+one node, one after the other. Nothing of it depends on how Python runs the code, so the same seed reaches the same
+edges on every version.
 """
 
 from __future__ import annotations
@@ -57,7 +58,7 @@ class Reached:
         grown = after[3] - before[3]
         transition = (
             kind.__name__, None if form is None else form(message), before[0], after[0], after[1] > before[1],
-            after[2] > before[2], (grown > 0) - (grown < 0),
+            after[2] > before[2], (grown > 0) - (grown < 0), getattr(message, "term", before[1]) < before[1],
         )  # fmt: skip
         number = self._numbers.setdefault(transition, len(self._numbers) + 1)
         self._edges.add((self._last, number))

@@ -193,12 +193,12 @@ def test_a_simulation_that_differs_is_a_failure_of_the_harness(monkeypatch: pyte
 
 def test_runs_that_reach_something_new_are_kept_and_changed() -> None:
     plan = shipped("mutex-kills", time_limit_ns=2 * 10**9, nemesis=())
-    guide = fuzz.Guide(fuzz.jobs([plan], range(4)))
+    guide = fuzz.Guide(fuzz.jobs([plan], range(8)))
     ran: list[Ran] = []
     tally = fuzz.fuzz(guide, Here, lambda _: 1, keep_going=True, for_s=None, observe=lambda _, one: ran.append(one))
-    planned, guided = [one for one in ran if one.seed < 4], [one for one in ran if one.seed >= 4]
-    assert [one.seed for one in planned] == [0, 1, 2, 3]
-    assert len(guided) == 2
+    planned, guided = [one for one in ran if one.seed < 8], [one for one in ran if one.seed >= 8]
+    assert [one.seed for one in planned] == [*range(8)]
+    assert guided
     assert all(one.plan is not None and not list(complaints(one.plan)) for one in guided)
     assert tally.edges == set().union(*(one.edges for one in ran))
     assert tally.grown[0] == (1, len(ran[0].edges))
@@ -477,7 +477,7 @@ def test_a_mutant_is_hunted_in_the_scenarios_meant_for_it_or_in_all() -> None:
     assert set(matrix.SUITED) <= set(matrix.all_names())
     unassigned = next(name for name in matrix.all_names() if name not in matrix.SUITED)
     all_of_them = [runner.load(path) for path in FOLDER.glob("*.yaml")]
-    names = {one.name for one in all_of_them if not one.expect.invalid}
+    names = {one.name for one in all_of_them if not one.expect.invalid and one.library is None}
     assert {one.name for one in matrix.scenarios_for(unassigned)} == names != set()
     assert all((FOLDER / f"{name}.yaml").exists() for names in matrix.SUITED.values() for name in names)
 

@@ -1,0 +1,35 @@
+"""Elections as nobody in the cluster sees them: all votes that were given, beside who claims to have won.
+
+A leader without a majority does harm only when it has a rival, which takes far more luck than to be elected wrongly.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from cluster.node.members import Members
+from cluster.node.messages import VoteReply
+
+
+class Elections:
+    """`wrong` is what must not happen, in words."""
+
+    def __init__(self) -> None:
+        self.wrong: list[str] = []
+        self._leaders: dict[int, str] = {}
+        self._votes: dict[tuple[str, int], set[str]] = {}
+
+    def says(self, node: str, messages: Iterable[tuple[str, Any]]) -> None:
+        """Votes among these count, whether or not they ever arrive."""
+        for candidate, message in messages:
+            if type(message) is VoteReply and message.granted and not message.pre:
+                self._votes.setdefault((candidate, message.term), set()).add(node)
+
+    def leads(self, node: str, term: int, members: Members) -> None:
+        first = self._leaders.setdefault(term, node)
+        votes = {node, *self._votes.get((node, term), ())}
+        if first != node:
+            self.wrong.append(f"{first} and {node} both led term {term}")
+        elif len(votes) < members.quorum:
+            self.wrong.append(f"{node} led term {term} with {len(votes)} of the {members.quorum} votes that it needed")
