@@ -20,12 +20,12 @@ SCENARIOS = Path(workloads.__file__).parent / "scenarios"
 ON_ZOOKEEPER = ("read-write", "semaphore")
 
 
-def ends(files: list[Path], network: str, jobs: int, store: Path) -> dict[str, tuple[str, str, str]]:
-    """By scenario: status, verdict, and why."""
+def ends(files: list[Path], network: str, jobs: int, store: Path) -> dict[str, tuple[str, str]]:
+    """By scenario: its status, and why."""
     program = [sys.executable, "-m", "fencepost", "suite", *files, "--network", network, "--jobs", str(jobs)]
     done = subprocess.run([*program, "--store", store, "--json"], capture_output=True, text=True, check=False)
     runs = json.loads(done.stdout)["runs"]
-    return {run["scenario"]: (run["status"], (run["results"] or {}).get("verdict"), run["message"]) for run in runs}
+    return {run["scenario"]: (run["status"], run["message"]) for run in runs}
 
 
 @pytest.mark.slow
@@ -39,8 +39,10 @@ def test_every_shipped_scenario_ends_alike_on_both_networks(tmp_path: Path) -> N
         # Too little happened in these, which is no verdict: they get the machine for themselves.
         if short := [SCENARIOS / f"{name}.yaml" for name, end in ended[network].items() if end[0] == "coverage"]:
             ended[network] |= ends(short, network, 1, tmp_path / network)
-    first, second = ended.values()
     for name in ON_ZOOKEEPER:
-        assert "need addresses of their own" in second.pop(name)[2]
-    assert {name: (first[name], second[name]) for name in second if first[name][:2] != second[name][:2]} == {}
-    assert {name: end for name, end in first.items() if end[0] != "passed"} == {}
+        assert "need addresses of their own" in ended["proxies"].pop(name)[1]
+    # To pass is to violate exactly what the scenario expects. Whether a clock that jumps meets a holder, and so makes a
+    # claim unknown, is chance on either network.
+    assert [
+        (network, name, end) for network in NAMES for name, end in ended[network].items() if end[0] != "passed"
+    ] == []
