@@ -21,7 +21,7 @@ broken promise stands a control, the same without what breaks it, in which it ho
 .venv/bin/fencepost explain
 ```
 
-```sh for half an hour
+```sh for an hour and a half
 .venv/bin/fencepost suite workloads/suites/field.yaml              # all of them
 .venv/bin/fencepost suite workloads/suites/field.yaml --newest     # each library's newest release
 .venv/bin/fencepost suite workloads/suites/field-controls.yaml     # what holds, twenty times
@@ -31,6 +31,9 @@ broken promise stands a control, the same without what breaks it, in which it ho
 The suite passes when each broken promise shows, and everything else holds. "5 of 5" runs showed what the row says; the
 time is the median from the start of the load. What no run can know, such as where a promise stands, is in
 `workloads/field/facts.toml`.
+
+On two cores the suite takes about 7 minutes, and some more the first time, when it installs the libraries. A run takes
+2 s of processor time on average. The twenty runs of each control take 55 minutes with `--jobs 12`.
 """
 
 TITLES = {
