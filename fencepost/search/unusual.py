@@ -87,6 +87,9 @@ def _restless(scenario: Scenario, draws: random.Random) -> Scenario:
 
 def _odd(scenario: Scenario, **changes: float | int | None) -> Scenario:
     simulation: Oddities = replace(scenario.simulation, **changes)  # type: ignore[arg-type]
+    if simulation.election_ms is not None:
+        # An answer takes several batches; a leader that has none within an election's time gives up, for ever anew.
+        simulation = replace(simulation, batch_ms=min(simulation.batch_ms, simulation.election_ms // 10))
     return replace(scenario, simulation=simulation)
 
 
