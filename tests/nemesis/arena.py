@@ -76,6 +76,14 @@ class Clock:
         self._stopped_by.discard(who)
 
 
+class Unhurried(Nemesis):
+    """Its clock also stands still while a fault is prepared, which can take seconds of probes."""
+
+    async def _inject(self, planned):
+        self._clock.stop(planned.id)  # until its evidence is recorded, or that it was skipped
+        return await super()._inject(planned)
+
+
 @dataclass
 class Arena:
     place: Place
@@ -109,7 +117,7 @@ class Arena:
         clock_bound: ClockBound = EXACT,
     ) -> Nemesis:
         self._patient = any(isinstance(injector, Patient) and injector.patient for injector in injectors)
-        return Nemesis(
+        return (Nemesis if self._patient else Unhurried)(
             self.place,
             plan(specs, seed, LIMIT_NS),
             record=self.record,

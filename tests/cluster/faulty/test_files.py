@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -121,7 +122,8 @@ def kill_in_sync(storage: Storage) -> None:
         raise Killed(seconds)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("cluster.faulty.files.time.sleep", killed)
+        # Its clock stands still: else a short sync is over before it sleeps, on a busy machine.
+        patch.setattr("cluster.faulty.files.time", SimpleNamespace(sleep=killed, monotonic=lambda: 0.0))
         with pytest.raises(Killed):
             storage.write([batch(2)])
 
