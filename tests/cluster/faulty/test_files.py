@@ -122,8 +122,9 @@ def kill_in_sync(storage: Storage) -> None:
         raise Killed(seconds)
 
     with pytest.MonkeyPatch.context() as patch:
-        # Its clock stands still: else a short sync is over before it sleeps, on a busy machine.
-        patch.setattr("cluster.faulty.files.time", SimpleNamespace(sleep=killed, monotonic=lambda: 0.0))
+        # It begins in the future: else a short sync is over before it sleeps, on a busy machine.
+        began = time.monotonic() + PATIENCE_S
+        patch.setattr("cluster.faulty.files.time", SimpleNamespace(sleep=killed, monotonic=lambda: began))
         with pytest.raises(Killed):
             storage.write([batch(2)])
 
