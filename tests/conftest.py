@@ -23,10 +23,12 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Side by side, a file's tests stay together, and so do those with containers, which come first: they take
-    longest."""
+    longest. Any of those may be the one that has to build an image."""
     for item in items:
         contained = item.get_closest_marker("containers") is not None
         item.add_marker(pytest.mark.xdist_group("containers" if contained else item.path.name))
+        if contained and item.get_closest_marker("timeout") is None:
+            item.add_marker(pytest.mark.timeout(1200))
     items.sort(key=lambda item: item.get_closest_marker("containers") is None)
 
 

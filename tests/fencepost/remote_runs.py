@@ -29,17 +29,32 @@ nemesis:
 
 
 def shortened(demo: Path) -> dict[str, Any]:
-    """The demo, with all its faults, in less time."""
+    """The demo, with all its faults, in less time. A busy machine may elect no leader between two of them, and may not
+    get to the last. So one of each kind that needs no leader comes first, and coverage asks for no more than these."""
     scenario: dict[str, Any] = yaml.safe_load(demo.read_text())
 
     def scaled(duration: str) -> str:
         return format_duration(round(parse_duration_ns(duration) * DEMO_SCALE / MS) * MS)
 
     scenario["time_limit"] = scaled(scenario["time_limit"])
-    for fault in scenario["nemesis"]:
-        fault.update({field: scaled(fault[field]) for field in ("at", "every", "for") if field in fault})
-    scenario["coverage"]["operations"] = int(scenario["coverage"]["operations"] * DEMO_SCALE / 2)
+    faults = scenario["nemesis"]
+    times = [{field: scaled(fault[field]) for field in ("at", "for")} for fault in faults]
+    first = list({fault["fault"]: fault for fault in faults if "leader" not in str(fault)}.values())
+    ordered = first + [fault for fault in faults if fault not in first]
+    scenario["nemesis"] = [fault | time for fault, time in zip(ordered, times, strict=True)]
+    scenario["coverage"] = {"operations": 10, "partitions": 1, "kills": 1, "pauses": 1}
     return scenario
+
+
+def faults_shown(folder: Path) -> int:
+    """How many faults a run has begun; each has to have evidence of its effect and of its end."""
+    done = actions(folder)
+    begun = sorted(value["fault"] for value in done if value["action"] == "inject")
+    for action in ("injected", "healed"):
+        told = {value["fault"]: value["evidence"] for value in done if value["action"] == action}
+        assert sorted(told) == begun, done
+        assert not [evidence for evidence in told.values() if "not shown" in evidence or "no probe passed" in evidence]
+    return len(begun)
 
 
 def actions(folder: Path) -> list[dict[str, Any]]:

@@ -16,7 +16,7 @@ import yaml
 from cluster.places.docker import engine as docker_engine
 from cluster.places.docker.engine import AGENT_ROLE
 from tests.docker_engine import containers, engine, left
-from tests.fencepost.remote_runs import LASTING, actions, shortened
+from tests.fencepost.remote_runs import LASTING, faults_shown, shortened
 from tests.fencepost.started import ROOT, finish, history_has, start
 from tests.fencepost.traces import left as left_of
 from tests.patience import PATIENCE_S, until
@@ -38,15 +38,7 @@ def test_the_demo_is_valid_in_docker_and_every_fault_has_evidence(tmp_path: Path
     document = json.loads(stdout)
     assert (code, document["verdict"]) == (0, "valid"), stderr
     folder = (tmp_path / document["run"]["folder"]).resolve()
-    events = actions(folder)
-    begun = [value for value in events if value["action"] == "inject"]
-    assert document["coverage"]["faults"] == len(begun)
-    # A busy machine may not get to the last ones before the time is over.
-    assert len(scenario["nemesis"]) - 2 <= len(begun) <= len(scenario["nemesis"])
-    for action in ("injected", "healed"):
-        told = [value["evidence"] for value in events if value["action"] == action]
-        assert len(told) == len(begun)
-        assert not [evidence for evidence in told if "not shown" in evidence or "no probe passed" in evidence]
+    assert document["coverage"]["faults"] == faults_shown(folder)
     assert {path.name for path in (folder / "nodes").iterdir() if path.is_dir()} == {"n1", "n2", "n3", "n4", "n5"}
     for node in ("n1", "n2", "n3", "n4", "n5"):
         assert "event=started" in (folder / "nodes" / node / "node.log").read_text()

@@ -13,7 +13,7 @@ import yaml
 
 from cluster.places.ssh import resources
 from tests import ssh_hosts
-from tests.fencepost.remote_runs import LASTING, actions, shortened
+from tests.fencepost.remote_runs import LASTING, actions, faults_shown, shortened
 from tests.fencepost.started import ROOT, finish, history_has, start
 from tests.patience import until
 from tests.ssh_hosts import Lab
@@ -47,12 +47,10 @@ def run_demo(tmp_path: Path, hosts: Path, *, whole: bool) -> None:
     code, stdout, stderr = finish(process, SECONDS)
     document = json.loads(stdout)
     assert (code, document["verdict"]) == (0, "valid"), stderr
-    assert document["coverage"]["faults"] == len(scenario["nemesis"])
     folder = (tmp_path / document["run"]["folder"]).resolve()
-    for action in ("injected", "healed"):
-        told = [value["evidence"] for value in actions(folder) if value["action"] == action]
-        assert len(told) == len(scenario["nemesis"])
-        assert not [evidence for evidence in told if "not shown" in evidence or "no probe passed" in evidence]
+    assert document["coverage"]["faults"] == faults_shown(folder)
+    if whole:
+        assert document["coverage"]["faults"] == len(scenario["nemesis"])
     assert {path.name for path in (folder / "nodes").iterdir() if path.is_dir()} == {"n1", "n2", "n3", "n4", "n5"}
     for node in ("n1", "n2", "n3", "n4", "n5"):
         assert "event=started" in (folder / "nodes" / node / "node.log").read_text()

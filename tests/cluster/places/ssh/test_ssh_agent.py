@@ -60,10 +60,17 @@ def node(run: str) -> list[psutil.Process]:
     return [psutil.Process(pid) for pid in script.processes().get(run, [])]
 
 
+async def the_node() -> psutil.Process:
+    """A start returns in the middle of `exec`, before the kernel shows the new program's environment."""
+    await eventually(lambda: node(RUN), "the node bears the run")
+    (process,) = node(RUN)
+    return process
+
+
 async def test_a_node_is_its_child_and_bears_the_run(port: int, config: AgentConfig) -> None:
     assert await ask(port, "state") == ProcessState.DEAD
     await ask(port, "start", argv=NODE, env={"COLOUR": "red"})
-    (process,) = node(RUN)
+    process = await the_node()
     assert process.environ()["COLOUR"] == "red"
     assert process.cwd() == config.home
     assert await ask(port, "state") == ProcessState.RUNNING
@@ -90,7 +97,7 @@ async def test_who_is_forgotten_ends_its_node(config: AgentConfig, monkeypatch: 
     listening = asyncio.get_running_loop().create_future()
     running = asyncio.create_task(HostAgent(config).run(listening.set_result))
     await ask(await listening, "start", argv=NODE, env={})
-    (process,) = node(RUN)
+    process = await the_node()
     monkeypatch.setattr(agent, "ORPHANED_AFTER_S", 0.5)
     await asyncio.wait_for(running, PATIENCE_S)
     assert not process.is_running() or process.status() == psutil.STATUS_ZOMBIE
