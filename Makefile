@@ -4,23 +4,27 @@
 
 PYTHON ?= python3
 BIN := .venv/bin
+INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
 
 # Each node and each command is a process, and takes twice as long to start where Python may not keep what it compiles.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-all lint bench lock lowest clean
+.PHONY: demo test test-all needs lint bench lock lowest clean
 
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
 
 # Tests mostly wait, and do so side by side (tests/conftest.py says which stay together).
-test: .venv/development
-	@tests/install-needs
+test: needs
 	$(BIN)/python -m pytest -rs -m "not slow" --numprocesses 6 --dist loadgroup
 
-test-all: .venv/development
-	@tests/install-needs
+test-all: needs
 	$(BIN)/python -m pytest
+
+# The compiler may be among what was missing when the project was installed.
+needs: .venv/development
+	@tests/install-needs
+	@$(BIN)/python -c 'import fencepost.watching._calls' 2>/dev/null || $(INSTALL)
 
 lint: .venv/development
 	$(BIN)/ruff check .
@@ -42,7 +46,7 @@ lowest: .venv/development
 	tests/lowest-versions $(PYTHONS)
 
 clean:
-	rm -rf .venv build store *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis
+	rm -rf .venv build store *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis fencepost/watching/*.so
 
 # Debian keeps the venv module in a package of its own; as root it is installed, else named.
 .venv/bin/python:
@@ -54,10 +58,10 @@ clean:
 	$(PYTHON) -m venv .venv
 
 # The locks are installed as they are, and the project itself without a second resolution.
-.venv/runtime: .venv/bin/python requirements.lock pyproject.toml
+.venv/runtime: .venv/bin/python requirements.lock pyproject.toml fencepost/watching/_calls.c
 	@echo "installing into .venv: $$(grep -c '^[a-z].*==' requirements.lock) packages, which takes a minute"
 	$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
-	$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
+	$(INSTALL)
 	@touch $@
 
 .venv/development: .venv/runtime requirements-dev.lock

@@ -10,11 +10,9 @@ of the file; so there are turns of 50 cycles as well, each of which fills more t
 
 from __future__ import annotations
 
-import mmap
 import os
 import random
 import socket
-import struct
 import subprocess
 import sys
 import tempfile
@@ -23,9 +21,10 @@ from collections.abc import Callable
 from pathlib import Path
 from statistics import median
 from typing import Any
+from unittest import mock
 
 #: How often either lock is acquired and released for a line of the table.
-CYCLES = 5_000
+CYCLES = 10_000
 
 
 class Nothing:
@@ -36,24 +35,6 @@ class Nothing:
 
     def release(self) -> None:
         pass
-
-
-class Stamped:
-    """The least that any recorder in Python does: the time before and after each call, into memory."""
-
-    def __init__(self, lock: Any) -> None:
-        self._lock = lock
-        self._put, self._pack = mmap.mmap(-1, 32 * CYCLES).write, struct.Struct("q").pack
-
-    def acquire(self) -> None:
-        self._put(self._pack(time.monotonic_ns()))
-        self._lock.acquire()
-        self._put(self._pack(time.monotonic_ns()))
-
-    def release(self) -> None:
-        self._put(self._pack(time.monotonic_ns()))
-        self._lock.release()
-        self._put(self._pack(time.monotonic_ns()))
 
 
 def main() -> None:
@@ -79,10 +60,14 @@ def measure(port: int) -> None:
     import redis
 
     import fencepost
+    from fencepost.watching import lock as watching
+    from fencepost.watching import recorder
 
     def watch(lock: Any) -> Any:
         return fencepost.watch(lock, key="bench", lease_s=10)
 
+    if not recorder.COMPILED:
+        print("installed without a compiler: so are all figures")
     _, more = _compared(_called(Nothing()), _called(watch(Nothing())), 200)
     print(f"a call of a lock that does nothing takes {median(more) / 2:.1f} us more")
     client = redis.Redis("127.0.0.1", port)
@@ -90,13 +75,15 @@ def measure(port: int) -> None:
         time.sleep(0.05)
     lock = client.lock("bench", timeout=10)
     watched = watch(lock)
+    with mock.patch.object(recorder, "COMPILED", False), mock.patch.object(watching, "_kinds", {}):
+        in_python = watch(lock)
     print(f"{'a lock of redis-py, acquired and released':<42}{'plain':>8}{'more':>9}{'share':>7}  95% interval")
     for name, one, other, cycles in (
         ("control: plain again", _called(lock), _called(lock), 1),
-        ("nothing but four times written down", _called(lock), _called(Stamped(lock)), 1),
         ("watched", _called(lock), _called(watched), 1),
         ("watched, by `with`", _entered(lambda: lock), _entered(lambda: watched), 1),
         ("watched anew for each `with`", _entered(lambda: lock), _entered(lambda: watch(lock)), 1),
+        ("watched, installed without a compiler", _called(lock), _called(in_python), 1),
         ("control, in turns of 50", _called(lock), _called(lock), 50),
         ("watched, in turns of 50", _called(lock), _called(watched), 50),
     ):

@@ -5,6 +5,7 @@ at least from the answer of its acquire until it called release.
 
 A call comes after a wait for the network, when the processor's caches are cold: each function on its way then costs
 several times what it does in a loop. So the usual call is written out in one function, and only rare ones call others.
+`_calls.c` is that function in C, for where it could be compiled.
 """
 
 from __future__ import annotations
@@ -30,6 +31,9 @@ from fencepost.watching.recorder import (
     pack_call,
     pack_end,
 )
+
+if recording.COMPILED:
+    from fencepost.watching import _calls
 
 Lock = TypeVar("Lock")
 Granted = Callable[[Any], object]
@@ -60,10 +64,14 @@ def watch(lock: Lock, *, key: str, lease_s: float | None = None, granted: Grante
     return _kinds[kind](lock, key, lease_s, granted)  # type: ignore[no-any-return]
 
 
+class _State:
+    __slots__ = ("_watched_state",)
+
+
 class _Watched:
     """Stands for a lock. It has all names of the lock, so its own are odd ones."""
 
-    __slots__ = ("__weakref__", "_watched_how", "_watched_lock", "_watched_state")
+    __slots__ = ()
 
     def __init__(self, lock: Any, key: str, lease_s: float | None, granted: Granted) -> None:
         own = object.__setattr__
@@ -77,9 +85,7 @@ class _Watched:
         found = getattr(lock, name)
         if grants and name not in HARMLESS and callable(found):
             who, number = get_ident(), next(numbers)
-            recording.recorder.write(
-                pack_call(RELEASE, number, now_ns(), who, grants.pop(who, 0) or _last(grants)) + about
-            )
+            _write(pack_call(RELEASE, number, now_ns(), who, _given_back(grants, who)) + about)
             _unknown(number, name)
         return found
 
@@ -114,14 +120,15 @@ _CONTEXT = {"__enter__": ACQUIRE, "__exit__": RELEASE, "__aenter__": ACQUIRE, "_
 
 def _stand_in(kind: type) -> Callable[..., Any]:
     """A class that can what `kind` can, and passes for it."""
-    methods: dict[str, Any] = {"__slots__": (), "__class__": property(lambda _: kind), "__doc__": kind.__doc__}
+    methods: dict[str, Any] = {"__class__": property(lambda _: kind), "__doc__": kind.__doc__}
+    methods["__slots__"] = ("__weakref__", "_watched_how", "_watched_lock")
     methods |= {"acquire": _recorded("acquire", ACQUIRE), "release": _recorded("release", RELEASE)}
     for name in dir(kind):
         found = getattr(kind, name, None)
         special = name.startswith("__") and name.endswith("__") and callable(found)
         if special and name not in _OWN and found is not getattr(object, name, None):
             methods[name] = _recorded(name, _CONTEXT[name]) if name in _CONTEXT else _passed_on(name)
-    return type(kind.__name__, (_Watched,), methods)
+    return type(kind.__name__, (_Watched, _calls.State if recording.COMPILED else _State), methods)
 
 
 def _passed_on(name: str) -> Callable[..., Any]:
@@ -133,18 +140,20 @@ def _passed_on(name: str) -> Callable[..., Any]:
 
 def _recorded(name: str, f: int) -> Callable[..., Any]:
     """The method `name` of a stand-in, which is an ACQUIRE or a RELEASE."""
+    if recording.COMPILED:
+        return _calls.recorded(name, globals())
 
     def method(self: Any, /, *args: Any, **named: Any) -> Any:
         lock, about, grants, granted = self._watched_state
         call = getattr(lock, name)
         who = get_ident() if _running_loop() is None else _task()
         number = next(numbers)
-        given_back = 0 if f == ACQUIRE else grants.pop(who, 0) or _last(grants)
+        given_back = 0 if f == ACQUIRE else _given_back(grants, who)
         line = pack_call(f, number, now_ns(), who, given_back) + about
         try:
             recording.recorder.put(line)
         except ValueError:
-            recording.recorder.write(line)
+            _write(line)
         try:
             answer = call(*args, **named) if args or named else call()
         except BaseException as problem:
@@ -163,7 +172,7 @@ def _recorded(name: str, f: int) -> Callable[..., Any]:
         try:
             recording.recorder.put(line)
         except ValueError:
-            recording.recorder.write(line)
+            _write(line)
         return answer
 
     method.__name__ = method.__qualname__ = name
@@ -202,19 +211,23 @@ def _answered(watched: Any, name: str, answer: Any, who: int, number: int) -> An
     elif _CONTEXT.get(name) == ACQUIRE:  # who gets into a `with` block has the lock, whatever is answered
         grants[who] = number
         answer = watched if answer is lock else answer
-    recording.recorder.write(pack_end(outcome, number, now_ns(), NEWLINE))
+    _write(pack_end(outcome, number, now_ns(), NEWLINE))
     return answer
 
 
 def _unknown(number: int, error: str) -> None:
     why = json.dumps(error).encode()
-    recording.recorder.write(b'{"end":%d,"as":"info","at":%d,"error":%s}\n' % (number, now_ns(), why))
+    _write(b'{"end":%d,"as":"info","at":%d,"error":%s}\n' % (number, now_ns(), why))
 
 
-def _last(grants: dict[int, int]) -> int:
-    """What a caller gives back that has no grant of its own; 0 where the lock has none."""
+def _write(line: bytes) -> None:
+    recording.recorder.write(line)
+
+
+def _given_back(grants: dict[int, int], who: int) -> int:
+    """The caller's own grant, or else the last one; 0 where the lock has none."""
     try:
-        return grants.popitem()[1]
+        return grants.pop(who, 0) or grants.popitem()[1]
     except KeyError:
         return 0
 

@@ -26,6 +26,13 @@ import threading
 import time
 from collections.abc import Callable
 
+try:
+    from fencepost.watching import _calls
+except ImportError:
+    COMPILED = False
+else:
+    COMPILED = True
+
 #: Turns recording on, and says where to.
 VARIABLE = "FENCEPOST_RECORD"
 
@@ -39,7 +46,7 @@ pack_call = struct.Struct("<BqqQq").pack
 pack_end = struct.Struct("<BqqB").pack
 
 #: Of calls. A process that is forked counts on, so a number also tells which of its ancestors made the call.
-numbers = itertools.count(1)
+numbers = iter(_calls.next_number, None) if COMPILED else itertools.count(1)
 
 #: What is reserved at first; then twice as much each time, up to the most.
 CHUNK_BYTES = 1 << 16
@@ -69,6 +76,7 @@ class Recorder:
         #: Writes a line behind the last one, in one step that no thread or signal can interrupt. Raises ValueError
         #: where there is no room for it.
         self.put: Callable[[bytes], object] = _no_room
+        _leave_chunk()
         self._lock = threading.RLock()
         self._growing = False
         self._waiting: list[bytes] = []
@@ -124,7 +132,7 @@ class Recorder:
         chunk.write(first)
         self._before = self._reserved
         self._reserved += size
-        self._chunk, self.put = chunk, chunk.write
+        self._chunk, self.put = chunk, _enter_chunk(chunk)
 
     def _create(self) -> bytes:
         folder = os.path.join(_STARTED_IN, os.environ[VARIABLE])
@@ -139,6 +147,7 @@ class Recorder:
     def _end(self, problem: Exception) -> None:
         """Said where room is kept for it, and to whoever reads the program's log."""
         self.put = _nowhere
+        _leave_chunk()
         self._waiting.clear()
         why = str(getattr(problem, "strerror", None) or repr(problem))[:100]
         try:
@@ -158,10 +167,24 @@ class Recorder:
             if self._chunk is None or self.put is _nowhere or self._growing:
                 return
             self.put = _nowhere
+            _leave_chunk()
             try:
                 os.truncate(self._path, self._before + self._chunk.tell())
             except OSError:
                 return
+
+
+def _enter_chunk(chunk: mmap.mmap) -> Callable[[bytes], object]:
+    """What puts a line into it. Compiled calls write there without asking the recorder, until it is left."""
+    if not COMPILED:
+        return chunk.write
+    _calls.write_to(chunk)
+    return _calls.put
+
+
+def _leave_chunk() -> None:
+    if COMPILED:
+        _calls.write_to(None)
 
 
 def _no_room(_: bytes) -> None:

@@ -41,9 +41,9 @@ def wheel(folder: Path) -> Path:
 
 
 def git_url(folder: Path) -> Path:
-    """As a tool."""
+    """As a tool, on a machine without a compiler."""
     places = {"UV_TOOL_DIR": str(folder / "tools"), "UV_TOOL_BIN_DIR": str(folder / "bin")}
-    uv("tool", "install", "--quiet", "--python", sys.executable, f"git+file://{ROOT}", **places)
+    uv("tool", "install", "--quiet", "--python", sys.executable, f"git+file://{ROOT}", CC="no-compiler", **places)
     return folder / "bin"
 
 

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import copy
+import gc
+import inspect
 import json
 import os
+import pickle
 import signal
 import subprocess
 import sys
 import textwrap
 import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -20,10 +25,20 @@ import fencepost
 from checker import HistoryError, recordings
 from checker.recordings import watched
 from checker.recordings.calls import Call, Recording
+from fencepost.watching import lock as watching
 from fencepost.watching import recorder
+from tests.needed import needs
 from tests.patience import PATIENCE_S
 
 ROOT = Path(__file__).parents[3]
+
+NOT_COMPILED = None if recorder.COMPILED else "Fencepost was installed without a C compiler or Python's headers"
+
+
+@pytest.fixture(autouse=True, params=[pytest.param("C", marks=needs(NOT_COMPILED)), "Python"])
+def _language(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recorder, "COMPILED", request.param == "C")
+    monkeypatch.setattr(watching, "_kinds", {})
 
 
 @pytest.fixture
@@ -133,6 +148,41 @@ def test_it_passes_for_the_lock(folder: Path) -> None:
     assert [call.f for call in calls(folder)] == ["acquire", "release"]
 
 
+def test_its_methods_are_passed_around_like_any(folder: Path) -> None:
+    till = fencepost.watch(Lock(), key="till")
+    assert list(inspect.signature(till.acquire).parameters) == ["args", "named"]
+    assert pickle.loads(pickle.dumps(till.acquire))() is True
+    with contextlib.ExitStack() as stack:
+        assert stack.enter_context(till) is till
+    with pytest.raises(TypeError):
+        type(till).acquire()
+    with pytest.raises((AttributeError, TypeError)):
+        type(till).acquire(object())
+    assert [call.f for call in calls(folder)] == ["acquire", "acquire", "release"]
+
+
+@pytest.mark.usefixtures("folder")
+def test_calls_keep_no_memory_and_free_nothing_that_is_in_use() -> None:
+    lock, argument = Lock(), object()
+    till = fencepost.watch(lock, key="till")
+
+    def used() -> list[int]:
+        for _ in range(2000):
+            with till:
+                till.acquire(False, argument)
+                with contextlib.suppress(Busy):
+                    till.acquire(timeout=argument)
+            till.acquire()
+            till.release()
+            with contextlib.suppress(RuntimeError):
+                till.release()
+        gc.collect()
+        shared = (lock, till, till._watched_state, argument, recorder.recorder, Busy, None, True, False, 0)
+        return [sys.getallocatedblocks(), *map(sys.getrefcount, shared)]
+
+    assert used() == pytest.approx(used(), abs=1000)
+
+
 def test_what_the_lock_cannot_do_it_cannot_either(folder: Path) -> None:
     bare = fencepost.watch(Bare(), key="bare", granted=lambda _: True)
     with pytest.raises(TypeError, match="'Bare' object does not support the context manager protocol"), bare:  # type: ignore[attr-defined]
@@ -213,6 +263,19 @@ async def test_a_cancelled_acquire_may_have_worked(folder: Path) -> None:
     assert [(call.outcome, call.error) for call in calls(folder)] == [("info", "CancelledError")]
 
 
+def test_each_thread_gives_back_its_own_grant_and_who_has_none_the_last(folder: Path) -> None:
+    shared = fencepost.watch(threading.Semaphore(2), key="till")
+    with ThreadPoolExecutor(1) as other:
+        shared.acquire()
+        other.submit(shared.acquire).result()
+        shared.release()
+        other.submit(shared.release).result()
+        shared.acquire()
+        other.submit(shared.release).result()
+    grants = [call.grant for call in calls(folder)]
+    assert [grants.index(grant) for grant in grants] == [0, 1, 0, 1, 4, 4]
+
+
 def test_threads_write_whole_lines(folder: Path) -> None:
     def work() -> None:
         for _ in range(2000):
@@ -252,6 +315,8 @@ def run(folder: Path, text: str, *, check: bool = True) -> subprocess.CompletedP
     program = (
         "import fencepost, os, sys\nclass Lock:\n    def acquire(self): return True\n    def release(self): pass\n"
     )
+    if not recorder.COMPILED:
+        program += "sys.modules['fencepost.watching._calls'] = None\n"
     return subprocess.run(
         [sys.executable, "-c", program + textwrap.dedent(text)],
         env={**os.environ, recorder.VARIABLE: str(folder), "PYTHONPATH": str(ROOT)},
@@ -383,5 +448,5 @@ def test_a_program_loads_no_more_than_it_needs(tmp_path: Path) -> None:
     ours = {
         name for name in loaded if name.split(".")[0] in ("fencepost", "checker", "cluster", "nemesis", "workloads")
     }
-    assert ours == {"fencepost", "fencepost.watching", "fencepost.watching.lock", "fencepost.watching.recorder"}
+    assert ours == {"fencepost", *(f"fencepost.watching{part}" for part in ("", ".lock", ".recorder", "._calls"))}
     assert not loaded & {"yaml", "msgspec", "numpy", "typer", "asyncio", "logging"}
