@@ -69,8 +69,7 @@ class Evidence:
         return CommittedLog.of_evidence(self)
 
 
-@dataclass(frozen=True, slots=True)
-class CommittedLog:
+class CommittedLog(msgspec.Struct, frozen=True):
     """`entries` by index, as the node that comes first shows each. `known_by` says by when an entry had been applied
     anywhere. `of` has the entries that an operation brought into the log, by its invoke: one, unless somebody served it
     twice. `agreed`: no two nodes, or lives of one, show an entry differently. `tail`: nothing that a

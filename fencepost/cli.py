@@ -34,12 +34,12 @@ def main() -> NoReturn:
     start.ours_first()
     start.write_anything()
     try:
-        import logging
         import warnings
 
         from fencepost import commands
 
-        logging.getLogger().addHandler(logging.NullHandler())
+        if sys.argv[1:2] != ["check"]:  # which has to start quickly, and does so itself where it uses what logs
+            start.silence_the_log()
         warnings.formatwarning = _warning
         if quiet:
             signal.signal(signal.SIGINT, signal.default_int_handler)

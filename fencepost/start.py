@@ -39,7 +39,7 @@ def _has_one_of_ours(folder: str) -> bool:
 def spare_the_collector() -> None:
     """What a program has loaded is no garbage. Python would look through all of it again and again while it loads, and
     twice more at the end, which takes a fifth of a short command's time."""
-    gc.set_threshold(10_000, *gc.get_threshold()[1:])
+    gc.set_threshold(50_000, *gc.get_threshold()[1:])
     atexit.register(gc.freeze)
 
 
@@ -48,6 +48,13 @@ def write_anything() -> None:
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and stream.encoding.lower().replace("-", "") != "utf8":
             stream.reconfigure(errors="backslashreplace")
+
+
+def silence_the_log() -> None:
+    """Python prints warnings that nobody has asked for, and those of a run belong into its folder."""
+    import logging
+
+    logging.getLogger().addHandler(logging.NullHandler())
 
 
 def intruder() -> str | None:

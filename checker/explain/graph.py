@@ -25,9 +25,10 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from itertools import combinations, pairwise, permutations, product
 from typing import Any, NamedTuple
+
+import msgspec
 
 from checker.explain.digraph import Digraph
 from checker.lock.facts import Duplicate
@@ -68,8 +69,7 @@ class Node(NamedTuple):
 NEVER = Node("exit", OPEN)
 
 
-@dataclass(frozen=True, slots=True)
-class Edge:
+class Edge(msgspec.Struct, frozen=True):
     """`before` comes before `after`: `because` says why, in words, and `operations` are those that it rests on. `rule`
     is that of `checker.cycles` which makes it true; `since` are the edges from the moment at which a state was entered
     to the beginning of the observation that it contradicts."""
@@ -96,8 +96,7 @@ class Edge:
         return {**plain, "since": [edge.step() for edge in self.since]} if self.since else plain
 
 
-@dataclass(frozen=True, slots=True)
-class Window:
+class Window(msgspec.Struct, frozen=True):
     """Operations of one key, in the order of their invokes; `tokens`, all that are shown between the smallest and the
     largest of theirs; whether none is smaller (`starts`) or larger (`ends`); and the invokes of all acquires of the key
     of unknown outcome. `owned` are tokens that an ok acquire got. `timed`: the leases, if they are to be kept."""

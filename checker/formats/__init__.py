@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import importlib
 from typing import TYPE_CHECKING, Any
 
+from checker.formats.detection import Format, detect
 from checker.formats.export import Target, export
 from checker.formats.files import plain
-from checker.formats.mapping import Names, Suspicion, lint, numbered, to_events
-from checker.formats.reading import Format, detect, read_file, read_records
-from checker.formats.records import Record
 
 if TYPE_CHECKING:
+    from checker.formats.mapping import Names, Suspicion, lint, numbered, to_events
     from checker.formats.operations import calls, named_for
+    from checker.formats.reading import read_file, read_records
+    from checker.formats.records import Record
 
 __all__ = [
     "Format",
@@ -31,11 +33,17 @@ __all__ = [
     "to_events",
 ]
 
+#: What only the histories of others need takes longer to load than most of ours to check.
+_LATE = {
+    "mapping": ("Names", "Suspicion", "lint", "numbered", "to_events"),
+    "operations": ("calls", "named_for"),
+    "reading": ("read_file", "read_records"),
+    "records": ("Record",),
+}
+
 
 def __getattr__(name: str) -> Any:
-    """What the search needs, which takes longer to load than most histories to read."""
-    if name not in ("calls", "named_for"):
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from checker.formats import operations
-
-    return getattr(operations, name)
+    for module, names in _LATE.items():
+        if name in names:
+            return getattr(importlib.import_module(f"{__name__}.{module}"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

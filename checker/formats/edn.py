@@ -29,9 +29,8 @@ class Symbol(str):
     __slots__ = ()
 
 
-#: One token, with the space before it.
-_TOKEN = re.compile(
-    r"""
+#: One token, with the space before it. Compiled only when EDN is read: each `check` loads this module.
+_TOKEN = r"""(?xs)
     [\s,]*+(?:
     (?P<space>;[^\n]*|\Z)
   | (?P<open>\#\{|[\[({])
@@ -49,9 +48,7 @@ _TOKEN = re.compile(
   | (?P<keyword>:[^\s,;"()\[\]{}\\]+)
   | (?P<symbol>[^\s,;"()\[\]{}\\#:\d][^\s,;"()\[\]{}\\]*)
     )
-    """,
-    re.VERBOSE | re.DOTALL,
-)
+    """
 
 _SPACE = re.compile(r"[\s,]*")
 _ESCAPES = {"n": "\n", "t": "\t", "r": "\r", "b": "\b", "f": "\f"}
@@ -80,7 +77,7 @@ def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
 
     `unwrap` takes the outermost vectors and lists away, so that what is in them comes one by one.
     """
-    lines = Lines(text)
+    lines, next_token = Lines(text), re.compile(_TOKEN).match
     stack: list[tuple[str, int, list[Any]]] = []
     wrappers: list[tuple[str, int]] = []
     pending = 0
@@ -88,7 +85,7 @@ def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
     position = 0
     keywords: dict[str, Keyword] = {}
     while position < len(text):
-        match = _TOKEN.match(text, position)
+        match = next_token(text, position)
         if match is None:
             position = _SPACE.match(text, position).end()  # type: ignore[union-attr]
             what = (

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import sys
-import traceback
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, NoReturn, TypeVar
 
@@ -99,7 +98,12 @@ def status(
     node: Node = "127.0.0.1:7420", timeout: Timeout = "5s", secret_file: SecretFile = None, as_json: Json = False
 ) -> None:
     """Print what a node knows of itself."""
-    found = _ask(node, timeout, secret_file, lambda client: client.status())
+    from cluster.node import inquiry
+
+    try:
+        found = inquiry.status(*address(node), milliseconds(timeout) / 1000, secret_in(secret_file))
+    except OSError as error:
+        _no_answer(node, error)
     if as_json:
         print(json.dumps(found))
     else:
@@ -207,7 +211,11 @@ def _ask(node: str, timeout: str, secret_file: Path | None, call: Callable[[Clie
     try:
         return asyncio.run(ask())
     except OSError as error:
-        fail(f"no answer from {node}: {error or 'timed out'}; is a node running there? (--node, or LOCKD_NODE)")
+        _no_answer(node, error)
+
+
+def _no_answer(node: str, error: OSError) -> NoReturn:
+    fail(f"no answer from {node}: {str(error) or 'timed out'}; is a node running there? (--node, or LOCKD_NODE)")
 
 
 def _print_reply(reply: Reply, as_json: bool, done: str, **fields: Any) -> None:
@@ -249,6 +257,8 @@ def main(commands: typer.Typer = app) -> NoReturn:
         sys.exit(130)
     except Exception as error:
         if not hasattr(error, "exit_code") or not hasattr(error, "show"):
+            import traceback
+
             traceback.print_exc()
             sys.exit(_as_json(repr(error), EXIT_FAILED))
         error.show()

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from fencepost import start
 from fencepost.commands.app import EPILOG, JsonOption, QuietOption, app, print_json, write_file
 from fencepost.exits import Exit, Finished, UserError, worst
 
@@ -122,6 +122,9 @@ def check(
     fifo-queue, set, key-value, or a class of your own.
     """
     from contextlib import nullcontext
+    from dataclasses import replace
+
+    from msgspec import structs
 
     from fencepost.histories import check as checking
     from fencepost.histories import external_formats, recordings
@@ -135,6 +138,8 @@ def check(
     if model is not None and (report is not None or certificate is not None or names is not None):
         raise UserError("--model checks one thing; --claims, --report and --certificate are for histories of locks")
     history = histories[0]
+    if report is not None or history.is_dir():
+        start.silence_the_log()
     recorded = fields is not None or recordings.is_recording(history)
     if not recorded and (all_recorded or len(histories) > 1):
         what = "--all-recorded" if all_recorded else "several files"
@@ -145,9 +150,9 @@ def check(
             request = checking.of_recording(found, names)
         else:
             request = checking.request(path, names, clock_error, tokens_span_keys, reading, engine, settle, jobs)
-        request = replace(request, name=history)
+        request = structs.replace(request, name=history)
         if tokens_dense:
-            request = replace(request, options=replace(request.options, tokens_dense=True))
+            request = structs.replace(request, options=replace(request.options, tokens_dense=True))
         if certificate is not None and (recorded or external_formats.is_foreign(request.path, reading)):
             raise UserError(
                 f"--certificate is for histories in our own format; `fencepost export` makes one of {history}"

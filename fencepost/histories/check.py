@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -22,15 +22,14 @@ if TYPE_CHECKING:
     from fencepost.scenario import Scenario
 
 
-@dataclass(frozen=True, slots=True)
-class Request:
+class Request(msgspec.Struct, frozen=True):
     """What to check, and under which assumptions. `scenario` is that of the run's folder, if one was given."""
 
     path: Path
     claims: Sequence[str]
     options: checker.Options
     scenario: Scenario | None = None
-    reading: external_formats.Reading = field(default_factory=external_formats.Reading)
+    reading: external_formats.Reading = msgspec.field(default_factory=external_formats.Reading)
     engine: checker.Engine = checker.Engine.AUTO
     #: What was odd about the request, and is told with the verdict.
     warnings: tuple[str, ...] = ()

@@ -10,18 +10,8 @@ from typing import Any
 import msgspec
 
 import checker
-from checker.formats import (
-    Format,
-    Names,
-    Record,
-    Target,
-    detect,
-    lint,
-    numbered,
-    read_file,
-    to_events,
-)
-from checker.formats import export as export_history
+from checker import formats
+from checker.formats import Format, Target, detect
 from checker.formats.edn import read_all
 from checker.formats.files import plain_text
 from checker.history import Event, History, HistoryError
@@ -34,7 +24,8 @@ class Reading(msgspec.Struct, frozen=True):
     checked; `independent` values are pairs [key, value]."""
 
     format: Format = Format.AUTO
-    names: Names = msgspec.field(default_factory=Names)
+    #: What `names` is made with, once a history turns out to need it.
+    naming: tuple[Any, ...] = ()
     model: str | None = None
     independent: bool = False
     #: What the search may take.
@@ -42,6 +33,10 @@ class Reading(msgspec.Struct, frozen=True):
     megabytes: int = 2000
     #: What the model is made with.
     settings: Mapping[str, Any] = msgspec.field(default_factory=dict)
+
+    @property
+    def names(self) -> formats.Names:
+        return formats.Names(*self.naming)
 
 
 def reading(
@@ -59,7 +54,7 @@ def reading(
 ) -> Reading:
     """From the command line. Raises UserError."""
     try:
-        names = Names(_pairs("--map", maps), _pairs("--map-error", errors), token, key)
+        naming = _pairs("--map", maps), _pairs("--map-error", errors), token, key
         settings: dict[str, Any] = (
             {} if initial is None else {"first": next((value for _, value in read_all(initial)), None)}
         )
@@ -71,7 +66,7 @@ def reading(
             from fencepost.histories import models  # the search takes longer to load than most histories to check
 
             models.demand(model, settings, seconds, megabytes)
-        return Reading(_format(format), names, model, independent, seconds, megabytes, settings)
+        return Reading(_format(format), naming, model, independent, seconds, megabytes, settings)
     except HistoryError as problem:
         raise UserError(str(problem)) from None
 
@@ -130,16 +125,16 @@ def check(
         from fencepost.histories import models
 
         return models.check(path, how, options), ()
-    records, odd = read_file(path, how.format)
-    warnings = (*odd, *(suspicion.words() for suspicion in lint(records)))
+    records, odd = formats.read_file(path, how.format)
+    warnings = (*odd, *(suspicion.words() for suspicion in formats.lint(records)))
     history = _history(path, records, how, warnings)
     return checker.check(history, claims, options), history.events
 
 
-def _history(path: Path, records: Sequence[Record], how: Reading, warnings: tuple[str, ...]) -> History:
-    records, named = numbered(records)
+def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnings: tuple[str, ...]) -> History:
+    records, named = formats.numbered(records)
     try:
-        events = to_events(records, how.names)
+        events = formats.to_events(records, how.names)
     except HistoryError as problem:
         raise HistoryError(problem.problem, line=problem.line, path=str(path)) from None
     try:
@@ -152,7 +147,7 @@ def _history(path: Path, records: Sequence[Record], how: Reading, warnings: tupl
 
 def suspicions(path: Path, format: str) -> list[str]:
     """What `lint` has to say, a line each. Raises HistoryError, UserError."""
-    return [suspicion.words() for suspicion in lint(read_file(path, _format(format))[0])]
+    return [suspicion.words() for suspicion in formats.lint(formats.read_file(path, _format(format))[0])]
 
 
 def export(path: Path, format: str, target: str) -> Iterator[str]:
@@ -162,8 +157,10 @@ def export(path: Path, format: str, target: str) -> Iterator[str]:
     except ValueError:
         raise UserError(f"--to: found {target!r}; {', '.join(Target)} are known") from None
     how = Reading(_format(format))
-    history = _history(path, read_file(path, how.format)[0], how, ()) if is_foreign(path, how) else checker.read(path)
-    return export_history(history, to)
+    history = (
+        _history(path, formats.read_file(path, how.format)[0], how, ()) if is_foreign(path, how) else checker.read(path)
+    )
+    return formats.export(history, to)
 
 
 def write(path: Path, parts: Iterable[str]) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from msgspec import structs
+
 from cluster import systems
 from cluster.registry import UnknownName
 from fencepost.exits import UserError
@@ -20,7 +22,7 @@ def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, s
     with `own_error` the clock error. Raises UserError."""
     folder = RunFolder(request.path)
     scenario, why = _scenario_of(folder), cut_short(folder)
-    request = replace(request, path=folder.history, cut_short=why)
+    request = structs.replace(request, path=folder.history, cut_short=why)
     if scenario is None:
         return request
     spans = request.options.tokens_span_keys or _spans_keys(scenario, folder)
@@ -37,7 +39,7 @@ def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, s
     if not settle:
         options = replace(options, settle=False)
     wanted = claims or analysis.claims(scenario, found)
-    return replace(request, claims=wanted, options=options, scenario=scenario, warnings=warnings)
+    return structs.replace(request, claims=wanted, options=options, scenario=scenario, warnings=warnings)
 
 
 def _scenario_of(folder: RunFolder) -> Scenario | None:

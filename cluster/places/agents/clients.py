@@ -208,7 +208,7 @@ class Agents:
                     writer.close()
         except OSError as problem:
             raise AgentUnreachable(
-                f"the agent of {name} can't be reached: {problem or 'it gave no answer'}"
+                f"the agent of {name} can't be reached: {str(problem) or 'it gave no answer'}"
             ) from problem
 
     def _line(self, request: Mapping[str, Any]) -> bytes:

@@ -167,7 +167,13 @@ async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: 
             1,
             True,
         )
+        got = await asyncio.to_thread(lockd, "status", node=port)
+        assert (got.returncode, "does not know this cluster's secret" in got.stderr) == (255, True)
         monkeypatch.delenv("LOCKD_SECRET")
+        got = await asyncio.to_thread(lockd, "status", node=port)
+        assert (got.returncode, "must begin with a proof of it" in got.stderr) == (255, True)
+        got = await asyncio.to_thread(lockd, "status", "--secret-file", str(secret), node=port)
+        assert (got.returncode, got.stdout.split()[:2]) == (0, ["id", "n1"])
         got = await asyncio.to_thread(lockd, "release", "a", "1", node=port)
         assert (got.returncode, "the connection must begin with a proof of it" in got.stderr) == (1, True)
         got = await asyncio.to_thread(lockd, "inspect", "a", "--secret-file", str(secret), node=port)

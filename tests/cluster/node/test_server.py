@@ -203,6 +203,13 @@ async def test_a_paused_node_answers_nobody_and_says_so_in_time(three: RealClust
         three.processes[node].send_signal(signal.SIGCONT)
 
 
+@pytest.mark.parametrize("command", ["status", "members list"])
+def test_a_node_that_is_silent_is_said_to_time_out(command: str) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        got = lockd(*command.split(), "--timeout", "200ms", node=silent.getsockname()[1])
+    assert (got.returncode, ": timed out; " in got.stderr) == (255, True), got.stderr
+
+
 async def test_the_command_line(one: tuple[RealCluster, Client]) -> None:
     cluster, _ = one
     port = cluster.ports["n1"]

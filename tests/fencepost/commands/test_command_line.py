@@ -11,6 +11,7 @@ import pytest
 from cluster.command_line import Program
 from cluster.node.cli import app as lockd
 from fencepost.commands import app as fencepost
+from tests.fencepost.started import ROOT
 
 
 @pytest.mark.parametrize("program", [fencepost, lockd], ids=["fencepost", "lockd"])
@@ -24,15 +25,22 @@ def test_each_command_is_listed_and_found_in_its_module(program: Program) -> Non
         assert command.name == name
 
 
+FENCEPOST, LOCKD = "from fencepost.cli import main; main()", "from fencepost.start import lockd; lockd()"
+
+
 @pytest.mark.parametrize(
-    ("script", "most"),
+    ("script", "words", "code", "most"),
     [
-        ("from fencepost.cli import main; main()", "cluster.node fencepost.scenario rich asyncio yaml numpy"),
-        ("from fencepost.start import lockd; lockd()", "cluster.node.core cluster.node.client rich asyncio msgspec"),
+        (FENCEPOST, "--help", 0, "cluster.node fencepost.scenario msgspec"),
+        (FENCEPOST, "check docs/examples/history.jsonl", 1, "fencepost.scenario checker.formats.records logging"),
+        (LOCKD, "--help", 0, "cluster.node.core msgspec"),
+        (LOCKD, "status --node 127.0.0.1:1", 255, "cluster.node.core logging"),
     ],
 )
-def test_help_loads_next_to_nothing(script: str, most: str) -> None:
-    """Whoever types --help waits for what is loaded."""
+def test_short_commands_load_next_to_nothing(script: str, words: str, code: int, most: str) -> None:
+    """Whoever types them waits for what is loaded."""
     program = f"import sys, atexit; atexit.register(lambda: print(*sys.modules, sep='\\n')); {script}"
-    result = subprocess.run([sys.executable, "-c", program, "--help"], capture_output=True, text=True, check=True)
-    assert not set(most.split()) & set(result.stdout.splitlines())
+    command = [sys.executable, "-c", program, *words.split()]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert result.returncode == code, result.stderr
+    assert not {"asyncio", "numpy", "rich", "yaml", *most.split()} & set(result.stdout.splitlines())

@@ -1,0 +1,107 @@
+"""Which format a history has.
+
+jsonl       ours: one JSON object a line
+json        the same events as others write them: a line each or in one array, with plain values
+edn         Jepsen's history.edn: one map a line, or one vector of maps
+jepsen-log  Jepsen's history.txt, its jepsen.log, and lines of its log as Porcupine's test data has them
+kv-log      Porcupine's key-value logs: {:process 0, :type :invoke, :f :get, :key "7", :value nil}
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from enum import StrEnum
+from pathlib import Path
+
+from checker.events import HistoryError
+
+
+class Format(StrEnum):
+    AUTO = "auto"
+    JSONL = "jsonl"
+    JSON = "json"
+    EDN = "edn"
+    JEPSEN_LOG = "jepsen-log"
+    KV_LOG = "kv-log"
+
+
+#: Bytes at the start of a file that tell its format.
+HEAD_BYTES = 1 << 16
+
+#: What a file in Jepsen's own binary format begins with.
+_JEPSEN = b"JEPSEN"
+
+
+def detect(path: str | os.PathLike[str]) -> Format:
+    """By the first lines that say anything. Raises HistoryError for a file that can't be read, or is none of these."""
+    data = bytes_of(path, HEAD_BYTES)
+    if data.startswith(_JEPSEN):
+        raise HistoryError(
+            "Jepsen's binary format, which is not read; history.edn beside it says the same", path=str(path)
+        )
+    text = data.decode("utf-8-sig", "replace")
+    if len(data) < HEAD_BYTES and not text.strip():
+        raise HistoryError("the history is empty: there is nothing to check", path=str(path))
+    for line in text.splitlines():
+        start = line.strip()
+        if not start or start.startswith((";", "# ", "//")):
+            continue
+        if re.match(r'[\[\s]*(\{\s*("|$)|$)', start) and not re.match(r"[\[\s]*\{\s*:", text[text.index(start) :]):
+            return Format.JSONL if _is_ours(text) else Format.JSON
+        if start.startswith("{:process") and ":key" in start:
+            return Format.KV_LOG
+        if start[0] in "{[(#":
+            return Format.EDN
+        break
+    if any(map(logged, text.splitlines())) or "jepsen." in text:
+        return Format.JEPSEN_LOG
+    known = ", ".join(format.value for format in Format if format is not Format.AUTO)
+    raise HistoryError(f"the format is not known; name it with --format ({known})", line=1, path=str(path))
+
+
+def _is_ours(text: str) -> bool:
+    """Whether the events are numbered and timed, and their values have names. What is no event is left to our reader,
+    which says what is wrong with it."""
+    for line in text.splitlines()[:-1] or [text]:
+        try:
+            event = json.loads(line) if line.strip() else {}
+        except (ValueError, RecursionError):
+            return not text.lstrip().startswith("[")
+        if not isinstance(event, dict):
+            return False
+        if "type" in event and "f" in event:
+            numbered = type(event.get("index")) is int and type(event.get("time")) is int
+            typed = any(word != word.strip().lower() for word in (event["type"], event["f"]) if isinstance(word, str))
+            if typed or not numbered or not isinstance(event.get("value"), dict | None):
+                return False
+    return True
+
+
+def bytes_of(path: str | os.PathLike[str], most: int = -1) -> bytes:
+    try:
+        with Path(path).open("rb") as file:
+            return file.read(most)
+    except OSError as problem:
+        raise HistoryError(f"cannot be read: {problem.strerror or problem}", path=str(path)) from None
+
+
+_TYPE = re.compile(r"\s:(invoke|ok|fail|info)\s+")
+
+
+def logged(line: str) -> tuple[str, str, str] | None:
+    """The process, the type and the rest of a line that is an operation; None for all other lines, which are other
+    people's. Before the process there is nothing (history.txt), or the name of one of Jepsen's loggers."""
+    match = _TYPE.search(line)
+    if match is None:
+        return None
+    before = line[: match.start()].rsplit(None, 3)
+    if not before:
+        return None
+    *logger, process = before
+    if logger and logger[-1] == "-":
+        logger.pop()
+    if logger and not logger[-1].startswith("jepsen."):
+        return None
+    return process, match[1], line[match.end() :]
