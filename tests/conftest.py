@@ -6,19 +6,27 @@ import signal
 from collections.abc import Generator
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
 # What tests share asserts as well, and says as much when that fails.
 pytest.register_assert_rewrite("tests.checker", "tests.cluster", "tests.fencepost", "tests.nemesis")
 
 # Machines are noisy: how long one example takes says nothing of the code. Time is measured by `bench/`.
-settings.register_profile("fencepost", deadline=None)
+settings.register_profile("fencepost", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("fencepost")
 
 # Shells start what they run in the background with Ctrl-C ignored, and that is inherited: tests interrupt processes.
 # Where there is a handler here, there is none in them; and what was to be ignored here still is.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, lambda *_: None)
+
+
+@pytest.fixture
+def long_budgets(monkeypatch: pytest.MonkeyPatch) -> None:
+    """For a nemesis in this process whose faults have to take effect."""
+    from tests.nemesis import budgets  # not before its package is registered, above
+
+    budgets.lengthen(monkeypatch.setattr)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

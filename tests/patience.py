@@ -12,6 +12,10 @@ PATIENCE_S = 180.0
 #: A lease that ends in no test, however busy the machine is.
 HOUR_MS = 3_600_000
 
+#: A run of a few real seconds may be over before enough has happened in it. Then it is made so many times as long;
+#: never because of what did happen.
+STRETCHES = (1, 4, 16)
+
 
 def until(condition: Callable[[], object], what: str, seconds: float = PATIENCE_S) -> None:
     deadline = time.monotonic() + seconds

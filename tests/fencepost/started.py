@@ -29,10 +29,17 @@ coverage: {{operations: 50, partitions: 1, pauses: 1, nodes_with_clients: 3}}
 
 
 def start(
-    *arguments: str | Path, cwd: Path, env: Mapping[str, str] = MappingProxyType({}), within: Sequence[str] = ()
+    *arguments: str | Path,
+    cwd: Path,
+    env: Mapping[str, str] = MappingProxyType({}),
+    within: Sequence[str] = (),
+    long_budgets: bool = False,
 ) -> subprocess.Popen[str]:
-    """`within`: a command that ends by running ours in its place."""
-    command = [*within, sys.executable, "-c", "from fencepost.cli import main; main()", *map(str, arguments)]
+    """`within`: a command that ends by running ours in its place. `long_budgets`: its faults have to take effect."""
+    program = "from fencepost.cli import main; main()"
+    if long_budgets:
+        program = f"from tests.nemesis import budgets; budgets.lengthen(); {program}"
+    command = [*within, sys.executable, "-c", program, *map(str, arguments)]
     env = {**os.environ, "PYTHONPATH": str(ROOT), **env}
     # A session of its own: a signal to the harness reaches nobody else, as with a CI server's.
     return subprocess.Popen(

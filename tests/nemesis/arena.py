@@ -1,7 +1,7 @@
 """A real local place with stand-in nodes, and a nemesis on it, whose every event can be looked at.
 
-However slow the machine is, faults overlap as they are planned: the nemesis' clock stands still while one takes effect,
-and while a test looks (`at`).
+However slow the machine is, faults overlap as they are planned: the nemesis' clock stands still while one takes effect
+or ends, and while a test looks (`at`); and it passes no moment before who waits for that has woken up.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ LIMIT_NS = 30_000 * MS
 SHORT_S = 0.3
 
 TEST = "the test"
+START = "the start"
 
 
 def fault(
@@ -61,9 +62,14 @@ class Clock:
         self._behind_ns = 0
         self._stopped_ns = 0
         self._stopped_by: set[str] = set()
+        #: Moments that somebody sleeps until.
+        self.alarms: list[int] = []
 
     def __call__(self) -> int:
-        return (self._stopped_ns if self._stopped_by else time.monotonic_ns()) - self._behind_ns
+        real_ns = self._stopped_ns if self._stopped_by else time.monotonic_ns()
+        if self.alarms:
+            self._behind_ns = max(self._behind_ns, real_ns - min(self.alarms))
+        return real_ns - self._behind_ns
 
     def stop(self, who: str) -> None:
         if not self._stopped_by:
@@ -79,9 +85,29 @@ class Clock:
 class Unhurried(Nemesis):
     """Its clock also stands still while a fault is prepared, which can take seconds of probes."""
 
+    async def run(self):
+        self._clock.stop(START)  # until there is a first alarm
+        await super().run()
+
     async def _inject(self, planned):
         self._clock.stop(planned.id)  # until its evidence is recorded, or that it was skipped
         return await super()._inject(planned)
+
+    async def _heal_one(self, fault):
+        self._clock.stop(f"the end of {fault.id}")
+        try:
+            return await super()._heal_one(fault)
+        finally:
+            self._clock.go_on(f"the end of {fault.id}")
+
+    async def _sleep_until(self, moment_ns):
+        alarm_ns = max(self._clock(), self._started_ns + moment_ns)
+        self._clock.alarms.append(alarm_ns)
+        self._clock.go_on(START)
+        try:
+            await super()._sleep_until(moment_ns)
+        finally:
+            self._clock.alarms.remove(alarm_ns)
 
 
 @dataclass

@@ -14,6 +14,8 @@ from nemesis.spec import FaultSpec
 from tests.nemesis.arena import MS, fault, open_arena
 from tests.nemesis.loaded import NODES, one_after_the_other, under_load
 
+pytestmark = pytest.mark.usefixtures("long_budgets")
+
 S = 1_000 * MS
 
 

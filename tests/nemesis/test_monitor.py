@@ -77,7 +77,8 @@ async def test_a_paused_node_has_said_nothing_lately(arena: Arena, monitor: Moni
     await eventually(lambda: monitor.latest["n1"], "n1 answers again")
 
 
-async def test_counters_of_the_log_are_shared_and_others_add_up(arena: Arena) -> None:
+async def test_counters_of_the_log_are_shared_and_others_add_up(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("nemesis.monitor.TIMEOUT_S", PATIENCE_S)
     monitor = Monitor(arena.place, record=arena.record)
     arena.lead(
         "n1",

@@ -11,10 +11,14 @@ from pathlib import Path
 import pytest
 
 from cluster.places.base import Capability, Link, ProcessState
+from nemesis.faults import processes
 from nemesis.faults.clients import ClientPauses
 from nemesis.spec import Moment, validate
+from nemesis.targets import ask_all
 from tests.nemesis.arena import LIMIT_NS, Arena, fault, open_arena
 from tests.patience import PATIENCE_S, eventually
+
+pytestmark = pytest.mark.usefixtures("long_budgets")
 
 NODES = ("n1", "n2", "n3")
 
@@ -80,7 +84,10 @@ async def test_two_delays_add_up_and_each_ends_for_itself(arena: Arena) -> None:
     await running
 
 
-async def test_a_link_that_nobody_talks_over_cannot_be_shown_to_be_narrow(arena: Arena) -> None:
+async def test_a_link_that_nobody_talks_over_cannot_be_shown_to_be_narrow(
+    arena: Arena, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.undo()  # its usual budget, which is waited for in full
     await arena.nemesis([fault("throttle", ("n1",), lasts=600, rate=1000)]).run()
     assert arena.actions("f1") == ["inject", "skipped", "heal", "healed"]
     assert "nothing came of it" in arena.event("f1", "skipped")["reason"]
@@ -140,12 +147,23 @@ async def test_a_crash_loop_kills_again_and_again_and_leaves_the_node_running(ar
     assert "n3 runs" in rest
 
 
-async def test_a_kill_in_a_crash_loop_takes_the_node_over(arena: Arena) -> None:
+async def test_a_kill_in_a_crash_loop_takes_the_node_over(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:
+    up, rest = asyncio.Event(), processes.rest
+
+    async def up_until_it_is_killed(span_ms, draws):
+        if span_ms == (700, 700):
+            up.set()
+            await arena.until("f2", "injected")
+        await rest(span_ms, draws)
+
+    monkeypatch.setattr(processes, "rest", up_until_it_is_killed)
     specs = [
         fault("crash-loop", ("n3",), lasts=3000, down=(50, 50), up=(700, 700)),
         fault("kill", ("n3",), at=400, lasts=1500),
     ]
     running = asyncio.create_task(arena.nemesis(specs).run())
+    async with arena.at("f1"):
+        await eventually(up.is_set, "the loop has started the node again")
     async with arena.at("f2"):
         for _ in range(12):
             assert await arena.place.state("n3") is ProcessState.DEAD, "the loop does not start it again"
@@ -236,14 +254,25 @@ async def test_without_a_holder_nobody_freezes(arena: Arena) -> None:
     assert not clients.frozen()
 
 
-async def test_a_kill_waits_for_its_counter_and_still_lasts_as_long(arena: Arena) -> None:
+async def test_a_kill_waits_for_its_counter_and_still_lasts_as_long(
+    arena: Arena, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    seen = set()
+
+    async def noted(*about):
+        answers = await ask_all(*about)
+        seen.update(answer.counters["grants"] for answer in answers)
+        return answers
+
+    monkeypatch.setattr("nemesis.moments.ask_all", noted)
     arena.lead("n1", 1, **{name: {"counters": {"grants": 7}} for name in NODES})
     spec = fault("kill", ("n2",), lasts=600, when=Moment(counter="grants", grows=2))
     nemesis = arena.nemesis([spec])
     running = asyncio.create_task(nemesis.run())
-    await asyncio.sleep(0.5)
+    await eventually(lambda: 7 in seen, "it knows where the counter began")
     arena.lead("n1", 1, **{name: {"counters": {"grants": 8}} for name in NODES})
-    await asyncio.sleep(0.3)
+    await eventually(lambda: 8 in seen, "it has seen it grow by one")
+    await asyncio.sleep(0.8)
     assert arena.actions("f1") == []
     arena.lead("n1", 1, **{name: {"counters": {"grants": 9}} for name in NODES})
     async with arena.at("f1") as injected:

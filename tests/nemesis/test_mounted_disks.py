@@ -21,6 +21,8 @@ from tests.needed import needs
 from tests.nemesis.arena import Arena, fault, open_arena
 from tests.patience import PATIENCE_S
 
+pytestmark = pytest.mark.usefixtures("long_budgets")
+
 BOTH = {Capability.BREAK_DISKS, Capability.MOUNT_DISKS}
 
 mounts = needs(mount.unsupported())
@@ -46,13 +48,13 @@ def written(arena: Arena) -> int:
 @mounts
 async def test_every_kind_takes_effect_and_ends(arena: Arena) -> None:
     modes = (kinds.DISK_STALL, kinds.DISK_FULL, kinds.DISK_ERROR, kinds.DISK_SLOW, kinds.DISK_LOSE_UNSYNCED)
-    specs = [fault(kind, ("n1",), at=position * 2_500, lasts=1_000) for position, kind in enumerate(modes)]
+    specs = [fault(kind, ("n1",), at=position * 1_500, lasts=1_000) for position, kind in enumerate(modes)]
     running = asyncio.create_task(arena.nemesis(specs).run())
-    stalled = await arena.until("f1", "injected")
-    assert "waits" in stalled["evidence"]
-    before = written(arena)
-    await asyncio.sleep(0.2)
-    assert written(arena) == before
+    async with arena.at("f1") as stalled:
+        assert "waits" in stalled["evidence"]
+        before = written(arena)
+        await asyncio.sleep(0.2)
+        assert written(arena) == before
     await arena.until("f1", "healed")
     assert "exited with code 3" in (await arena.until("f2", "injected"))["evidence"]
     assert "exited with code 3" in (await arena.until("f3", "injected"))["evidence"]

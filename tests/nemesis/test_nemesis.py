@@ -19,6 +19,8 @@ from tests.cluster.standin import ask
 from tests.nemesis.arena import LIMIT_NS, MS, Arena, fault, open_arena
 from tests.patience import PATIENCE_S
 
+pytestmark = pytest.mark.usefixtures("long_budgets")
+
 NODES = ("n1", "n2", "n3", "n4", "n5")
 
 FULL = ["inject", "injected", "heal", "healed"]
@@ -135,13 +137,15 @@ async def test_pause_takes_effect_and_ends(arena: Arena) -> None:
     assert arena.actions("f1") == FULL
 
 
-async def test_the_leader_is_the_one_of_the_highest_term(arena: Arena) -> None:
+async def test_the_leader_is_the_one_of_the_highest_term(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("nemesis.targets.STATUS_TIMEOUT_S", PATIENCE_S)
     arena.lead("n3", 5, n1={"leads": True, "leader": "n1", "term": 4})
     await arena.nemesis([fault("kill", "leader")]).run()
     assert arena.event("f1", "injected")["targets"] == ["n3"]
 
 
-async def test_no_leader_is_a_reason_to_skip(arena: Arena) -> None:
+async def test_no_leader_is_a_reason_to_skip(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.undo()  # its usual budget, which is waited for in full
     await arena.nemesis([fault("kill", "leader")]).run()
     assert arena.actions("f1") == ["skipped"]
     assert "no node leads" in arena.event("f1", "skipped")["reason"]

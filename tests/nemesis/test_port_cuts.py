@@ -15,6 +15,8 @@ from tests.cluster.twoports import TwoPorts
 from tests.nemesis.arena import LIMIT_NS, SHORT_S, Arena, fault, open_arena
 from tests.patience import PATIENCE_S
 
+pytestmark = pytest.mark.usefixtures("long_budgets")
+
 NODES = ("n1", "n2")
 LINKS = (Link("n1", "n2"), Link("n2", "n1"))
 ALL = {PortCut(link, port) for link in LINKS for port in ("main", "peer")}

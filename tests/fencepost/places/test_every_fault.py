@@ -83,8 +83,6 @@ nemesis:
 
 #: The shortest that there is.
 MOMENT_S = 0.5
-#: A loaded machine takes its time to start three containers.
-READY_S = 60
 #: Before it, clients write what old data are a copy of.
 BEGIN_S = 1.5
 #: Time enough to be killed in.
@@ -128,13 +126,13 @@ def test_no_kind_and_no_place_is_left_out() -> None:
 
 
 @EVERYWHERE
-@pytest.mark.timeout(600)
+@pytest.mark.usefixtures("long_budgets")
 async def test_every_kind_takes_effect_and_ends(tmp_path: Path, place: str) -> None:
     await every_kind(tmp_path, place)
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(600)
+@pytest.mark.usefixtures("long_budgets")
 async def test_every_kind_takes_effect_and_ends_where_links_are_proxied(tmp_path: Path) -> None:
     await every_kind(tmp_path, "local", "network: proxies\n")
 
@@ -157,7 +155,7 @@ async def every_kind(tmp_path: Path, place: str, network: str = "") -> None:
 
 
 async def ready(place: Place) -> None:
-    readiness = await await_ready(place, place.nodes, READY_S)
+    readiness = await await_ready(place, place.nodes, PATIENCE_S)
     assert readiness.complete, readiness.describe()
 
 
@@ -219,7 +217,7 @@ def killed_in_the_middle(tmp_path: Path, place: str, more: str, nodes: int, faul
     scratch = tmp_path / "scratch"
     scratch.mkdir()
     (tmp_path / "s.yaml").write_text(more + scenario(place, nodes, faults, LONG_S))
-    process = start("run", "s.yaml", "--json", cwd=tmp_path, env={"TMPDIR": str(scratch)})
+    process = start("run", "s.yaml", "--json", cwd=tmp_path, env={"TMPDIR": str(scratch)}, long_budgets=True)
     try:
         latest = tmp_path / "store" / "latest"
 
@@ -230,7 +228,7 @@ def killed_in_the_middle(tmp_path: Path, place: str, more: str, nodes: int, faul
             assert not done["skipped"], [value["reason"] for value in told(latest) if value["action"] == "skipped"]
             return done["injected"] == len(faults)
 
-        until(in_effect, f"{len(faults)} faults in effect", 180)
+        until(in_effect, f"{len(faults)} faults in effect", LONG_S)
     finally:
         process.kill()
         process.communicate()

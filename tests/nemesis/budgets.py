@@ -1,0 +1,44 @@
+"""A nemesis that waits for its evidence.
+
+In a run it gives up after a second or three, and skips the fault. A test that wants to see a fault take effect on a
+busy machine has it wait longer for all that has to come. What is waited for in full, such as silence, stays as it is.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from nemesis import moments, nemesis, targets
+from nemesis.faults import clients, clocks, damage, disks, links, membership, probes, transfers
+from tests.patience import PATIENCE_S
+
+#: For one answer.
+ANSWER_S = 10.0
+#: Less than a test's patience, so that the test hears why a fault was skipped.
+EVIDENCE_S = PATIENCE_S / 3
+
+
+def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
+    for owner, name, value in (
+        (nemesis, "STEP_BUDGET_S", PATIENCE_S),
+        (nemesis, "HEAL_BUDGET_S", PATIENCE_S),
+        (nemesis, "CONFIRM_BUDGET_S", PATIENCE_S),
+        (moments, "MOMENT_BUDGET_S", EVIDENCE_S),
+        (targets.find_leader, "__defaults__", (EVIDENCE_S,)),
+        (probes.Probes.times, "__defaults__", (ANSWER_S, None)),
+        (probes, "MEND_BUDGET_S", EVIDENCE_S),
+        (clients, "PASS_TIMEOUT_S", ANSWER_S),
+        (clients, "MEND_BUDGET_S", EVIDENCE_S),
+        (clocks, "SILENCE_BUDGET_S", EVIDENCE_S),
+        (clocks, "READINGS_MAX", 100),
+        (damage, "TAKE_BUDGET_S", EVIDENCE_S),
+        (disks, "WRITE_BUDGET_S", EVIDENCE_S),
+        (disks, "END_BUDGET_S", EVIDENCE_S),
+        (links, "PASS_TIMEOUT_S", ANSWER_S),
+        (links, "TRAFFIC_BUDGET_S", EVIDENCE_S),
+        (membership.configuration, "__defaults__", (EVIDENCE_S,)),
+        (membership, "LEADER_BUDGET_S", EVIDENCE_S),
+        (membership, "CHANGE_BUDGET_S", EVIDENCE_S),
+        (transfers, "MOVE_BUDGET_S", EVIDENCE_S),
+    ):
+        put(owner, name, value)
