@@ -228,7 +228,11 @@ class Clocks:
     async def _shown_back(self, nodes: Sequence[str], before: Mapping[str, Reading]) -> str:
         after = await self._read_all(nodes, Clock.WALL)
         off_ns = {node: after[node].ahead_ns - before[node].ahead_ns for node in nodes if node in before}
-        astray = [f"{node} by {_s(ns)}" for node, ns in off_ns.items() if abs(ns) > BACK_NS_MAX + after[node].error_ns]
+        astray = [
+            f"{node} by {_s(ns)}"
+            for node, ns in off_ns.items()
+            if abs(ns) > BACK_NS_MAX + before[node].error_ns + after[node].error_ns
+        ]
         if astray:
             raise Skipped(f"the wall clock is still off: {', '.join(astray)}")
         return "and it says what it would have said"

@@ -38,6 +38,7 @@ def place(*about: Any) -> Place:
     return cast(Place, Starting(*about))
 
 
+@pytest.mark.usefixtures("long_budgets")
 async def test_a_node_that_is_coming_up_is_waited_for() -> None:
     reading = await clocks.read_closely(place(3), "n1", Clock.WALL)
     assert reading.ahead_ns == pytest.approx(7e9, abs=reading.error_ns)
@@ -46,6 +47,14 @@ async def test_a_node_that_is_coming_up_is_waited_for() -> None:
 async def test_a_slow_answer_is_asked_for_again() -> None:
     reading = await clocks.read_closely(place(0, 0.3), "n1", Clock.WALL)
     assert reading.error_ns < 0.15e9
+
+
+async def test_a_clock_is_back_if_a_slow_answer_before_the_fault_explains_the_difference() -> None:
+    faults = clocks.Clocks(place(0), ["n1"], clocks.EXACT)
+    vague, exact = (clocks.Reading(0, 6_600_000_000, error_ns) for error_ns in (400_000_000, 1))
+    assert "what it would have said" in await faults._shown_back(["n1"], {"n1": vague})
+    with pytest.raises(Skipped, match="still off"):
+        await faults._shown_back(["n1"], {"n1": exact})
 
 
 async def test_a_node_that_stays_silent_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
