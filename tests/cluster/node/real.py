@@ -10,17 +10,25 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cluster.node.client import Client, connect
+from cluster.node.clock import ControlledClock
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
 
 LOCKD = [sys.executable, "-m", "cluster.node"]
 
+#: A clock at this rate takes five seconds of silence for the loss of a leader, instead of half of one.
+SLOWLY = 0.1
+
 
 class RealCluster:
+    """Once several nodes are seen to have a leader, their time passes slowly, so that they keep it on a busy machine;
+    as usual again when one is killed, or a leader is waited for."""
+
     def __init__(self, folder: Path, size: int, extra: Sequence[str] = (), secret: bytes | None = None) -> None:
         self.folder, self.extra, self.secret = folder, extra, secret
         self.ports = dict(zip((f"n{i}" for i in range(1, size + 1)), free_ports(size), strict=True))
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.clock = ControlledClock(folder / "clock")
         for node in self.ports:
             self.start(node)
 
@@ -37,6 +45,7 @@ class RealCluster:
             "--data",
             str(self.folder / node),
             *peers,
+            *(["--clock-file", str(self.folder / "clock")] if peers else []),
             *(self.extra or ["--insecure"]),
         ]
 
@@ -53,6 +62,13 @@ class RealCluster:
     def kill(self, node: str) -> None:
         self.processes[node].kill()
         self.processes[node].wait()
+        self.clock.right()
+
+    def _stays(self, led: bool) -> bool:
+        """Whether a leader was seen when time passed slowly already: before, an election may have been under way."""
+        slow = self.clock.setting.rate == SLOWLY
+        self.clock.turn(0, SLOWLY if led else 1.0)
+        return led and slow
 
     async def client(self, node: str, timeout_s: float = PATIENCE_S) -> Client:
         async with asyncio.timeout(PATIENCE_S):
@@ -66,26 +82,29 @@ class RealCluster:
         """A client of `node`, once a linearizable read succeeds there."""
         client = await self.client(node)
         async with asyncio.timeout(PATIENCE_S):
-            while (await client.inspect("ready?")).type != "ok":
+            while not self._stays((await client.inspect("ready?")).type == "ok"):
                 await asyncio.sleep(0.02)
         return client
 
     async def leader(self) -> str:
         async with asyncio.timeout(PATIENCE_S):
             while True:
+                leading = []
                 for node in self.ports:
                     if self.processes[node].poll() is None:
                         client = await self.client(node)
-                        status = await client.status()
+                        if (await client.status())["role"] == "leader":
+                            leading.append(node)
                         await client.close()
-                        if status["role"] == "leader":
-                            return node
+                if self._stays(len(leading) == 1):
+                    return leading[0]
                 await asyncio.sleep(0.02)
 
     def close(self) -> None:
         for process in self.processes.values():
             process.kill()
             process.wait()
+        self.clock.close()
 
 
 def lockd(*arguments: str, node: int | None = None) -> subprocess.CompletedProcess[str]:

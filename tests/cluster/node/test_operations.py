@@ -154,12 +154,11 @@ async def test_a_leader_that_stops_hands_over_first(three: RealCluster) -> None:
 async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     secret = tmp_path / "secret"
     secret.write_text("correct horse battery staple\n")
-    with closing(RealCluster(tmp_path, 3, ["--secret-file", str(secret)])) as made:
+    with closing(RealCluster(tmp_path, 3, ["--secret-file", str(secret)], b"correct horse battery staple")) as made:
         port = made.ports["n1"]
         monkeypatch.setenv("LOCKD_SECRET", "correct horse battery staple")
-        async with asyncio.timeout(PATIENCE_S):
-            while (got := await asyncio.to_thread(lockd, "acquire", "a", "--lease", "1h", node=port)).returncode:
-                await asyncio.sleep(0.1)
+        await made.serving("n1")
+        got = await asyncio.to_thread(lockd, "acquire", "a", "--lease", "1h", node=port)
         assert got.stdout == "1\n", "the nodes found each other"
         monkeypatch.setenv("LOCKD_SECRET", "another secret of some length")
         got = await asyncio.to_thread(lockd, "release", "a", "1", node=port)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import random
 import signal
 import socket
-import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import closing
 from pathlib import Path
@@ -15,7 +15,6 @@ from pathlib import Path
 import pytest
 
 from cluster.node.client import Client, Reply
-from cluster.node.clock import Setting
 from cluster.node.messages import Append
 from cluster.node.protocol import Acquire, Hello, Ping, Pong, spoken_in
 from cluster.node.wire import FrameReader, frame
@@ -63,15 +62,12 @@ async def test_after_kill_of_all_nothing_acknowledged_is_lost(three: RealCluster
 
 async def test_a_leader_that_is_left_alone_hands_over_to_nobody(tmp_path: Path) -> None:
     """Its time stands still, so no time-out ends it."""
-    clock = tmp_path / "clock"
-    clock.write_bytes(Setting(0, 0, 1.0).pack())
-    with closing(RealCluster(tmp_path, 3, ["--insecure", "--clock-file", str(clock)])) as made:
+    with closing(RealCluster(tmp_path, 3)) as made:
         leader = await made.leader()
-        now = time.monotonic_ns()
-        with clock.open("r+b") as file:
-            file.write(Setting(now, now, 1e-9).pack())
+        made.clock.turn(0, 1e-9)
         for node in made.ports.keys() - {leader}:
-            made.kill(node)
+            made.processes[node].kill()
+            made.processes[node].wait()
         made.processes[leader].send_signal(signal.SIGTERM)
         assert await asyncio.to_thread(made.processes[leader].wait, PATIENCE_S) == 0
 
@@ -98,7 +94,7 @@ async def test_sigterm_stops_a_node_cleanly(one: tuple[RealCluster, Client], tmp
         (2).to_bytes(4, "big") + b"\x91\xa0",
         frame(Append(99, 0, 0, (), 5, 1)),
         frame(Hello("n9", "another")),
-        os.urandom(5000),
+        random.Random(1).randbytes(5000),
     ],
     ids=["http", "gigabyte", "no-msgpack", "no-message", "no-hello", "stranger", "noise"],
 )
@@ -178,10 +174,12 @@ async def test_a_client_that_reads_its_grant_and_does_not_acknowledge_leaves_no_
 async def test_a_waiting_acquire_that_is_given_up_is_cancelled(one: tuple[RealCluster, Client]) -> None:
     cluster, holder = one
     assert (await holder.acquire("a", HOUR_MS)).type == "ok"
-    other = await cluster.client("n1", timeout_s=0.3)
+    other = await cluster.client("n1")
     assert await other.acquire("a", 1000, wait_ms=100) == Reply("fail", error="timeout")
-    waiting = asyncio.ensure_future(other.acquire("a", 1000, wait_ms=60_000))
-    await asyncio.sleep(0.05)
+    waiting = asyncio.ensure_future(other.acquire("a", 1000, wait_ms=HOUR_MS))
+    async with asyncio.timeout(PATIENCE_S):
+        while not (await holder.status())["waiters"]:
+            await asyncio.sleep(0.01)
     waiting.cancel()
     await asyncio.gather(waiting, return_exceptions=True)
     async with asyncio.timeout(PATIENCE_S):
@@ -194,6 +192,7 @@ async def test_a_paused_node_answers_nobody_and_says_so_in_time(three: RealClust
     await three.serving(node)
     client = await three.client(node, timeout_s=0.3)
     three.processes[node].send_signal(signal.SIGSTOP)
+    await asyncio.to_thread(os.waitpid, three.processes[node].pid, os.WUNTRACED)
     try:
         assert await client.acquire("a", 1000) == Reply("info", error="timeout")
         assert await client.release("a", 1) == Reply("info", error="timeout")

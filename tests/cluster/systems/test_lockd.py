@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 
 import pytest
 
-from cluster.places.base import Link
+from cluster.places.base import Capability, Clock, ClockSetting, Link
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
-from cluster.systems.base import Address, NodeUnreachable, NodeView, Outcome
+from cluster.systems.base import Address, NodeStatus, NodeUnreachable, NodeView, Outcome
 from cluster.systems.lockd import Lockd
-from tests.patience import PATIENCE_S
+from tests.cluster.node.real import SLOWLY
+from tests.patience import HOUR_MS, PATIENCE_S
 
 NODES = ("n1", "n2", "n3")
 
@@ -24,6 +25,7 @@ NOBODY = Address("127.0.0.1", 1)
 @pytest.fixture
 async def place(tmp_path: Path) -> AsyncIterator[LocalPlace]:
     place = LocalPlace(Lockd(), NODES, tmp_path)
+    place.equip([Capability.TURN_LEASE_CLOCKS])
     await place.start()
     try:
         readiness = await await_ready(place, NODES, PATIENCE_S)
@@ -31,6 +33,16 @@ async def place(tmp_path: Path) -> AsyncIterator[LocalPlace]:
         yield place
     finally:
         await place.close()
+
+
+async def agreed(place: LocalPlace, nodes: Sequence[str]) -> list[NodeStatus]:
+    """What the nodes say once they name the same one of them as their leader: a busy machine has them elect anew."""
+    async with asyncio.timeout(PATIENCE_S):
+        while True:
+            statuses = [await place.system.status(place.address(node), PATIENCE_S) for node in nodes]
+            if len({(status.term, status.leader) for status in statuses}) == 1 and statuses[0].leader in nodes:
+                return statuses
+            await asyncio.sleep(0.02)
 
 
 def test_a_node_is_told_how_often_to_take_a_snapshot(tmp_path: Path) -> None:
@@ -42,13 +54,16 @@ def test_a_node_is_told_how_often_to_take_a_snapshot(tmp_path: Path) -> None:
 
 
 async def test_clients_of_every_node_share_the_locks(place: LocalPlace) -> None:
-    first, second, third = [await place.system.connect(place.address(node), 2.0) for node in NODES]
-    granted = await first.acquire("a", 5_000, 0)
+    for node in NODES:
+        await place.skew_clock(node, Clock.LEASE, ClockSetting(rate=SLOWLY))
+    await agreed(place, NODES)
+    first, second, third = [await place.system.connect(place.address(node), PATIENCE_S) for node in NODES]
+    granted = await first.acquire("a", HOUR_MS, 0)
     assert granted.type == "ok"
     assert granted.value is not None
     token = granted.value["token"]
     assert await second.inspect("a") == Outcome("ok", {"token": token})
-    assert await third.acquire("a", 5_000, 0) == Outcome("fail", error="held")
+    assert await third.acquire("a", HOUR_MS, 0) == Outcome("fail", error="held")
     assert await second.release("a", token + 1) == Outcome("fail", error="not-held")
     assert await second.release("a", token) == Outcome("ok")
     assert await third.inspect("a") == Outcome("ok", {"token": None})
@@ -57,7 +72,7 @@ async def test_clients_of_every_node_share_the_locks(place: LocalPlace) -> None:
 
 
 async def test_exactly_one_node_leads(place: LocalPlace) -> None:
-    statuses = [await place.system.status(place.address(node), 1.0) for node in NODES]
+    statuses = await agreed(place, NODES)
     assert [status.id for status in statuses] == list(NODES)
     leading = [status for status in statuses if status.leads]
     assert len(leading) == 1
@@ -67,7 +82,7 @@ async def test_exactly_one_node_leads(place: LocalPlace) -> None:
 
 async def test_an_incarnation_lasts_as_long_as_the_process(place: LocalPlace) -> None:
     async def incarnation() -> int:
-        return (await place.system.status(place.address("n1"), 1.0)).incarnation
+        return (await place.system.status(place.address("n1"), PATIENCE_S)).incarnation
 
     before = await incarnation()
     assert await incarnation() == before
@@ -78,20 +93,20 @@ async def test_an_incarnation_lasts_as_long_as_the_process(place: LocalPlace) ->
 
 
 async def test_probes_go_through_links(place: LocalPlace) -> None:
-    assert await place.probe_link(Link("n1", "n2"), 1.0)
+    assert await place.probe_link(Link("n1", "n2"), PATIENCE_S)
     await place.set_cuts([Link("n1", "n2")])
     assert not await place.probe_link(Link("n1", "n2"), 0.2)
-    assert await place.probe_link(Link("n2", "n1"), 1.0)
+    assert await place.probe_link(Link("n2", "n1"), PATIENCE_S)
 
 
 async def test_an_isolated_leader_is_replaced_and_the_cluster_mends(place: LocalPlace) -> None:
-    statuses = [await place.system.status(place.address(node), 1.0) for node in NODES]
+    statuses = await agreed(place, NODES)
     old = next(status for status in statuses if status.leads)
     rest = [node for node in NODES if node != old.id]
     cuts = [link for node in rest for link in (Link(old.id, node), Link(node, old.id))]
     await place.set_cuts(cuts)
     assert (await await_ready(place, rest, PATIENCE_S)).complete
-    statuses = [await place.system.status(place.address(node), 1.0) for node in rest]
+    statuses = await agreed(place, rest)
     assert [status.leads for status in statuses].count(True) == 1
     assert min(status.term for status in statuses) > old.term
     assert set((await await_ready(place, [old.id], 1.0)).missing) == {old.id}
@@ -156,8 +171,8 @@ async def test_a_mutant_runs_in_place_of_the_true_node(tmp_path: Path) -> None:
     try:
         readiness = await await_ready(place, NODES, PATIENCE_S)
         assert readiness.complete, readiness.describe()
-        clients = [await place.system.connect(place.address(node), 2.0) for node in NODES]
-        outcomes = [await client.acquire("a", 5_000, 0) for client in clients]
+        clients = [await place.system.connect(place.address(node), PATIENCE_S) for node in NODES]
+        outcomes = [await client.acquire("a", HOUR_MS, 0) for client in clients]
         assert [outcome.type for outcome in outcomes] == ["ok"] * 3, "which the true node never does"
         for client in clients:
             await client.close()
