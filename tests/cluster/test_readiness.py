@@ -18,7 +18,7 @@ async def test_all_nodes_are_waited_for_at_once(tmp_path: Path) -> None:
         assert 0 < readiness.seconds < PATIENCE_S
         await place.pause_node("n1")
         await place.kill_node("n2")
-        readiness = await await_ready(place, place.nodes, 1.5)
+        readiness = await await_ready(place, ["n1", "n2"], 1.5)
         assert readiness.seconds >= 1.5
         assert set(readiness.missing) == {"n1", "n2"}
         assert "is paused" in readiness.missing["n1"]

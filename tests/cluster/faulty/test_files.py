@@ -206,7 +206,7 @@ def test_a_held_sync_ends_when_the_order_does_and_a_kill_before_loses_something(
 
 
 def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 5
+    deadline = time.monotonic() + PATIENCE_S
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.005)

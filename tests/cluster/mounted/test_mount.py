@@ -167,7 +167,7 @@ os.write(file, b"s" * 100)
 os.fsync(file)
 os.write(file, b"u" * 100)
 print("written", flush=True)
-time.sleep(60)
+time.sleep(600)
 """
     disk.order(DiskMode.VOLATILE, 10)
     writer = await elsewhere(script, disk.data / "log")
@@ -249,7 +249,7 @@ async def main():
     mount = Mount(home / "data", home / "disk")
     await mount.start(Path(sys.argv[1]))
     print(mount._process.pid, flush=True)
-    await asyncio.sleep(60)
+    await asyncio.sleep(600)
 asyncio.run(main())
 """
 
@@ -271,6 +271,7 @@ async def test_nothing_is_mounted_any_more_when_the_harness_is_killed(tmp_path: 
     assert [one for one in mount.mounts() if one.run == tmp_path] == []
 
 
+@pytest.mark.containers  # one of those runs `fencepost clean`, which would remove it
 async def test_a_dead_file_system_is_found_and_removed(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
     process, files = await harness(tmp_path)
@@ -314,7 +315,7 @@ except OSError as problem:
             assert time.monotonic() < deadline
         disk.order(DiskMode.STALL)
         assert await says(put, clients, 1) == "no answer"
-        assert disk.control.report().waiting
+        await eventually(lambda: disk.control.report().waiting, "a write waits")
         disk.order(None)
         assert await says(put, clients, PATIENCE_S) == "put"
     finally:

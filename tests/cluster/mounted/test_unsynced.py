@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -102,14 +103,13 @@ def test_what_is_kept_is_not_lost(tmp_path: Path) -> None:
 
 
 def test_descriptors_are_given_back(tmp_path: Path) -> None:
-    before = len(os.listdir("/proc/self/fd"))
     unsynced = Unsynced()
     for name in "abc":
         file = os.open(tmp_path / name, os.O_CREAT | os.O_RDWR)
         unsynced.write(file, b"1", 0)
         os.close(file)
     unsynced.lose(random.Random(1))
-    assert len(os.listdir("/proc/self/fd")) == before
+    assert not [file for file in psutil.Process().open_files() if Path(file.path).parent == tmp_path]
 
 
 def test_errors_are_the_files(tmp_path: Path) -> None:

@@ -16,6 +16,9 @@ from cluster.places.leftovers import Leftover
 from cluster.places.ownership import HARNESS_VARIABLE, Harness, environment
 from tests.patience import PATIENCE_S
 
+# One of those runs `fencepost clean`, which ends what any dead harness of the machine has left.
+pytestmark = pytest.mark.containers
+
 DEAD = replace(Harness.this(), started="1.0")
 
 

@@ -129,7 +129,8 @@ async def test_pause_and_resume(place: LocalPlace) -> None:
     assert await until_answers(place, "n2") == before
 
 
-async def test_a_paused_node_can_be_killed_and_stopped(place: LocalPlace) -> None:
+async def test_a_paused_node_can_be_killed_and_stopped(place: LocalPlace, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cluster.places.processes.node_process.STOP_BUDGET_S", PATIENCE_S)
     await place.pause_node("n1")
     await place.pause_node("n2")
     await asyncio.gather(place.kill_node("n1"), place.stop_node("n2"))

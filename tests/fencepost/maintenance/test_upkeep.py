@@ -21,9 +21,10 @@ DEAD = Harness(Harness.this().machine, Harness.this().pid, "1.0")
 ELSEWHERE = Harness("elsewhere", 1, "1.0")
 
 
+@pytest.mark.containers  # one of those runs `fencepost clean`, which would end them first
 def test_heal_ends_the_nodes_of_a_run_that_lost_its_harness_and_its_reaper(tmp_path: Path) -> None:
-    (tmp_path / "s.yaml").write_text(SHORT.format(limit="60s", long="50s"))
-    process = start("run", "s.yaml", "--json", "--network", "proxies", cwd=tmp_path)
+    (tmp_path / "s.yaml").write_text(SHORT.format(limit="600s", long="590s"))
+    process = start("run", "s.yaml", "--json", "--network", "proxies", cwd=tmp_path, long_budgets=True)
     try:
         until(lambda: history_has(tmp_path, '"partition"', '"injected"') or process.poll() is not None, "a fault")
         code, _, stderr = finish(start("heal", cwd=tmp_path))

@@ -6,12 +6,12 @@ import asyncio
 import contextlib
 import sys
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
 import pytest
 
-from cluster.places.base import Link, Shaping
+from cluster.places.base import Link, LinkCounts, Shaping
 from cluster.places.networks import rights
 from cluster.places.networks.hosts import Hosts
 from cluster.places.networks.links import HostLinks
@@ -71,6 +71,12 @@ class Pair:
         self._talker.writer.write(f"{word}\n".encode())
         return await self.hear(seconds)
 
+    async def counts(self, enough: Callable[[LinkCounts], bool]) -> None:
+        """Until the link has counted that: the talker may not have had its turn yet."""
+        async with asyncio.timeout(PATIENCE_S):
+            while not enough(await self.links.link_counts(THERE)):
+                await asyncio.sleep(0.01)
+
     async def hear(self, seconds: float = PATIENCE_S) -> str | None:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
@@ -123,7 +129,7 @@ async def test_a_narrow_link_carries_all_of_it(pair: Pair) -> None:
 async def test_a_stalled_link_holds_up_old_connections_and_no_new_ones(pair: Pair) -> None:
     await pair.links.shape_links({THERE: Shaping(stall=True)})
     assert await pair.say("old", 0.5) is None
-    assert (await pair.links.link_counts(THERE)).held_bytes > 0
+    await pair.counts(lambda counts: counts.held_bytes > 0)
     await pair.links.shape_links({})
     assert await pair.hear() == "old"
     await pair.links.shape_links({THERE: Shaping(stall=True)})
@@ -135,7 +141,7 @@ async def test_large_packets_are_stuck(pair: Pair) -> None:
     await pair.links.shape_links({THERE: Shaping(largest=500)})
     assert await pair.say("small") == "small"
     assert await pair.say("x" * 900, 0.5) is None
-    assert (await pair.links.link_counts(THERE)).held_bytes >= 900
+    await pair.counts(lambda counts: counts.held_bytes >= 900)
     await pair.links.shape_links({})
     assert await pair.hear() == "x" * 900
 
@@ -151,7 +157,7 @@ async def test_changed_bits_are_not_noticed_by_tcp(pair: Pair) -> None:
 async def test_lost_packets_are_counted(pair: Pair) -> None:
     await pair.links.shape_links({THERE: Shaping(loss=1.0)})
     assert await pair.say("lost", 0.5) is None
-    assert (await pair.links.link_counts(THERE)).lost >= 1
+    await pair.counts(lambda counts: counts.lost >= 1)
     await pair.links.shape_links({})
     assert await pair.hear() == "lost"
 

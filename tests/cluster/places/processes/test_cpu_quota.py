@@ -15,6 +15,7 @@ import psutil
 import pytest
 
 from cluster.places.processes.cpu_quota import CpuQuota, cpu_time_ns
+from tests.patience import eventually
 
 
 @pytest.fixture
@@ -30,20 +31,20 @@ def signalled(pid: int, number: signal.Signals) -> None:
         os.kill(pid, number)
 
 
-async def share_of_a_core(pid: int, seconds: float) -> float:
-    began, used = time.monotonic_ns(), cpu_time_ns(pid)
-    await asyncio.sleep(seconds)
-    return (cpu_time_ns(pid) - used) / (time.monotonic_ns() - began)
-
-
 @pytest.mark.parametrize("share", [0.03, 0.08])
 async def test_a_process_gets_its_share_and_no_more(greedy: int, share: float) -> None:
     quota = CpuQuota(
         share, lambda: greedy, lambda: signalled(greedy, signal.SIGSTOP), lambda: signalled(greedy, signal.SIGCONT)
     )
     quota.start()
-    got = await share_of_a_core(greedy, 1.5)
-    assert got < share * 1.5 + 0.02
+    await asyncio.sleep(0)  # it counts from its first look
+    began, used = time.monotonic_ns(), cpu_time_ns(greedy)
+    await asyncio.sleep(1.5)
+    # What it takes while the quota's own process stands still, it pays back afterwards.
+    await eventually(
+        lambda: (cpu_time_ns(greedy) - used) / (time.monotonic_ns() - began) < share * 1.5 + 0.02,
+        "it has had no more than its share, all in all",
+    )
     await quota.end()
     for _ in range(20):
         assert psutil.Process(greedy).status() != psutil.STATUS_STOPPED, "it has what the machine gives it"

@@ -16,7 +16,7 @@ from cluster.places.processes import faketime, vdso
 from cluster.places.processes.faketime import FaketimeClock
 from cluster.readiness import await_ready
 from cluster.systems.lockd import Lockd
-from nemesis.faults.clocks import read_closely
+from tests.cluster import readings
 from tests.patience import PATIENCE_S
 
 HOUR_NS = 3_600_000_000_000
@@ -55,15 +55,17 @@ def teller(clock: FaketimeClock) -> Iterator[subprocess.Popen[str]]:
 def ahead_s(teller: subprocess.Popen[str]) -> float:
     assert teller.stdin is not None
     assert teller.stdout is not None
-    before_ns = time.time_ns()
-    teller.stdin.write("\n")
-    teller.stdin.flush()
-    says, waited_s = teller.stdout.readline().split()
-    assert 0.04 <= float(waited_s) < 5, "waits are as long as they should be"
-    took_ns = time.time_ns() - before_ns
-    ahead_ns = int(says) - before_ns - took_ns // 2
-    assert took_ns < 5e9
-    return ahead_ns / 1e9
+    deadline = time.monotonic() + PATIENCE_S
+    while True:
+        before_ns = time.time_ns()
+        teller.stdin.write("\n")
+        teller.stdin.flush()
+        says, waited_s = teller.stdout.readline().split()
+        took_ns = time.time_ns() - before_ns
+        assert 0.04 <= float(waited_s) < took_ns / 1e9 + 1, "waits are as long as they should be"
+        if took_ns < 4e9:  # a slower answer says too little
+            return (int(says) - before_ns - took_ns // 2) / 1e9
+        assert time.monotonic() < deadline, "waits are too long"
 
 
 def test_a_clock_is_moved_to_and_fro_while_its_process_runs(
@@ -101,8 +103,7 @@ async def test_a_node_whose_memory_cannot_be_written_has_its_clock_turned_so(
     await place.start()
 
     async def ahead(node: str) -> float:
-        reading = await read_closely(place, node, Clock.WALL)
-        return reading.ahead_ns / 1e9
+        return await readings.ahead_s(place, node, Clock.WALL)
 
     try:
         assert (await await_ready(place, place.nodes, PATIENCE_S)).complete

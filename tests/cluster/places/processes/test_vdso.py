@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import email.utils
 import errno
 import os
@@ -63,6 +64,11 @@ class Child:
             if steady - asked < WINDOW_NS:
                 break
         return (wall - now) / S, (coarse - now) / S, (monotonic - steady) / S
+
+
+@pytest.fixture(autouse=True)
+def _threads_take_their_time_to_stop(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(vdso, "STOP_BUDGET_S", PATIENCE_S)
 
 
 @pytest.fixture
@@ -147,10 +153,11 @@ def test_c_functions_are_turned_too(child: Child) -> None:
     assert process.stdout is not None
     assert process.stdout.readline() == "ready\n"
     VdsoClock(process.pid).turn(3600 * S)
+    asked = time.time()
     out, _ = process.communicate("\n", timeout=PATIENCE_S)
     seconds, tv_seconds, microseconds = map(int, out.split())
-    assert seconds - time.time() == pytest.approx(3600, abs=2)
-    assert tv_seconds - time.time() == pytest.approx(3600, abs=2)
+    assert asked - 2 < seconds - 3600 <= time.time()
+    assert asked - 2 < tv_seconds - 3600 <= time.time()
     assert 0 <= microseconds < 1_000_000
 
 
@@ -202,12 +209,12 @@ def _ahead_of(url: str) -> float:
     """What a server's Date header says, less our time."""
     deadline = time.monotonic() + PATIENCE_S
     while True:
-        try:
-            with urllib.request.urlopen(f"{url}/version", timeout=3) as answer:
-                return email.utils.parsedate_to_datetime(answer.headers["Date"]).timestamp() - time.time()
-        except urllib.error.URLError:
-            assert time.monotonic() < deadline, "etcd did not come up"
-            time.sleep(0.1)
+        asked = time.time()
+        with contextlib.suppress(OSError), urllib.request.urlopen(f"{url}/version", timeout=PATIENCE_S) as answer:
+            if time.time() - asked < 1:  # a slower answer says too little
+                return email.utils.parsedate_to_datetime(answer.headers["Date"]).timestamp() - asked
+        assert time.monotonic() < deadline, "etcd did not come up"
+        time.sleep(0.1)
 
 
 def test_that_code_can_be_written_is_tried(monkeypatch: pytest.MonkeyPatch) -> None:

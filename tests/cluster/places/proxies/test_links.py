@@ -154,6 +154,7 @@ async def test_a_new_connection_through_a_cut_link_reaches_the_target_after_mend
     pair.links.set_cuts([THERE])
     _, a_out = await pair.dial()
     a_out.write(b"hello")
+    await eventually(lambda: pair.links.held_bytes(THERE), "the link has taken the call")
     await asyncio.sleep(SILENCE_S)
     assert pair.arrived.empty()
     assert pair.links.held_bytes(THERE) == 5
@@ -269,12 +270,12 @@ async def test_a_caller_that_redials_without_end_is_bounded(pair: Pair) -> None:
 
 
 async def test_a_probe_tells_about_one_direction(pair: Pair) -> None:
-    async def answered() -> bool:
+    async def answered(seconds: float = PATIENCE_S) -> bool:
         async with pair.links.probe_address(THERE) as address:
             _, writer = await asyncio.open_connection(address.host, address.port)
             writer.write(b"ping")
             try:
-                b_in, b_out = await asyncio.wait_for(pair.arrived.get(), SILENCE_S)
+                b_in, b_out = await asyncio.wait_for(pair.arrived.get(), seconds)
             except TimeoutError:
                 return False
             finally:
@@ -286,7 +287,7 @@ async def test_a_probe_tells_about_one_direction(pair: Pair) -> None:
     pair.links.set_cuts([BACK])
     assert await answered()
     pair.links.set_cuts([THERE])
-    assert not await answered()
+    assert not await answered(SILENCE_S)
 
 
 async def test_cutting_a_link_that_there_is_not_is_refused(pair: Pair) -> None:

@@ -26,7 +26,7 @@ from tests.ports import free_ports
 
 #: Not that of somebody else who tests on this machine.
 RUN = secrets.token_hex(4)
-NODE = [sys.executable, "-c", "import time; print('up', flush=True); time.sleep(60)"]
+NODE = [sys.executable, "-c", "import time; print('up', flush=True); time.sleep(600)"]
 
 
 @pytest.fixture
@@ -123,7 +123,7 @@ async def test_it_goes_on_in_the_background_and_the_script_ends_it_with_its_node
     assert starter.returncode == 0
     # Without an environment, as programs are that write over theirs.
     await ask(port, "start", argv=["env", "-i", *NODE], env={})
-    assert len(node(RUN)) == 2
+    await eventually(lambda: len(node(RUN)) == 2, "agent and node are found")
     assert script.end(RUN) == []
     assert node(RUN) == []
     assert "not filtering" in (Path(config.home) / "agent.log").read_text()
