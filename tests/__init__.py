@@ -14,6 +14,7 @@ ordinary_user      running the project as somebody who is not root
 docker_engine      the machine's Docker engine; `own_engine` is a second one that may be stopped
 rootless_engine    one that an ordinary user runs
 ssh_hosts          containers with sshd, as hosts
+tinylock_runs      runs of the example of a system of one's own
 
 No test module imports another: what they share has a module beside them, whose name has no `test_`. Most used are
 `fencepost/typed` (the command line), `fencepost/started` (a run as a process), `cluster/node/scripted` (a simulated

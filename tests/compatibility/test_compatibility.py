@@ -29,6 +29,7 @@ from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS
 from tests.compatibility import interface
 from tests.patience import PATIENCE_S, until
 from tests.ports import free_ports
+from tests.tinylock_runs import long_enough
 from workloads import kinds
 
 ROOT = Path(__file__).parents[2]
@@ -146,7 +147,7 @@ def test_what_a_run_did_can_be_done_again(run: Path) -> None:
 
 def test_a_system_of_ones_own_runs(tmp_path: Path) -> None:
     shutil.copytree(STORED / "system", tmp_path, dirs_exist_ok=True)
-    done = fencepost("run", "tinylock.yaml", "--json", cwd=tmp_path)
+    done = long_enough(tmp_path / "tinylock.yaml", lambda: fencepost("run", "tinylock.yaml", "--json", cwd=tmp_path))
     assert done.returncode == 1, done.stderr
     assert json.loads(done.stdout)["claims"]["fencing"]["verdict"] == "invalid"
 

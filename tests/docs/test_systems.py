@@ -13,6 +13,7 @@ import pytest
 
 from tests.docs.markdown import DOCS, ROOT, Block, blocks
 from tests.patience import PATIENCE_S
+from tests.tinylock_runs import long_enough
 
 EXAMPLES = DOCS / "examples"
 GUIDE = DOCS / "systems.md"
@@ -36,7 +37,8 @@ def test_the_guide_shows_the_whole_scenario() -> None:
 
 
 def test_the_scenario_finds_the_bug(tmp_path: Path) -> None:
-    done = run(EXAMPLES / "tinylock.yaml", "--json", cwd=tmp_path)
+    scenario = shutil.copytree(EXAMPLES, tmp_path / "examples") / "tinylock.yaml"
+    done = long_enough(scenario, lambda: run(scenario, "--json", cwd=tmp_path))
     assert done.returncode == 1, done.stderr
     document = json.loads(done.stdout)
     assert document["run"]["expected"]
@@ -53,5 +55,5 @@ def test_without_the_kill_nothing_is_wrong(tmp_path: Path) -> None:
     calm = "".join(line for line in text.splitlines(True) if not line.startswith(dropped))
     shutil.copytree(EXAMPLES, tmp_path, dirs_exist_ok=True)
     (tmp_path / "calm.yaml").write_text(calm.replace(", kills: 2", "").replace("time_limit: 5s", "time_limit: 3s"))
-    done = run("calm.yaml", cwd=tmp_path)
+    done = long_enough(tmp_path / "calm.yaml", lambda: run("calm.yaml", "--json", cwd=tmp_path))
     assert done.returncode == 0, done.stdout + done.stderr

@@ -13,7 +13,7 @@ import pytest
 from fencepost.search import simulation
 from fencepost.terminal import quoted
 from tests.fencepost.typed import fencepost
-from tests.patience import PATIENCE_S
+from tests.patience import PATIENCE_S, until
 
 SHORT = """
 place: sim
@@ -107,8 +107,8 @@ def test_a_second_interrupt_has_the_code_of_the_first(tmp_path):
         stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
     )  # fmt: skip
     history = tmp_path / "s" / "latest" / "history.jsonl"
-    while not (history.exists() and '"main"' in history.read_text()):
-        assert process.poll() is None
+    until(lambda: process.poll() is not None or (history.exists() and '"main"' in history.read_text()), "the load")
+    assert process.poll() is None
     process.send_signal(signal.SIGINT)
     assert "SIGINT" in process.stderr.readline() + process.stderr.readline()
     process.send_signal(signal.SIGINT)

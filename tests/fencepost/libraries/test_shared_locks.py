@@ -7,6 +7,7 @@ import pytest
 
 from fencepost.scenario import ScenarioError, load
 from tests.fencepost.typed_apart import fencepost
+from tests.patience import STRETCHES
 
 ADAPTERS = Path(__file__).with_name("shared_locks.py")
 SCENARIO = """
@@ -31,9 +32,15 @@ def scenario(folder, library, kind="worker"):
     ],
 )
 def test_too_many_holders_are_found_and_no_more(library, kind, violated, tmp_path):
-    ran = fencepost("run", scenario(tmp_path, library, kind), "--json", cwd=tmp_path)
-    results = json.loads(ran.stdout)
-    assert [name for name, claim in results["claims"].items() if claim["verdict"] == "invalid"] == violated, ran.stderr
+    file = scenario(tmp_path, library, kind)
+    for stretch in STRETCHES:
+        ran = fencepost("run", file, "--time-limit", f"{3 * stretch}s", "--json", cwd=tmp_path)
+        results = json.loads(ran.stdout)
+        found = [name for name, claim in results["claims"].items() if claim["verdict"] == "invalid"]
+        assert found in ([], violated), ran.stderr
+        if results["operations"]["ok"] > 10:
+            break
+    assert found == violated, ran.stderr
     assert results["operations"]["ok"] > 10
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 import psutil
 
 from tests.fencepost.typed_apart import fencepost
+from tests.patience import STRETCHES
 
 ADAPTER = Path(__file__).with_name("wild_library.py")
 SCENARIO = """
@@ -18,11 +19,16 @@ workload: {kind: worker, clients: 5, keys: 5, rate: 50/s, lease: 1s, hold: 10ms,
 def test_a_wild_library_harms_neither_the_run_nor_the_machine(tmp_path):
     (tmp_path / ADAPTER.name).write_text(ADAPTER.read_text())
     (tmp_path / "scenario.yaml").write_text(SCENARIO)
-    ran = fencepost("run", "scenario.yaml", "--json", cwd=tmp_path)
-    run = json.loads(ran.stdout)["run"]
-    assert run["failure"] is None, ran.stderr
-    logs = "".join(log.read_text(errors="replace") for log in (tmp_path / run["folder"] / "clients").glob("*.log"))
-    assert {mood for mood in ("hang", "crash", "fork", "shout", "leave") if f"mood {mood}" not in logs} == set()
+    unseen = {"hang", "crash", "fork", "shout", "leave"}
+    for stretch in STRETCHES:
+        ran = fencepost("run", "scenario.yaml", "--time-limit", f"{6 * stretch}s", "--json", cwd=tmp_path)
+        run = json.loads(ran.stdout)["run"]
+        assert run["failure"] is None, ran.stderr
+        logs = "".join(log.read_text(errors="replace") for log in (tmp_path / run["folder"] / "clients").glob("*.log"))
+        unseen = {mood for mood in unseen if f"mood {mood}" not in logs}
+        if not unseen:
+            break
+    assert not unseen
     assert not [one for one in psutil.process_iter() if str(tmp_path) in marks(one)]
 
 

@@ -11,10 +11,11 @@ from pathlib import Path
 
 import pytest
 
+from fencepost.exits import Exit
 from fencepost.runs import evidence
 from fencepost.scenario import load
 from tests.fencepost.started import SHORT, finish, history_has, nodes_of, start
-from tests.patience import until
+from tests.patience import STRETCHES, until
 
 MUTANT = """
 name: planted
@@ -22,7 +23,7 @@ mutant: every-node-grants
 nodes: 3
 seed: 4
 time_limit: 2s
-workload: {kind: mutex, clients: 6, keys: 1, rate: 100/s, lease: 300ms, hold: 20ms..60ms, timeout: 500ms}
+workload: {kind: mutex, clients: 6, keys: 1, rate: 100/s, lease: 300ms, hold: 20ms..60ms, timeout: 5s}
 checks: [linearizable, fencing]
 expect: {invalid: [fencing]}
 """
@@ -32,17 +33,18 @@ CROWDED = """
 name: crowded
 nodes: 1
 time_limit: 2s
-workload: {kind: mutex, clients: 6, keys: 1, rate: 200/s, lease: 1s, hold: 100ms..200ms, wait: 1s}
+workload: {kind: mutex, clients: 6, keys: 1, rate: 200/s, lease: 1900ms, hold: 100ms..200ms, wait: 1s, timeout: 10s}
 """
 
 
 @pytest.fixture
 def long_run(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
-    """A run that is in its main phase with a fault in effect and would go on for a minute."""
-    (tmp_path / "s.yaml").write_text(SHORT.format(limit="60s", long="50s"))
-    process = start("run", "s.yaml", "--json", cwd=tmp_path)
+    """A run that is in its main phase with a fault in effect and would go on for minutes."""
+    (tmp_path / "s.yaml").write_text(SHORT.format(limit="600s", long="590s"))
+    process = start("run", "s.yaml", "--json", cwd=tmp_path, long_budgets=True)
     try:
         until(lambda: history_has(tmp_path, '"pause"', '"healed"') or process.poll() is not None, "a fault")
+        until(lambda: history_has(tmp_path, '"acquire"', '"ok"'), "something to judge")
         assert len(nodes_of(tmp_path)) == 3
         yield process
     finally:
@@ -65,8 +67,11 @@ def check_again(folder: Path, why: str) -> None:
 
 
 def test_a_run_leaves_a_verdict_and_a_whole_folder(tmp_path: Path) -> None:
-    (tmp_path / "s.yaml").write_text(SHORT.format(limit="3s", long="1s"))
-    code, stdout, stderr = finish(start("run", "s.yaml", "--json", "--seed", "9", cwd=tmp_path))
+    for stretch in STRETCHES:
+        (tmp_path / "s.yaml").write_text(SHORT.format(limit=f"{3 * stretch}s", long="1s"))
+        code, stdout, stderr = finish(start("run", "s.yaml", "--json", "--seed", "9", cwd=tmp_path, long_budgets=True))
+        if code != Exit.COVERAGE:
+            break
     assert code == 0, stderr
     document = json.loads(stdout)
     assert document["verdict"] == "valid"

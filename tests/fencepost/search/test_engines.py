@@ -45,8 +45,9 @@ def process(*arguments: str, packages: Path | None = None) -> Iterator[subproces
 
 
 @pytest.fixture
-def scheduler(tmp_path: Path) -> Iterator[str]:
+def scheduler(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """The address of a scheduler without workers."""
+    monkeypatch.setattr(engines, "CONNECT_S", PATIENCE_S)
     told = tmp_path / "scheduler.json"
     with process(
         "distributed.cli.dask_scheduler", "--host", "127.0.0.1", "--port", "0", "--no-dashboard",
@@ -135,7 +136,11 @@ def test_a_worker_without_fencepost_is_named(scheduler: str, tmp_path: Path) -> 
 
 
 def test_a_scheduler_without_workers_is_named(scheduler: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(engines, "CONNECT_S", 0.5)
+    from distributed import Client
+
+    # Only this is waited for in full; to connect may take its time.
+    wait = Client.wait_for_workers
+    monkeypatch.setattr(Client, "wait_for_workers", lambda self, count, timeout: wait(self, count, min(timeout, 0.5)))
     with pytest.raises(engines.EngineError, match=r"has no workers: start some with `dask worker tcp://127"):
         engines.named(scheduler).open()
 

@@ -84,13 +84,12 @@ class Service:
 
 
 @contextlib.contextmanager
-def service(python: Path, folder: Path, lease_s: float) -> Iterator[Service]:
+def service(python: Path, folder: Path) -> Iterator[Service]:
     redis_port, port = free_ports(2)
     store = ["redis-server", "--port", redis_port, "--bind", "127.0.0.1", "--save", "", "--dir", folder.parent]
     variables = {
         "FENCEPOST_RECORD": str(folder),
         "REDIS_PORT": str(redis_port),
-        "LEASE_S": str(lease_s),
         "PYTHONPATH": str(ROOT),
         "PYTHONDONTWRITEBYTECODE": "1",
     }
@@ -109,16 +108,16 @@ def check(folder: Path, *options: str) -> tuple[int, dict[str, Any]]:
 
 def test_a_worker_that_stands_still_past_its_lease_is_found(python: Path, tmp_path: Path) -> None:
     with (
-        service(python, tmp_path / "record", lease_s=1) as web,
-        web.worker(20) as other,
+        service(python, tmp_path / "record") as web,
         web.worker(10, stands_still_at=5) as worker,
     ):
         stopped = psutil.Process(worker.pid)
         until(lambda: stopped.status() == psutil.STATUS_STOPPED, "the worker stands still")
         since = datetime.now(UTC)
-        web.load(lambda number: number < 40)
-        worker.send_signal(signal.SIGCONT)
-        assert (worker.wait(PATIENCE_S), other.wait(PATIENCE_S)) == (0, 0)
+        with web.worker(20) as other:
+            web.load(lambda number: number < 40)
+            worker.send_signal(signal.SIGCONT)
+            assert (worker.wait(PATIENCE_S), other.wait(PATIENCE_S)) == (0, 0)
     code, results = check(tmp_path / "record")
     assert code == 1
     findings = results["claims"]["alone"]["findings"]
@@ -132,7 +131,7 @@ def test_a_worker_that_stands_still_past_its_lease_is_found(python: Path, tmp_pa
 
 def test_a_wrong_clock_of_a_host_is_no_false_alarm(python: Path, tmp_path: Path) -> None:
     folder = tmp_path / "record"
-    with service(python, folder, lease_s=60) as web, web.worker(80) as one, web.worker(80) as other:
+    with service(python, folder) as web, web.worker(80) as one, web.worker(80) as other:
         # For longer than their clocks will differ.
         web.load(lambda _: one.poll() is None or other.poll() is None)
         assert (one.returncode, other.returncode) == (0, 0)

@@ -9,8 +9,7 @@ import fencepost
 client = redis.Redis("127.0.0.1", int(os.environ["REDIS_PORT"]))
 
 
-def billing():
-    lease_s = float(os.environ["LEASE_S"])
+def billing(lease_s=3600):
     lock = client.lock("billing", timeout=lease_s, sleep=0.005)
     return fencepost.watch(lock, key="billing", lease_s=lease_s)
 

@@ -10,7 +10,7 @@ from app import billing
 
 count, stands_still_at = int(sys.argv[1]), int(sys.argv[2])
 for number in range(1, count + 1):
-    lock = billing()
+    lock = billing(lease_s=1) if number == stands_still_at else billing()
     lock.acquire()
     if number == stands_still_at:
         os.kill(os.getpid(), signal.SIGSTOP)
