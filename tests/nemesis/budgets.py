@@ -1,6 +1,6 @@
-"""A nemesis that waits for its evidence.
+"""A run that waits for its nodes, and a nemesis that waits for its evidence.
 
-In a run it gives up after a second or three, and skips the fault. A test that wants to see a fault take effect on a
+A nemesis gives up after a second or three, and skips the fault. A test that wants to see a fault take effect on a
 busy machine has it wait longer for all that has to come. What is waited for in full, such as silence, stays as it is.
 """
 
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from fencepost.runs import budgets, service
 from nemesis import moments, nemesis, targets
 from nemesis.faults import clients, clocks, damage, disks, links, membership, probes, transfers
 from tests.patience import PATIENCE_S
@@ -20,6 +21,8 @@ EVIDENCE_S = PATIENCE_S / 3
 
 def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
     for owner, name, value in (
+        (budgets, "START_BUDGET_S", PATIENCE_S),
+        (service, "READY_BUDGET_S", PATIENCE_S),
         (nemesis, "STEP_BUDGET_S", PATIENCE_S),
         (nemesis, "HEAL_BUDGET_S", PATIENCE_S),
         (nemesis, "CONFIRM_BUDGET_S", PATIENCE_S),

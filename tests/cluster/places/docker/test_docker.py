@@ -25,8 +25,8 @@ from cluster.places.processes.node_log import TAIL_LINES
 from cluster.readiness import await_ready
 from cluster.systems.base import Launch, NodeView
 from cluster.systems.lockd import Lockd, LockdClient
-from nemesis.faults.clocks import read_closely
 from tests.cluster.cuts import cut_links, until_cut
+from tests.cluster.readings import ahead_s
 from tests.docker_engine import containers, engine, left
 from tests.patience import PATIENCE_S
 
@@ -175,7 +175,7 @@ async def test_the_network_leads_nowhere_else(place: DockerPlace) -> None:
 
 async def test_published_ports_lead_to_the_node(place: DockerPlace) -> None:
     for node in NODES:
-        status = await place.system.status(place._node(node).network.published, 2)
+        status = await place.system.status(place._node(node).network.published, PATIENCE_S)
         assert status.id == node
 
 
@@ -217,7 +217,8 @@ async def test_pause_and_resume(place: DockerPlace) -> None:
     assert await incarnation(place, "n2") == before
 
 
-async def test_a_paused_node_can_be_killed_and_stopped(place: DockerPlace) -> None:
+async def test_a_paused_node_can_be_killed_and_stopped(place: DockerPlace, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cluster.places.docker.node.STOP_BUDGET_S", 30)
     await asyncio.gather(place.pause_node("n1"), place.pause_node("n2"))
     await asyncio.gather(place.kill_node("n1"), place.stop_node("n2"))
     assert [await place.state(node) for node in ("n1", "n2")] == [ProcessState.DEAD] * 2
@@ -378,7 +379,7 @@ async def _clients_cut(place: DockerPlace) -> None:
         await client.ping()
         await place.cut_clients(["n1"])
         with pytest.raises(TimeoutError):
-            await client.ping()
+            await asyncio.wait_for(client.ping(), 1)
         assert not await place.system.probe(address, 0.5)
         assert await place.system.probe(place.address("n1"), PATIENCE_S), "we reach it all the same"
         assert await place.system.probe(place.client_address("n2"), PATIENCE_S)
@@ -387,8 +388,6 @@ async def _clients_cut(place: DockerPlace) -> None:
         deadline = time.monotonic() + PATIENCE_S
         while not await place.system.probe(address, 1):
             assert time.monotonic() < deadline
-        with contextlib.suppress(TimeoutError):
-            await client.ping()
         await client.ping()
     finally:
         await client.close()
@@ -396,7 +395,7 @@ async def _clients_cut(place: DockerPlace) -> None:
 
 async def node_client(place: DockerPlace, node: str) -> Client:
     """As clients are, over their way."""
-    client = await place.system.connect(place.client_address(node), 1)
+    client = await place.system.connect(place.client_address(node), PATIENCE_S)
     assert isinstance(client, LockdClient)
     return client._client
 
@@ -423,8 +422,7 @@ async def test_clients_are_cut_off_alone(equipped: DockerPlace) -> None:
 @pytest.mark.parametrize("clock", list(Clock))
 async def test_clocks_are_turned(equipped: DockerPlace, clock: Clock) -> None:
     async def ahead(node: str) -> float:
-        reading = await read_closely(equipped, node, clock)
-        return reading.ahead_ns / 1e9
+        return await ahead_s(equipped, node, clock)
 
     before, other = await ahead("n1"), await ahead("n2")
     await equipped.skew_clock("n1", clock, ClockSetting(5_000_000_000))
@@ -434,9 +432,10 @@ async def test_clocks_are_turned(equipped: DockerPlace, clock: Clock) -> None:
     if clock is Clock.WALL:
         assert await ahead("n1") - before == pytest.approx(0, abs=0.2)
     await equipped.skew_clock("n1", clock, ClockSetting(rate=2.0))
+    began = time.monotonic()
     begin = await ahead("n1")
     await asyncio.sleep(1)
-    assert await ahead("n1") - begin == pytest.approx(1, abs=0.5)
+    assert 0.5 < await ahead("n1") - begin < time.monotonic() - began + 0.5
     await equipped.reset_clock("n1", clock)
 
 
@@ -447,9 +446,10 @@ async def test_a_process_that_is_started_again_has_the_true_time(equipped: Docke
         await equipped.skew_clock("n1", Clock.WALL, ClockSetting(1))
     await equipped.start_node("n1")
     assert (await await_ready(equipped, ["n1"], PATIENCE_S)).complete
-    status = await equipped.system.status(equipped.address("n1"), 2)
+    asked_ns = time.time_ns()
+    status = await equipped.system.status(equipped.address("n1"), PATIENCE_S)
     assert status.wall_ns is not None
-    assert abs(status.wall_ns - time.time_ns()) < 2_000_000_000
+    assert asked_ns - 1e9 < status.wall_ns < time.time_ns() + 1e9
     await equipped.reset_clock("n1", Clock.WALL)
 
 
@@ -458,16 +458,23 @@ async def test_disks_stall_and_work_again(equipped: DockerPlace) -> None:
         await equipped.break_disk(node, DiskMode.STALL)
     client = await equipped.system.connect(equipped.client_address("n1"), 1)
     assert (await client.acquire("stalled", 1000, 0)).type != "ok"
+    async with asyncio.timeout(PATIENCE_S):
+        while not any([(await equipped.disk_report(node)).hits for node in equipped.nodes]):
+            assert (await client.acquire("stalled", 1000, 0)).type != "ok"
+            await asyncio.sleep(0.05)
     await client.close()
-    assert any([(await equipped.disk_report(node)).hits for node in equipped.nodes])
     for node in equipped.nodes:
         await equipped.break_disk(node, None)
     assert (await await_ready(equipped, equipped.nodes, PATIENCE_S)).complete
 
 
-async def test_logs_are_read_while_they_are_written(equipped: DockerPlace) -> None:
+async def test_logs_are_read_while_they_are_written(equipped: DockerPlace, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cluster.places.docker.node.STOP_BUDGET_S", 30)
     _, end = await equipped.read_log("n3", -1)
-    assert await equipped.read_log("n3", end) == (b"", end)
+    async with asyncio.timeout(PATIENCE_S):
+        while (more := await equipped.read_log("n3", end)) != (b"", end):  # of an election, say
+            assert more[1] == end + len(more[0])
+            end = more[1]
     await equipped.stop_node("n3")
     text, later = await equipped.read_log("n3", end)
     assert b"event=stopped" in text

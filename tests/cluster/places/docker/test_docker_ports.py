@@ -37,23 +37,23 @@ async def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPat
     assert left(place.run) == []
 
 
-async def cut(place: DockerPlace) -> Sequence[PortCut]:
-    passed = await asyncio.gather(*(place.probe_port(one, 1.0) for one in ALL))
-    return [one for one, answered in zip(ALL, passed, strict=True) if not answered]
+async def assert_cut(place: DockerPlace, cut: Sequence[PortCut]) -> None:
+    passed = await asyncio.gather(*(place.probe_port(one, 1.0 if one in cut else PATIENCE_S) for one in ALL))
+    assert {one for one, answered in zip(ALL, passed, strict=True) if not answered} == set(cut)
 
 
 @pytest.mark.parametrize("cuts", [[THERE, BACK], [BACK]], ids=["both ways", "one way"])
 async def test_one_port_is_cut_and_the_other_is_not(place: DockerPlace, cuts: Sequence[Link]) -> None:
-    assert await cut(place) == []
+    await assert_cut(place, [])
     wanted = [PortCut(link, "peer") for link in cuts]
     await place.cut_ports(wanted)
-    assert sorted(await cut(place)) == sorted(wanted)
+    await assert_cut(place, wanted)
     await place.set_cuts([BACK])
-    assert sorted(await cut(place)) == sorted({*wanted, PortCut(BACK, "main"), PortCut(BACK, "peer")})
+    await assert_cut(place, [*wanted, PortCut(BACK, "main"), PortCut(BACK, "peer")])
     await place.set_cuts([])
-    assert sorted(await cut(place)) == sorted(wanted)
+    await assert_cut(place, wanted)
     await place.cut_ports([])
-    assert await cut(place) == []
+    await assert_cut(place, [])
 
 
 async def test_a_port_that_there_is_not(place: DockerPlace) -> None:

@@ -33,9 +33,9 @@ from cluster.places.ssh.place import SshPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import Launch, NodeView
 from cluster.systems.lockd import Lockd, LockdClient
-from nemesis.faults.clocks import read_closely
 from tests import ssh_hosts
 from tests.cluster.cuts import until_cut
+from tests.cluster.readings import ahead_s
 from tests.patience import PATIENCE_S
 from tests.ssh_hosts import ADMIN, PLAIN, Lab, as_user
 
@@ -45,7 +45,6 @@ NODES = ("n1", "n2", "n3")
 LINKS = {Link(a, b) for a in NODES for b in NODES if a != b}
 N1_ALONE = {link for link in LINKS if "n1" in link}
 
-READY_S = 60
 #: For clusters beside the shared one.
 OTHER_PORT = 7520
 
@@ -73,7 +72,7 @@ async def open_place(
 
 
 async def ready(place: SshPlace) -> None:
-    readiness = await await_ready(place, place.nodes, READY_S)
+    readiness = await await_ready(place, place.nodes, PATIENCE_S)
     if not readiness.complete:
         await place.close()
         raise AssertionError(readiness.describe())
@@ -109,7 +108,7 @@ async def incarnation(place: SshPlace, node: str) -> int:
 
 async def node_client(place: SshPlace, node: str) -> Client:
     """As clients are, over their way."""
-    client = await place.system.connect(place.client_address(node), 1)
+    client = await place.system.connect(place.client_address(node), PATIENCE_S)
     assert isinstance(client, LockdClient)
     return client._client
 
@@ -189,7 +188,7 @@ async def test_a_cut_outlives_the_node_and_ends_when_nobody_renews_it(
     await place.set_cuts(N1_ALONE)
     await place.kill_node("n1")
     await place.start_node("n1")
-    deadline = time.monotonic() + READY_S
+    deadline = time.monotonic() + PATIENCE_S
     while not await place.system.probe(place.address("n1"), 1):
         assert time.monotonic() < deadline
     await until_cut(place, N1_ALONE)
@@ -206,7 +205,7 @@ async def test_clients_are_cut_off_alone(place: SshPlace) -> None:
         await client.ping()
         await place.cut_clients(["n1"])
         with pytest.raises(TimeoutError):
-            await client.ping()
+            await asyncio.wait_for(client.ping(), 1)
         assert not await place.system.probe(address, 0.5)
         assert await place.system.probe(place.address("n1"), PATIENCE_S)
         assert await place.system.probe(place.client_address("n2"), PATIENCE_S)
@@ -223,7 +222,7 @@ async def test_links_are_slow_and_reset(place: SshPlace) -> None:
     link = Link("n1", "n2")
     await place.shape_links({link: Shaping(delay_ms=(300, 300))})
     began = time.monotonic()
-    assert await place.probe_link(link, 5)
+    assert await place.probe_link(link, PATIENCE_S)
     assert time.monotonic() - began >= 0.3
     await place.shape_links({})
     assert (await place.link_counts(link)).forwarded_bytes > 0
@@ -236,7 +235,7 @@ async def test_links_are_slow_and_reset(place: SshPlace) -> None:
 @pytest.mark.parametrize("clock", list(Clock))
 async def test_clocks_are_turned(place: SshPlace, clock: Clock) -> None:
     async def ahead(node: str) -> float:
-        return (await read_closely(place, node, clock)).ahead_ns / 1e9
+        return await ahead_s(place, node, clock)
 
     before, other = await ahead("n1"), await ahead("n2")
     await place.skew_clock("n1", clock, ClockSetting(5_000_000_000))
@@ -251,8 +250,11 @@ async def test_disks_stall_and_work_again(place: SshPlace) -> None:
         await place.break_disk(node, DiskMode.STALL)
     client = await place.system.connect(place.client_address("n1"), 1)
     assert (await client.acquire("stalled", 1000, 0)).type != "ok"
+    async with asyncio.timeout(PATIENCE_S):
+        while not any([(await place.disk_report(node)).hits for node in NODES]):
+            assert (await client.acquire("stalled", 1000, 0)).type != "ok"
+            await asyncio.sleep(0.05)
     await client.close()
-    assert any([(await place.disk_report(node)).hits for node in NODES])
     for node in NODES:
         await place.break_disk(node, None)
     await ready(place)
@@ -284,7 +286,10 @@ async def test_limits_hold_and_end(place: SshPlace) -> None:
 
 async def test_logs_are_read_while_they_are_written(place: SshPlace) -> None:
     _, end = await place.read_log("n3", -1)
-    assert await place.read_log("n3", end) == (b"", end)
+    async with asyncio.timeout(PATIENCE_S):
+        while (more := await place.read_log("n3", end)) != (b"", end):  # of an election, say
+            assert more[1] == end + len(more[0])
+            end = more[1]
     await place.stop_node("n3")
     text, later = await place.read_log("n3", end)
     assert b"event=stopped" in text
@@ -346,7 +351,7 @@ def refusal(host: Host) -> str:
 async def test_a_command_that_reads_nothing_still_says_how_it_ended(lab: Lab) -> None:
     connection = Connection(lab.hosts[0])
     try:
-        done = connection.run(["sh", "-c", "echo why >&2; exit 7"], stdin=bytes(10_000_000), budget_s=30)
+        done = connection.run(["sh", "-c", "echo why >&2; exit 7"], stdin=bytes(10_000_000), budget_s=PATIENCE_S)
     finally:
         connection.close()
     assert (done.code, done.complaint) == (7, "why\n")
