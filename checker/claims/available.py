@@ -13,8 +13,9 @@ it, as far as others are concerned; for itself it waited in vain.
 
 What is left are spans in which the key was free, or a semaphore had a permit left. The claim is violated if clients
 asked in vain for longer than a waiter needs that polls, also if one of them got the lock in the end; or if one was
-refused that was alone with the key: several that try at one moment may get in each other's way. Calls during a fault,
-or soon after one, are not judged; of a waiter that was only late itself the rest is. Time in which the machine was too
+refused that was alone with the key: several that try at one moment may get in each other's way. Calls in vain add up
+only while nobody is served between them: a semaphore can have a permit left for a whole run. Calls during a fault, or
+soon after one, are not judged; of a waiter that was only late itself the rest is. Time in which the machine was too
 busy counts for no wait.
 """
 
@@ -180,6 +181,7 @@ def _free(
     can have held it last."""
     gaps = list(_gaps(held, permits))
     starts = [start for start, _, _ in gaps]
+    served = sorted(span.by.completion.time for span in held if span.by.outcome == "ok" and span.by.completion)
     asked_since: dict[int, int] = {}
     told: set[int] = set()
     for one, begin in vain:
@@ -193,6 +195,8 @@ def _free(
         if until < since:
             continue
         first = asked_since.setdefault(place, since)
+        if bisect_right(served, since) > bisect_right(served, first):
+            first = asked_since[place] = since
         # Who was refused, and not only answered too late, by a service that nobody else asked.
         refused = one.error == "held" and one.index in lonely and begin == one.invoke.time
         alone = refused and start <= begin - APART_NS and over >= end + APART_NS

@@ -112,3 +112,15 @@ def test_a_permit_that_nobody_has_can_be_had():
     assert judged(refused, "available").verdict == "valid"
     taken = "4 acquire a lease_ms=60000\n4 ok\n" + refused
     assert judged(taken, "available", permits=2).verdict == "valid"
+
+
+@pytest.mark.parametrize(("between", "verdict"), [("", "invalid"), ("@ 10\n5 acquire a\n5 ok\n", "valid")])
+def test_refusals_add_up_only_while_nobody_gets_a_permit(between, verdict):
+    """Twice two clients get in each other's way, and a permit is left all the time."""
+    meeting = "1 acquire a wait_ms=0\n2 acquire a wait_ms=0\n1 fail held\n2 fail held\n"
+    assert judged(f"{meeting}{between}@ 20\n{meeting}", "available", permits=3).verdict == verdict
+
+
+def test_who_waits_in_vain_beside_a_free_permit_counts_though_others_are_served():
+    passed_over = "1 acquire a wait_ms=9000\n@ 2\n2 acquire a\n2 ok\n@ 9\n1 fail timeout"
+    assert judged(passed_over, "available", permits=3).verdict == "invalid"
