@@ -102,5 +102,7 @@ unix_socket_dir =
 auth_type = any
 pool_mode = {self.pool_mode}
 max_client_conn = 500
+; PostgreSQL starts beside it, and is killed: by default it would be asked again only after 15 s.
+server_login_retry = 1
 """
         return shell(BOUNCE, node.data, config)
