@@ -1,8 +1,8 @@
 """A library's adapter: a class of the user's own, in a plain Python file that is read here and never imported.
 
-What it imports is installed in the library's environment, not in ours. So its attributes `server`, `packages` and
-`promises` are read from the text; they have to be written out, in the class or in one of the same file that it
-inherits from.
+What it imports is installed in the library's environment, not in ours. So its attributes `server`, `packages`,
+`promises` and `unpromised` are read from the text; they have to be written out, in the class or in one of the same file
+that it inherits from.
 
 A function that makes a lock will do as well. Then the file itself has the attributes.
 """
@@ -20,7 +20,9 @@ from typing import Any
 from cluster.registry import UnknownName
 
 NEEDED_CALLS = ("acquire", "release")
-_ATTRIBUTES = ("server", "packages", "promises")
+_ATTRIBUTES = ("server", "packages", "promises", "unpromised")
+#: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
+_OPTIONAL_CLAIMS = ("answers", "timely")
 
 #: Instead of a version: the library as it is installed beside Fencepost, as in a library's own tests.
 INSTALLED = "installed"
@@ -29,7 +31,8 @@ INSTALLED = "installed"
 @dataclass(frozen=True, slots=True)
 class Adapter:
     """`name` is what the scenario calls it, and `root` the folder that its module is found in. `can`: the calls that
-    it has. `makes_locks`: it is a function, whose locks wait as long as they like."""
+    it has. `makes_locks`: it is a function, whose locks wait as long as they like. `unpromised`: claims that it is not
+    held to. `may_have_more`: it inherits from a class of another file, whose calls can't be seen from here."""
 
     name: str
     file: Path
@@ -41,6 +44,8 @@ class Adapter:
     promises: Mapping[str, Any]
     can: frozenset[str]
     makes_locks: bool = False
+    unpromised: tuple[str, ...] = ()
+    may_have_more: bool = False
 
 
 def find(name: str, folders: Sequence[Path]) -> Adapter:
@@ -105,11 +110,11 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
     constants = dict(_assigned(tree.body))
     makes_locks = any(isinstance(node, ast.FunctionDef) and node.name == class_name for node in tree.body)
     if makes_locks:
-        can, bodies = frozenset(NEEDED_CALLS), [tree.body]
+        can, bodies, whole = frozenset(NEEDED_CALLS), [tree.body], True
     else:
         lineage = _class(class_name, tree, file)
         class_name, bodies = lineage[0].name, [node.body for node in reversed(lineage)]
-        can = _calls(lineage)
+        can, whole = _calls(lineage), _whole(lineage)
     said: dict[str, Any] = {}
     for body in bodies:
         for attribute, value in _assigned(body):
@@ -126,6 +131,8 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
         _promises(said.get("promises", {}), file),
         can,
         makes_locks,
+        _unpromised(said.get("unpromised", []), file),
+        may_have_more=not whole,
     )
 
 
@@ -139,10 +146,14 @@ def _class(name: str, tree: ast.Module, file: Path) -> Sequence[ast.ClassDef]:
     if lineage is None:
         raise UnknownName(f"{file} has no class with {' and '.join(NEEDED_CALLS)}")
     # What a base of another file has can't be seen from here; the driver says it then.
-    known = all(isinstance(base, ast.Name) and base.id in classes for node in lineage for base in node.bases)
-    if known and (missing := [call for call in NEEDED_CALLS if call not in _calls(lineage)]):
+    if _whole(lineage) and (missing := [call for call in NEEDED_CALLS if call not in _calls(lineage)]):
         raise UnknownName(f"{lineage[0].name} in {file} has no {' and no '.join(missing)}")
     return lineage
+
+
+def _whole(lineage: Sequence[ast.ClassDef]) -> bool:
+    names = {node.name for node in lineage}
+    return all(isinstance(base, ast.Name) and base.id in names for node in lineage for base in node.bases)
 
 
 def _calls(lineage: Sequence[ast.ClassDef]) -> frozenset[str]:
@@ -199,3 +210,9 @@ def _promises(said: Any, file: Path) -> dict[str, Any]:
     if not isinstance(said, dict) or not all(isinstance(name, str) for name in said):
         raise UnknownName(f"promises in {file} is {said!r}: a dictionary such as {{'lease': 'renewed'}} is needed")
     return said
+
+
+def _unpromised(said: Any, file: Path) -> tuple[str, ...]:
+    if not isinstance(said, list | tuple) or not all(claim in _OPTIONAL_CLAIMS for claim in said):
+        raise UnknownName(f"unpromised in {file} is {said!r}: a list of some of {list(_OPTIONAL_CLAIMS)} is needed")
+    return tuple(said)

@@ -46,17 +46,20 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """Where one client finds the service: its own node, and all of them."""
+    """Where one client finds the service: its own node, and all of them. `lease_s` is for libraries that take one
+    lease for all locks of a client."""
 
     node: str
     nodes: Mapping[str, Address]
+    lease_s: float
 
-    def plain(self, client: str, run: Path) -> dict[str, Any]:
+    def plain(self, client: str, clients: Collection[str], run: Path) -> dict[str, Any]:
         """As the adapter gets it; `run` is the run's folder."""
         nodes = [{"name": name, "host": at.host, "port": at.port} for name, at in self.nodes.items()]
         own = self.nodes[self.node]
         folder = str(run / "nodes" / self.node / "data")
-        return {"host": own.host, "port": own.port, "nodes": nodes, "client": client, "folder": folder}
+        where = {"host": own.host, "port": own.port, "nodes": nodes, "folder": folder}
+        return {**where, "client": client, "clients": list(clients), "lease_s": self.lease_s}
 
 
 class LibraryClients:
@@ -117,7 +120,8 @@ class LibraryClients:
         process = self._processes[name] = ClientProcess(name, self._folder / "clients", spawn)
         try:
             await process.start(self._python, self.adapter, self._environment(), self._watch)
-            answer = await process.ask(OPEN_BUDGET_S, "open", server=self._servers[name].plain(name, self._folder))
+            server = self._servers[name].plain(name, self._servers, self._folder)
+            answer = await process.ask(OPEN_BUDGET_S, "open", server=server)
         except ClientGone as gone:
             await process.kill()
             raise PlaceError(f"{name}: {self.adapter.class_name}(server): {gone}; {process.last_words()}") from gone

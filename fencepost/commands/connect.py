@@ -56,7 +56,7 @@ def try_adapter(
     from rich.text import Text
 
     from checker import PromiseError
-    from checker.promises import OF_SEVERAL, missing
+    from checker.promises import OF_SEVERAL
     from cluster.libraries.adapter import INSTALLED
     from cluster.libraries.environment import EnvironmentProblem
     from cluster.registry import UnknownName, look_in
@@ -106,7 +106,7 @@ def try_adapter(
     for claim in adapters.CLAIMS:
         if claim in OF_SEVERAL and not promises.several:
             continue  # nobody asks
-        if (reason := missing(claim, promises)) is None:
+        if (reason := adapters.unjudged(claim, found, promises)) is None:
             console.print(f"can be judged      {claim}", soft_wrap=True)
         else:
             console.print(f"cannot be judged   {claim}: {reason}", soft_wrap=True)

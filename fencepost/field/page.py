@@ -12,9 +12,9 @@ HEAD = """\
 # Locks that people run
 
 What Fencepost has seen of locks that others wrote, with
-{servers}. Each row is a scenario in `workloads/field/`. Beside each
-broken promise stands a control, the same without what breaks it, in which it holds: `redis-extend-retry-control` for
-`redis-extend-retry`.
+{servers}.
+Each row is a scenario in `workloads/field/`. Beside each broken promise stands a control, the same without what breaks
+it, in which it holds: `redis-extend-retry-control` for `redis-extend-retry`.
 
 ```sh
 .venv/bin/fencepost run workloads/field/sherlock-half-second.yaml

@@ -14,6 +14,7 @@ from cluster.places.base import CutsClients, PlaceError
 from cluster.readiness import await_ready
 from cluster.systems.base import client_nodes, node_counts
 from cluster.systems.server import missing
+from fencepost.libraries.trial import SHORT_LEASE_S
 
 READY_BUDGET_S = 60.0
 
@@ -41,7 +42,7 @@ async def opened(
             for node in place.nodes
         }
         node = client_nodes(system, place.nodes)[0]
-        await running.start(dict.fromkeys(clients, Server(node, addresses)), place)
+        await running.start(dict.fromkeys(clients, Server(node, addresses, SHORT_LEASE_S)), place)
         yield running
     finally:
         try:

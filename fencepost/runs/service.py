@@ -102,7 +102,8 @@ class Service:
         nodes = client_nodes(self.system, self.place.nodes)
         addresses = {node: self.client_address(node) for node in nodes}
         threads = range(self._scenario.workload.clients)
-        return {client_name(thread): Server(nodes[thread % len(nodes)], addresses) for thread in threads}
+        lease_s = self._scenario.workload.lease_ms / 1000
+        return {client_name(thread): Server(nodes[thread % len(nodes)], addresses, lease_s) for thread in threads}
 
     async def connect(self, node: str, thread: int) -> LockClient:
         """A client for one of the workload's threads. Raises what the system raises."""

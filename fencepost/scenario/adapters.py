@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -31,6 +32,13 @@ from fencepost.store.run_folder import RunFolder
 
 #: Those that come with Fencepost.
 SHIPPED = Path(workloads.__file__).parent / "field" / "adapters"
+#: Names that people's scenarios may have for shipped classes, and the files in which these are.
+MOVED = {
+    "kazoo:LongSession": "kazoo-long-session",
+    "python-redis-lock:FromUrl": "python-redis-lock-from-url",
+    "python-redis-lock:Kept": "python-redis-lock-kept",
+    "tooz-etcd:Apart": "tooz-etcd-apart",
+}
 
 
 def of(scenario: Scenario) -> Adapter | None:
@@ -92,7 +100,13 @@ def find(name: str, scenario: Path | None) -> Adapter:
         recorded = RunFolder(scenario.parent).recorded().get("library")
         found = recorded.get("folder") if isinstance(recorded, dict) else None
         folders[:0] = [scenario.parent, *([Path(found)] if isinstance(found, str) else [])]
-    return adapter.find(name, folders)
+    try:
+        return adapter.find(name, folders)
+    except UnknownName:
+        moved = MOVED.get(name.replace("_", "-"))
+        if moved is None or adapter.find(name.partition(":")[0], folders).root != SHIPPED.resolve():
+            raise
+        return replace(adapter.find(moved, [SHIPPED]), name=name)
 
 
 logger = logging.getLogger(__name__)
@@ -102,6 +116,17 @@ CLAIMS = (
     *(mutual_exclusion.CLAIM, permits.CLAIM, read_write.CLAIM, fencing.CLAIM, resource.CLAIM),
     *(available.CLAIM, told.CLAIM, answers.CLAIM, timely.CLAIM),
 )
+
+
+def unjudged(claim: str, found: Adapter, said: Promises) -> str | None:
+    """Why a claim says nothing of this library; None where it does."""
+    if claim in found.unpromised:
+        return "the adapter lists it as `unpromised`"
+    if claim == timely.CLAIM and found.makes_locks:
+        return "the lock can't be told how long to wait"
+    if claim == told.CLAIM and found.can.isdisjoint(("held", "renew")) and not found.may_have_more:
+        return "the adapter has neither `held` nor `renew`, so no holder is told anything"
+    return missing(claim, said)
 
 
 class Defaults(NamedTuple):
@@ -122,8 +147,6 @@ def defaults(name: str | None, scenario: Path) -> Defaults:
         said = promised(found)
     except (UnknownName, PromiseError):
         return Defaults()
-    checks = tuple(claim for claim in CLAIMS if missing(claim, said) is None)
-    if found.makes_locks:
-        checks = tuple(claim for claim in checks if claim != timely.CLAIM)
+    checks = tuple(claim for claim in CLAIMS if unjudged(claim, found, said) is None)
     asks = tuple(f for f, call in (("renew", "renew"), ("lost", "held")) if call in found.can)
     return Defaults(found.server or Defaults().system, checks, asks)

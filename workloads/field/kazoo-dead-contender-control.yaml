@@ -1,6 +1,6 @@
 # The same with a connection that holds.
 name: kazoo-dead-contender-control
-library: kazoo:LongSession
+library: kazoo-long-session
 nodes: 1
 version: "2.11.0"
 time_limit: 25s

@@ -2,7 +2,7 @@
 # breaks while it takes its place in the queue back. It is connected again within its session, and the place stays: when
 # the holder has released the lock, nobody gets it as long as that client lives.
 name: kazoo-dead-contender
-library: kazoo:LongSession
+library: kazoo-long-session
 nodes: 1
 version: "2.11.0"
 time_limit: 25s

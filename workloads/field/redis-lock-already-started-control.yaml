@@ -1,6 +1,6 @@
 # The same with a program that goes on.
 name: redis-lock-already-started-control
-library: python-redis-lock:Kept
+library: python-redis-lock-kept
 version: "4.0.1"
 time_limit: 18s
 workload:

@@ -2,7 +2,7 @@
 # once stands still for longer than the lock lives. From then on `acquire` raises AlreadyStarted, and has taken the lock
 # all the same: nobody works with it, and nobody else gets it until its expiry is over.
 name: redis-lock-already-started
-library: python-redis-lock:Kept
+library: python-redis-lock-kept
 version: "4.0.1"
 time_limit: 18s
 workload:

@@ -1,6 +1,6 @@
 # The same with redis-py 5, which has no time-out of its own.
 name: redis-lock-from-url-control
-library: python-redis-lock:FromUrl
+library: python-redis-lock-from-url
 version: python-redis-lock==4.0.1 redis==5.3.1
 time_limit: 24s
 workload:

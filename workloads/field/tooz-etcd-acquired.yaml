@@ -10,11 +10,11 @@ workload:
   clients: 2
   keys: 1
   rate: 10/s
-  lease: 5s
+  lease: 3s
   hold: 10ms..50ms
   steps:
-    - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 0}, grant: first}
-    - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 12000}, grant: second}
+    - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: first}
+    - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 12000}, grant: second}
     - {at: 14s, client: 0, do: lost, key: k1, grant: first}
     - {at: 17s, client: 1, do: release, key: k1, grant: second}
     - {at: 18s, client: 0, do: release, key: k1, grant: first}

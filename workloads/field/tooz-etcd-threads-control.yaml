@@ -1,6 +1,6 @@
 # The same with an object for each.
 name: tooz-etcd-threads-control
-library: tooz-etcd:Apart
+library: tooz-etcd-apart
 version: "9.2.0"
 nodes: 1
 time_limit: 14s

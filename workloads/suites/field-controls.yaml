@@ -17,6 +17,9 @@ scenarios:
   - {scenario: kazoo-lost-session-control, seeds: 0..19}
   - {scenario: kazoo-paused-holder-control, seeds: 0..19}
   - {scenario: kazoo-timeout-control, seeds: 0..19}
+  - {scenario: mariadb-get-lock, seeds: 0..19}
+  - {scenario: nats-kv, seeds: 0..19}
+  - {scenario: pals-read-write, seeds: 0..19}
   - {scenario: pgbouncer-advisory-control, seeds: 0..19}
   - {scenario: portalocker-fence-after-restart-control, seeds: 0..19}
   - {scenario: portalocker-holders-stand-still, seeds: 0..19}
@@ -25,20 +28,24 @@ scenarios:
   - {scenario: postgresql-advisory, seeds: 0..19}
   - {scenario: pottery-one-server-down, seeds: 0..19}
   - {scenario: pysyncobj-clock-control, seeds: 0..19}
+  - {scenario: redbeat-fraction-control, seeds: 0..19}
   - {scenario: redbeat-two-schedulers-control, seeds: 0..19}
   - {scenario: redis-acquire-retry-control, seeds: 0..19}
   - {scenario: redis-acquire-retry-fast-control, seeds: 0..19}
   - {scenario: redis-asyncio-acquire-retry-control, seeds: 0..19}
   - {scenario: redis-asyncio-cancel-release-control, seeds: 0..19}
+  - {scenario: redis-asyncio-release-retry-control, seeds: 0..19}
   - {scenario: redis-extend-negative-control, seeds: 0..19}
   - {scenario: redis-extend-retry-control, seeds: 0..19}
   - {scenario: redis-from-url-acquire-control, seeds: 0..19}
   - {scenario: redis-lock-already-started-control, seeds: 0..19}
   - {scenario: redis-lock-from-url-control, seeds: 0..19}
+  - {scenario: redis-lock-killed-holder-control, seeds: 0..19}
   - {scenario: redis-lock-long-wait-control, seeds: 0..19}
   - {scenario: redis-lock-lost-signal-control, seeds: 0..19}
   - {scenario: redis-lock-lost-signal-newest-control, seeds: 0..19}
   - {scenario: redis-lock-py-acquire-retry-control, seeds: 0..19}
+  - {scenario: redis-lock-py-release-retry-control, seeds: 0..19}
   - {scenario: redis-lock-release-retry-control, seeds: 0..19}
   - {scenario: redis-lock-renewal-dies-control, seeds: 0..19}
   - {scenario: redis-lock-renewal-dies-longer-control, seeds: 0..19}
@@ -67,6 +74,7 @@ scenarios:
   - {scenario: tooz-redis-restart-control, seeds: 0..19}
   - {scenario: tooz-second-acquire-control, seeds: 0..19}
   - {scenario: tooz-zookeeper-session-control, seeds: 0..19}
+  - {scenario: walrus-acquire-retry-control, seeds: 0..19}
   - {scenario: walrus-release-retry-control, seeds: 0..19}
   - {scenario: walrus-short-ttl-control, seeds: 0..19}
   - {scenario: zookeeper-lock, seeds: 0..19}

@@ -32,6 +32,9 @@ scenarios:
   - kazoo-paused-holder-control
   - kazoo-timeout
   - kazoo-timeout-control
+  - mariadb-get-lock
+  - nats-kv
+  - pals-read-write
   - pgbouncer-advisory
   - pgbouncer-advisory-control
   - portalocker-fence-after-restart
@@ -45,6 +48,8 @@ scenarios:
   - pottery-one-server-down
   - pysyncobj-clock
   - pysyncobj-clock-control
+  - redbeat-fraction
+  - redbeat-fraction-control
   - redbeat-two-schedulers
   - redbeat-two-schedulers-control
   - redis-acquire-retry
@@ -55,6 +60,8 @@ scenarios:
   - redis-asyncio-acquire-retry-control
   - redis-asyncio-cancel-release
   - redis-asyncio-cancel-release-control
+  - redis-asyncio-release-retry
+  - redis-asyncio-release-retry-control
   - redis-extend-negative
   - redis-extend-negative-control
   - redis-extend-retry
@@ -65,6 +72,8 @@ scenarios:
   - redis-lock-already-started-control
   - redis-lock-from-url
   - redis-lock-from-url-control
+  - redis-lock-killed-holder
+  - redis-lock-killed-holder-control
   - redis-lock-long-wait
   - redis-lock-long-wait-control
   - redis-lock-lost-signal
@@ -73,6 +82,8 @@ scenarios:
   - redis-lock-lost-signal-newest-control
   - redis-lock-py-acquire-retry
   - redis-lock-py-acquire-retry-control
+  - redis-lock-py-release-retry
+  - redis-lock-py-release-retry-control
   - redis-lock-release-retry
   - redis-lock-release-retry-control
   - redis-lock-renewal-dies
@@ -129,6 +140,8 @@ scenarios:
   - tooz-second-acquire-control
   - tooz-zookeeper-session
   - tooz-zookeeper-session-control
+  - walrus-acquire-retry
+  - walrus-acquire-retry-control
   - walrus-release-retry
   - walrus-release-retry-control
   - walrus-short-ttl

@@ -33,6 +33,9 @@ class Misbehaving:
     def behaves(self):
         pass
 
+    def tells(self):
+        raise LookupError(f"{self.server.client} of {self.server.clients}, {self.server.lease_s} s")
+
     def refuses(self):
         raise LookupError("somebody else")
 

@@ -17,7 +17,7 @@ from cluster.systems.base import Address, NodeUnreachable
 from tests.patience import PATIENCE_S, eventually
 
 HERE = Path(__file__).parent
-SERVERS = {"client-0": Server("n2", {"n1": Address("127.0.0.1", 1), "n2": Address("127.0.0.1", 2)})}
+SERVERS = {"client-0": Server("n2", {"n1": Address("127.0.0.1", 1), "n2": Address("127.0.0.1", 2)}, lease_s=4.5)}
 
 
 @pytest.fixture(scope="module")
@@ -66,6 +66,11 @@ async def test_an_exception_is_an_unknown_outcome_and_the_process_goes_on(client
         client = await connect(clients)
     assert (await client.acquire("behaves", 1000, 0)).type == "ok"
     assert clients.process("client-0") is process
+
+
+async def test_a_client_is_made_with_the_lease_and_the_names_of_all(clients: LibraryClients) -> None:
+    outcome = await (await connect(clients)).acquire("tells", 1000, 0)
+    assert outcome.error == "raised LookupError: client-0 of ['client-0'], 4.5 s"
 
 
 async def test_what_the_adapter_calls_certain_is_a_fail(clients: LibraryClients) -> None:

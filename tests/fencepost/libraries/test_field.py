@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from pathlib import Path
 
 import pytest
 
+from cluster.libraries import adapter
+from cluster.registry import UnknownName
 from fencepost import scenario
 from fencepost.commands.field import told
 from fencepost.exits import UserError
 from fencepost.field import facts, page, seen
-from fencepost.scenario import shipped
+from fencepost.scenario import adapters, shipped
 from fencepost.scenario.suite_file import SuiteEntry, load
 from fencepost.store import index
 from fencepost.suites import releases
@@ -31,6 +34,31 @@ def test_whatever_expects_no_violation_is_run_again_and_again() -> None:
     again = Counter(entry.file for entry in load(shipped.resolve(Path("field-controls"))).entries)
     assert set(again) == {file for file in facts.FIELD.glob("*.yaml") if not scenario.load(file).expect.invalid}
     assert set(again.values()) == {20}
+
+
+def test_every_adapter_has_fewer_than_40_lines() -> None:
+    lines = {file.name: len(file.read_text().splitlines()) for file in adapters.SHIPPED.glob("*.py")}
+    assert lines
+    assert not {name: count for name, count in lines.items() if count >= 40}
+
+
+@pytest.mark.parametrize("name", adapter.shipped(adapters.SHIPPED))
+def test_an_adapter_gives_its_library_the_whole_lease(name: str) -> None:
+    """With a shorter one its locks end early, and the library is blamed."""
+    found = adapters.find(name, None)
+    if adapters.promised(found).lease in ("ends", "renewed"):
+        uses = re.sub(r"def .*|\b(int|round|floor)\((server\.)?lease_s\)", "", found.file.read_text())
+        assert "lease_s" in uses
+
+
+@pytest.mark.parametrize("name", [*adapters.MOVED, "python_redis_lock:Kept"])
+def test_a_class_that_has_moved_is_found_by_its_old_name_unless_the_file_is_ones_own(name: str, tmp_path: Path) -> None:
+    module, class_name = name.replace("-", "_").split(":")
+    found = adapters.find(name, tmp_path / "copied.yaml")
+    assert (found.name, found.class_name) == (name, class_name)
+    (tmp_path / f"{module}.py").write_text((adapters.SHIPPED / f"{module}.py").read_text())
+    with pytest.raises(UnknownName, match=f"has no class {class_name}"):
+        adapters.find(name, tmp_path / "copied.yaml")
 
 
 def test_the_page_is_what_its_data_and_the_facts_make_of_it() -> None:

@@ -59,6 +59,21 @@ def test_an_adapter_is_read_and_not_run(tmp_path: Path) -> None:
     assert load(written(tmp_path, "mine")).system == "redis"
 
 
+@pytest.mark.parametrize(
+    ("adapter", "checks"),
+    [
+        (ADAPTER, ["told", "answers", "timely"]),
+        (ADAPTER.replace("def held", "def renew"), ["told", "answers", "timely"]),
+        (ADAPTER.replace("def held", "def other"), ["answers", "timely"]),
+        (ADAPTER.replace("def held", "def other").replace("Base:", "Base(Elsewhere):"), ["told", "answers", "timely"]),
+        (ADAPTER + "    unpromised = ['answers', 'timely']", ["told"]),
+    ],
+    ids=["held", "renew", "neither", "inherited", "unpromised"],
+)
+def test_a_library_is_judged_only_by_what_it_can_say(tmp_path: Path, adapter: str, checks: list[str]) -> None:
+    assert load(written(tmp_path, "mine:Mine", adapter)).checks == ("mutual-exclusion", "available", *checks)
+
+
 def test_who_holds_a_lock_for_longer_than_its_lease_needs_one_that_is_renewed(tmp_path: Path) -> None:
     file = written(tmp_path, "mine:Mine")
     file.write_text(file.read_text().replace("hold: 10ms", "hold: 3s"))
@@ -96,6 +111,7 @@ def make(server, key, lease_s):
         ("mine:Mine", ADAPTER.replace('"renewed"', '"forever"'), "lease is 'forever'; known are ends"),
         ("mine:Mine", ADAPTER.replace('["mylock==1.0"]', "latest()"), "it has to be written out"),
         ("mine:Mine", ADAPTER.replace("mylock==1.0", "--pre"), "packages are needed, not options"),
+        ("mine:Mine", ADAPTER + "    unpromised = ['mutual-exclusion']", "some of .'answers', 'timely'. is needed"),
         ("mine:Mine\nplace: sim", ADAPTER, "sim for a library"),
         ("mine:Mine\nnemesis: [{fault: client-kill, at: 1s, for: 1s}]", ADAPTER, "a client-kill without a target"),
     ],

@@ -23,6 +23,8 @@ class Etcd3:
 class With(Etcd3):
     """As a `with` statement does."""
 
+    unpromised = ["answers", "timely"]
+
     def acquire(self, key, lease_s, wait_s):
         return self.client.lock(key, ttl=math.ceil(lease_s)).__enter__()
 

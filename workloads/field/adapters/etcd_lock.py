@@ -1,10 +1,9 @@
 """etcd's own lock, by its gateway for JSON. The revision that created a lock's key is its fencing token."""
 
-import base64
-import json
 import math
 import time
-import urllib.request
+
+from _etcd_gateway import encoded, gateway
 
 
 class EtcdLock:
@@ -12,21 +11,17 @@ class EtcdLock:
     promises = {"survives": ["restart", "failover", "minority"]}
 
     def __init__(self, server):
-        self.url = f"http://{server.host}:{server.port}/v3/"
-
-    def call(self, path, timeout=10, **body):
-        request = urllib.request.Request(self.url + path, json.dumps(body).encode())
-        return json.load(urllib.request.urlopen(request, timeout=timeout))
+        self.call = gateway(server)
 
     def acquire(self, key, lease_s, wait_s):
-        name = base64.b64encode(f"{key}/".encode()).decode()
-        after = base64.b64encode(f"{key}0".encode()).decode()
-        if not wait_s and self.call("kv/range", key=name, range_end=after, limit=1).get("kvs"):
+        if not wait_s and self.call("kv/range", key=encoded(f"{key}/"), range_end=encoded(f"{key}0"), limit=1).get(
+            "kvs"
+        ):
             return None
         end = time.monotonic() + wait_s
         lease = self.call("lease/grant", TTL=math.ceil(lease_s))["ID"]
         try:
-            lock = self.call("lock/lock", wait_s or 10, name=base64.b64encode(key.encode()).decode(), lease=lease)
+            lock = self.call("lock/lock", wait_s or 10, name=encoded(key), lease=lease)
         except TimeoutError:
             self.call("lease/revoke", ID=lease)
             return None

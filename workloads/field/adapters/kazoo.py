@@ -9,11 +9,9 @@ class Kazoo:
     packages = ["kazoo==2.11.0"]
     promises = {"lease": "session", "survives": ["restart", "failover", "minority"]}
 
-    session_s = 4
-
     def __init__(self, server):
         nodes = ",".join(f"{node.host}:{node.port}" for node in server.nodes)
-        self.client = KazooClient(nodes, timeout=self.session_s)
+        self.client = KazooClient(nodes, timeout=4)
         self.client.start()
 
     def acquire(self, key, lease_s, wait_s):
@@ -36,9 +34,3 @@ class Kazoo:
 
     def token(self, lock):
         return int(lock.node[-10:])
-
-
-class LongSession(Kazoo):
-    """By default a session outlives its connection for 10 s."""
-
-    session_s = 10

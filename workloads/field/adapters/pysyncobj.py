@@ -1,10 +1,10 @@
-"""pysyncobj's ReplLockManager: the programs themselves agree, without a server. Here there are two of them."""
+"""pysyncobj's ReplLockManager: the programs themselves agree, without a server."""
 
 import socket
 import time
 from pathlib import Path
 
-from pysyncobj import SyncObj
+from pysyncobj import SyncObj, SyncObjConf
 from pysyncobj.batteries import ReplLockManager
 
 
@@ -12,19 +12,20 @@ class Pysyncobj:
     server = "files"
     packages = ["pysyncobj==0.3.17"]
     promises = {"lease": "renewed"}
+    unpromised = ["answers", "timely"]
 
     def __init__(self, server):
-        with socket.create_connection((server.host, server.port)) as connection:
-            host = connection.getsockname()[0]
-        with socket.create_server((host, 0)) as free:
-            own = f"{host}:{free.getsockname()[1]}"
-        found = Path(server.folder, "addresses")
-        with found.open("a") as file:
-            file.write(f"{own}\n")
-        while len(both := found.read_text().split()) < 2:
+        files = {name: Path(server.folder, name) for name in server.clients}
+        own = files.pop(server.client)
+        if not own.exists():  # a program that was killed comes back with its address and its journal
+            with socket.create_connection((server.host, server.port)) as connection:
+                host = connection.getsockname()[0]
+            with socket.create_server((host, 0)) as free:
+                own.write_text(f"{host}:{free.getsockname()[1]}")
+        while not all(others := [file.exists() and file.read_text() for file in files.values()]):
             time.sleep(0.05)
-        self.locks = ReplLockManager(autoUnlockTime=5, selfID=own)
-        self.cluster = SyncObj(own, [one for one in both if one != own], consumers=[self.locks])
+        self.locks = ReplLockManager(autoUnlockTime=server.lease_s)
+        self.cluster = SyncObj(own.read_text(), others, SyncObjConf(journalFile=f"{own}.journal"), [self.locks])
         while not self.cluster.isReady():
             time.sleep(0.05)
 

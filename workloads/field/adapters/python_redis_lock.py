@@ -26,25 +26,9 @@ class PythonRedisLock:
         lock.release()
 
 
-class Kept(PythonRedisLock):
-    """A program that makes each lock once and uses it again."""
-
-    locks = {}
-
-    def lock(self, key, lease_s):
-        return self.locks.setdefault(key, super().lock(key, lease_s))
-
-
 class Redis5(PythonRedisLock):
     packages = ["python-redis-lock==4.0.1", "redis==5.3.1"]
 
 
 class Redis4(PythonRedisLock):
     packages = ["python-redis-lock==4.0.1", "redis==4.6.0"]
-
-
-class FromUrl(PythonRedisLock):
-    """With a client that is made from a URL."""
-
-    def __init__(self, server):
-        self.redis = redis.Redis.from_url(f"redis://{server.host}:{server.port}/0")

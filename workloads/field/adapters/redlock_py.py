@@ -12,6 +12,7 @@ class RedlockPy:
     packages = ["redlock-py==1.0.8", "redis==8.2.1"]
     promises = {"survives": ["restart", "minority"]}
     certain = (MultipleRedlockException,)
+    unpromised = ["answers"]
 
     def __init__(self, server):
         self.redlock = Redlock([{"host": node.host, "port": node.port} for node in server.nodes])

@@ -1,5 +1,7 @@
 """sherlock's lock on Redis, by a program that wants to know soon when it is free."""
 
+import math
+
 import redis
 import sherlock
 
@@ -13,7 +15,7 @@ class Eager:
         self.redis = redis.Redis(server.host, server.port)
 
     def acquire(self, key, lease_s, wait_s):
-        options = {"expire": int(lease_s), "timeout": wait_s, "retry_interval": self.retry_s}
+        options = {"expire": math.ceil(lease_s), "timeout": wait_s, "retry_interval": self.retry_s}
         lock = sherlock.RedisLock(key, client=self.redis, **options)
         try:
             return lock if lock.acquire(blocking=wait_s > 0) else None

@@ -10,6 +10,7 @@ NAMES = {"k1": "backup.eu", "k2": "backup.us", "k3": "backup-jp"}
 class SherlockFiles:
     server = "files"
     packages = ["sherlock==0.4.1", "filelock==4.2.11"]
+    unpromised = ["answers"]
 
     def __init__(self, server):
         self.folder = Path(server.folder)

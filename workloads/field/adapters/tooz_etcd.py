@@ -12,16 +12,13 @@ class ToozEtcd:
     promises = {"lease": "renewed"}
 
     def __init__(self, server):
-        self.url = f"etcd3+http://{server.host}:{server.port}?lock_timeout=3"
-        self.coordinator = coordination.get_coordinator(self.url, server.client.encode())
+        url = f"etcd3+http://{server.host}:{server.port}?lock_timeout={math.ceil(server.lease_s)}"
+        self.coordinator = coordination.get_coordinator(url, server.client.encode())
         self.coordinator.start(start_heart=True)
         self.locks = {}
 
-    def lock(self, key):
-        return self.locks.setdefault(key, self.coordinator.get_lock(key.encode()))
-
     def acquire(self, key, lease_s, wait_s):
-        lock = self.lock(key)
+        lock = self.locks.setdefault(key, self.coordinator.get_lock(key.encode()))
         try:
             return lock if lock.acquire(blocking=math.ceil(wait_s) or False) else None
         except tenacity.RetryError:
@@ -32,10 +29,3 @@ class ToozEtcd:
 
     def held(self, lock):
         return lock.acquired
-
-
-class Apart(ToozEtcd):
-    """A program that gets a lock anew each time."""
-
-    def lock(self, key):
-        return self.coordinator.get_lock(key.encode())

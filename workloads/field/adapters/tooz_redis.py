@@ -12,7 +12,7 @@ class ToozRedis:
     promises = {"lease": "renewed"}
 
     def __init__(self, server):
-        url = f"redis://{server.host}:{server.port}?lock_timeout=10"
+        url = f"redis://{server.host}:{server.port}?lock_timeout={math.ceil(server.lease_s)}"
         self.coordinator = coordination.get_coordinator(url, server.client.encode())
         self.coordinator.start(start_heart=True)
 

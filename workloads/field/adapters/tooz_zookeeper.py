@@ -2,6 +2,7 @@
 
 import math
 
+from kazoo.exceptions import LockTimeout
 from tooz import coordination
 
 
@@ -17,7 +18,10 @@ class ToozZookeeper:
 
     def acquire(self, key, lease_s, wait_s):
         lock = self.coordinator.get_lock(key.encode())
-        return lock if lock.acquire(blocking=math.ceil(wait_s) or False) else None
+        try:
+            return lock if lock.acquire(blocking=math.ceil(wait_s) or False) else None
+        except LockTimeout:
+            return None
 
     def release(self, lock):
         return lock.release()

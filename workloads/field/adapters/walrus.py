@@ -27,6 +27,8 @@ class Walrus:
 class Blocking(Walrus):
     """Who waits at all does so as `with` does: without a limit."""
 
+    unpromised = ["timely"]
+
     def acquire(self, key, lease_s, wait_s):
         lock = self.database.lock(key, ttl=int(lease_s * 1000))
         return lock if lock.acquire(block=wait_s > 0) else None

@@ -1,0 +1,31 @@
+"""MariaDB's GET_LOCK, each on a connection of its own, with which it ends."""
+
+import pymysql
+
+
+class GetLock:
+    server = "mariadb"
+    packages = ["pymysql==1.2.4"]
+    promises = {"lease": "session", "survives": []}
+
+    def __init__(self, server):
+        self.where = {"host": server.host, "port": server.port, "user": "root", "ssl_disabled": True}
+
+    def acquire(self, key, lease_s, wait_s):
+        cursor = pymysql.connect(**self.where).cursor()
+        cursor.execute("SELECT GET_LOCK(%s, %s)", [key, wait_s])
+        if cursor.fetchone()[0]:
+            return cursor, key
+        cursor.connection.close()
+        return None
+
+    def release(self, lock):
+        cursor, key = lock
+        with cursor.connection:
+            cursor.execute("SELECT RELEASE_LOCK(%s)", [key])
+            return cursor.fetchone()[0] == 1
+
+    def held(self, lock):
+        cursor, key = lock
+        cursor.execute("SELECT IS_USED_LOCK(%s) = CONNECTION_ID()", [key])
+        return cursor.fetchone()[0] == 1

@@ -1,0 +1,36 @@
+"""A key in a bucket of NATS, whose time to live is the lease. Who creates it has the lock; its revision is a token."""
+
+import asyncio
+import time
+
+import nats
+from nats.js.errors import KeyWrongLastSequenceError
+
+
+class NatsKv:
+    server = "nats"
+    packages = ["nats-py==2.17.0"]
+
+    def __init__(self, server):
+        self.urls = [f"nats://{node.host}:{node.port}" for node in server.nodes]
+
+    async def open(self):
+        self.streams = (await nats.connect(self.urls)).jetstream()
+
+    async def acquire(self, key, lease_s, wait_s):
+        end = time.monotonic() + wait_s
+        bucket = await self.streams.create_key_value(bucket=key, ttl=lease_s, replicas=len(self.urls))
+        while True:
+            try:
+                return bucket, await bucket.create("lock", b"")
+            except KeyWrongLastSequenceError:
+                if time.monotonic() >= end:
+                    return None
+            await asyncio.sleep(0.1)
+
+    async def release(self, lock):
+        bucket, revision = lock
+        await bucket.delete("lock", last=revision)
+
+    def token(self, lock):
+        return lock[1]

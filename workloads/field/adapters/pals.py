@@ -1,0 +1,22 @@
+"""PALs' locks on PostgreSQL, for readers and writers. Each has a connection from a pool, with which it ends."""
+
+import pals
+
+
+class Pals:
+    server = "postgresql"
+    packages = ["pals==0.4.0", "sqlalchemy==2.0.51", "psycopg[binary]==3.3.10"]
+    promises = {"lease": "session", "survives": []}
+
+    def __init__(self, server):
+        self.locker = pals.Locker("fencepost", f"postgresql+psycopg://postgres@{server.host}:{server.port}/postgres")
+
+    def acquire(self, key, lease_s, wait_s, shared=False):
+        lock = self.locker.lock(key, shared=shared)
+        return lock if lock.acquire(blocking=wait_s > 0, acquire_timeout=round(wait_s * 1000)) else None
+
+    def acquire_shared(self, key, lease_s, wait_s):
+        return self.acquire(key, lease_s, wait_s, shared=True)
+
+    def release(self, lock):
+        return lock.release()

@@ -1,0 +1,30 @@
+"""tooz's lock on etcd, which heartbeats keep alive. A program gets a lock anew each time."""
+
+import math
+
+import tenacity
+from tooz import coordination
+
+
+class Apart:
+    server = "etcd"
+    packages = ["tooz==9.2.0", "etcd3gw==2.8.0"]
+    promises = {"lease": "renewed"}
+
+    def __init__(self, server):
+        url = f"etcd3+http://{server.host}:{server.port}?lock_timeout={math.ceil(server.lease_s)}"
+        self.coordinator = coordination.get_coordinator(url, server.client.encode())
+        self.coordinator.start(start_heart=True)
+
+    def acquire(self, key, lease_s, wait_s):
+        lock = self.coordinator.get_lock(key.encode())
+        try:
+            return lock if lock.acquire(blocking=math.ceil(wait_s) or False) else None
+        except tenacity.RetryError:
+            return None
+
+    def release(self, lock):
+        return lock.release()
+
+    def held(self, lock):
+        return lock.acquired

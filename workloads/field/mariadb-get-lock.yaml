@@ -1,0 +1,15 @@
+# MariaDB's GET_LOCK, by PyMySQL. A client stands still, one is killed, the server stands still and is killed: one
+# holder at a time while sessions last, and answers in time.
+name: mariadb-get-lock
+library: mariadb-get-lock
+version: "1.2.4"
+seed: 1
+time_limit: 24s
+workload: {kind: mutex, clients: 3, keys: 2, rate: 6/s, lease: 4s, hold: 200ms..800ms, wait: 1s}
+nemesis:
+  - {fault: client-pause, target: one, at: 3s, for: 2s}
+  - {fault: client-kill, target: one, at: 7s, for: 1s}
+  - {fault: pause, target: one, at: 11s, for: 2s}
+  - {fault: kill, target: one, at: 16s, for: 1s}
+checks: [mutual-exclusion, available, answers, timely]
+coverage: {operations: 20, faults: 4}

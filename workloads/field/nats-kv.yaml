@@ -1,0 +1,16 @@
+# A key in a bucket of NATS, by nats-py. A client stands still, one is killed, the server stands still and is killed:
+# one holder at a time, and revisions that grow.
+name: nats-kv
+library: nats-kv
+version: "2.17.0"
+nodes: 1
+seed: 1
+time_limit: 24s
+workload: {kind: mutex, clients: 3, keys: 2, rate: 6/s, lease: 4s, hold: 200ms..800ms, wait: 1s}
+nemesis:
+  - {fault: client-pause, target: one, at: 3s, for: 2s}
+  - {fault: client-kill, target: one, at: 7s, for: 1s}
+  - {fault: pause, target: one, at: 11s, for: 2s}
+  - {fault: kill, target: one, at: 16s, for: 1s}
+checks: [mutual-exclusion, fencing, answers]
+coverage: {operations: 20, faults: 4}
