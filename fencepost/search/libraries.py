@@ -96,7 +96,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         at_ms += lasts_ms
     workload = replace(
         scenario.workload,
-        kind="worker",
+        kind="read-write" if promises is not None and promises.shared else "worker",
         clients=4,
         keys=work.keys,
         rate=draws.choice((8.0, 16.0)),

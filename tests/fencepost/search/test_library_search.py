@@ -7,11 +7,13 @@ from pathlib import Path
 
 import pytest
 
+from bench import libraries as bench
 from fencepost.field.facts import FIELD
 from fencepost.runs.outcome import Status
 from fencepost.scenario import load
 from fencepost.scenario.rules import complaints
 from fencepost.search import libraries
+from fencepost.search.fuzz import Ran
 from fencepost.suites.planning import Job
 from fencepost.suites.suite import Entry
 
@@ -63,3 +65,17 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
     assert searched(keep_going=False) == [(0, ()), (1, ("fencing",))]
     assert searched(keep_going=True) == [(0, ()), (1, ("fencing",)), (2, ()), (3, ())]
     assert searched(keep_going=True, for_s=0) == []
+
+
+def test_every_adapter_can_be_searched_and_readers_come_where_it_has_some(tmp_path: Path) -> None:
+    drawn = {name: libraries.variant(bench.entry(name, tmp_path).load(), 1) for name in bench.names()}
+    assert not [complaint for one in drawn.values() for complaint in complaints(one)]
+    assert (drawn["kazoo"].workload.kind, drawn["kazoo-read-write"].workload.kind) == ("worker", "read-write")
+
+
+def test_a_row_of_the_table_replaces_its_own_and_counts_no_failure_of_the_harness(tmp_path: Path) -> None:
+    runs = [Ran("", 0, ("told",), "invalid", 0, {}), Ran("", 1, (), "valid", 0, {}, failure="no server")]
+    row = bench.row(bench.entry("etcd-lock", tmp_path).load(), runs)
+    assert row == "| `etcd-lock` |  | 1 of 1 | `told` 1 |"
+    page = f"before\n\n{bench.HEAD}{{}}\n| `kazoo` | kept |\n\nafter\n"
+    assert bench.with_rows(page.format("| `etcd-lock` | old |"), {"etcd-lock": row}) == page.format(row)

@@ -1,0 +1,100 @@
+"""What random work and faults find in the newest release of each library that has an adapter.
+
+python -m bench.libraries [ADAPTER...] [--seeds 5] [--jobs 16] [--store store] [--page docs/libraries.md]
+
+With --page, the rows of these adapters replace theirs in the page's table. It installs every library and takes
+half an hour, so it has no `main` and is no part of `make bench`.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from cluster.libraries import adapter
+from fencepost.scenario import Scenario, adapters
+from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.search import libraries
+from fencepost.search.fuzz import Ran
+from fencepost.suites import releases
+
+#: Beside the first class of each file: other ways in which programs use a library.
+USES = ("etcd3:With", "etcd3gw:With", "postgresql-advisory:Pooled", "sherlock:WithoutExpiry")
+#: Of servers that are more than one by their nature. Of all others there is one, so that each fault meets all clients.
+NODES = {"redis-independent": 3, "redis-sentinel": 3, "postgresql-pgbouncer": 2}
+HEAD = "| adapter | release | runs with a violation | claims, and in how many runs |\n|---|---|---|---|\n"
+
+
+def names() -> list[str]:
+    return sorted([*adapter.shipped(adapters.SHIPPED), *USES])
+
+
+def entry(name: str, folder: Path) -> SuiteEntry:
+    """A scenario for the search, which keeps its library and nodes, and draws the rest."""
+    file = folder / f"search-{name.replace(':', '-').lower()}.yaml"
+    nodes = NODES.get(adapters.find(name, None).server or "", 1)
+    work = {"kind": "worker", "clients": 1, "keys": 1, "rate": "1/s", "lease": "1s", "hold": "1ms"}
+    said = {"name": file.stem, "library": name, "nodes": nodes, "time_limit": "1m", "workload": work}
+    file.write_text(json.dumps(said), encoding="utf-8")
+    return SuiteEntry(file)
+
+
+def row(scenario: Scenario, runs: Sequence[Ran]) -> str:
+    """Runs in which the harness failed count for nothing."""
+    judged = [one for one in runs if one.failure is None]
+    claims = Counter(claim for one in judged for claim in one.violated)
+    release = next(iter(adapters.packages(scenario)), "").replace("==", " ")
+    found = f"{sum(bool(one.violated) for one in judged)} of {len(judged)}"
+    which = ", ".join(f"`{claim}` {count}" for claim, count in sorted(claims.items()))
+    return f"| `{scenario.library}` | {release} | {found} | {which} |"
+
+
+def with_rows(page: str, rows: Mapping[str, str]) -> str:
+    """The page, whose table has these rows, by adapter, and keeps all others."""
+    before, rest = page.split(HEAD)
+    table, _, after = f"\n{rest}".partition("\n\n")
+    kept = {line.split("`")[1]: line for line in table.splitlines() if line}
+    return before + HEAD + "".join(f"{line}\n" for _, line in sorted({**kept, **rows}.items())) + f"\n{after}"
+
+
+def _say(line: str) -> None:
+    print(line, file=sys.stderr, flush=True)
+
+
+def search() -> int:
+    parser = argparse.ArgumentParser(prog="python -m bench.libraries", description=__doc__)
+    parser.add_argument("adapters", nargs="*", metavar="ADAPTER", help="else all")
+    parser.add_argument("--seeds", type=int, default=len(libraries.WORKS), help="how many, from 0 on")
+    parser.add_argument("--jobs", type=int, default=16, help="runs side by side")
+    parser.add_argument("--store", type=Path, default=Path("store"), help="where the folders of runs go")
+    parser.add_argument("--page", type=Path, help="write the rows into its table")
+    chosen = parser.parse_args()
+    if unknown := set(chosen.adapters) - set(names()):
+        parser.error(f"there is no adapter {', '.join(sorted(unknown))}; there are {', '.join(names())}")
+    if chosen.page is not None and not (chosen.page.is_file() and HEAD in chosen.page.read_text(encoding="utf-8")):
+        parser.error(f"{chosen.page} has no table that begins with\n{HEAD}")
+    runs: list[Ran] = []
+
+    def told(ran: Ran, folder: Path | None) -> None:
+        runs.append(ran)
+        _say(f"{ran.scenario} seed {ran.seed}: {ran.failure or ', '.join(ran.violated) or 'nothing'}  {folder}")
+
+    with tempfile.TemporaryDirectory() as folder:
+        entries = [entry(name, Path(folder)) for name in chosen.adapters or names()]
+        scenarios = [one.load() for one in releases.with_newest(entries, _say)]
+        searched = libraries.Search(scenarios, range(chosen.seeds), keep_going=True, for_s=None)
+        tally = searched.run(chosen.jobs, chosen.store, told)
+    rows = {str(one.library): row(one, [ran for ran in runs if ran.scenario == one.name]) for one in scenarios}
+    print(HEAD + "\n".join(rows.values()), searched.words(), sep="\n\n")
+    if chosen.page is not None and not tally.interrupted:
+        chosen.page.write_text(with_rows(chosen.page.read_text(encoding="utf-8"), rows), encoding="utf-8")
+    return int(tally.interrupted or bool(tally.failed))
+
+
+if __name__ == "__main__":
+    sys.exit(search())
