@@ -13,7 +13,6 @@ workload:
   hold: 10ms..50ms
   steps:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: first}
-    - {at: 3s, client: 0, do: release, key: k1, grant: first}
     - {at: 36s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: second}
     - {at: 38s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: third}
     - {at: 41s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: fourth}
