@@ -1,7 +1,7 @@
-# kazoo's semaphore on ZooKeeper: never more than three clients have one of its three permits, while a member is killed, the
-# leader is cut off, and holders stand still for longer than their session lives. While its server is away, kazoo can leave a
-# place in the queue behind that keeps all others out (kazoo-dead-contender): so holders come first, and `available` is
-# not checked.
+# kazoo's semaphore on ZooKeeper: never more than three clients have one of its three permits, while a member is killed,
+# the leader is cut off, and holders stand still for longer than their session lives. While its server is away, kazoo
+# can leave a place in the queue behind that keeps all others out (kazoo-dead-contender): so holders come first. Suspect
+# that if `available` is violated.
 name: semaphore
 library: kazoo-semaphore
 nodes: 3
@@ -12,5 +12,5 @@ nemesis:
   - {fault: client-pause, target: holder, at: 4s, for: 7s}
   - {fault: kill, target: leader, at: 15s, for: 3s}
   - {fault: partition, shape: isolated-leader, at: 24s, for: 5s}
-checks: [permits, answers, timely]
+checks: [permits, available, answers, timely]
 coverage: {operations: 100, kills: 1, partitions: 1, faults: 3}
