@@ -44,7 +44,8 @@ class Ready(msgspec.Struct, frozen=True):
 class Timeline:
     """`counters` are the run's totals, None when they were never recorded. `busy`: from when to when, in nanoseconds,
     clients may have stood still as their machine was too busy; in order, and apart from each other. `clients`: how
-    many there were, if that is told."""
+    many there were, if that is told. `attempts`: faults that were begun and then skipped; they prove nothing, but may
+    have done a part of their work, such as the kill that was to lose a write."""
 
     faults: tuple[Fault, ...]
     leaders: tuple[Leader, ...]
@@ -52,6 +53,7 @@ class Timeline:
     counters: dict[str, int] | None
     busy: tuple[tuple[int, int], ...] = ()
     clients: int | None = None
+    attempts: tuple[Fault, ...] = ()
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -89,13 +91,15 @@ class Timeline:
                 counters = {name: number for name, number in value.items() if _whole(number) is not None}
             elif isinstance(value.get("fault"), str) and isinstance(value.get("action"), str):
                 faults.setdefault(value["fault"], []).append(event)
+        begun = [(fault, _skipped(told)) for told in faults.values() if (fault := _fault(told)) is not None]
         return cls(
-            tuple(fault for events_of in faults.values() if (fault := _fault(events_of)) is not None),
+            tuple(fault for fault, skipped in begun if not skipped),
             tuple(leaders),
             tuple(ready),
             counters,
             tuple(busy),
             clients,
+            tuple(fault for fault, skipped in begun if skipped),
         )
 
     def active(self, start: int, end: int) -> tuple[Fault, ...]:
@@ -122,11 +126,16 @@ class Timeline:
         ]
 
 
+def _skipped(events: list[Event]) -> bool:
+    actions = {event.value["action"] for event in events if event.value is not None}
+    return "skipped" in actions and "injected" not in actions
+
+
 def _fault(events: list[Event]) -> Fault | None:
-    """One fault from its events; None when it was skipped or only announced as healed."""
+    """One fault from its events; None when it was never begun."""
     by_action = {event.value["action"]: event for event in reversed(events) if event.value is not None}
     start = by_action.get("inject") or by_action.get("injected")
-    if start is None or start.value is None or ("skipped" in by_action and "injected" not in by_action):
+    if start is None or start.value is None:
         return None
     end = by_action.get("healed")
     healing = by_action.get("heal") or end

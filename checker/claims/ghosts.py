@@ -92,7 +92,7 @@ def _final_phase(history: History) -> int | None:
 
 def _calm_from(timeline: Timeline) -> float:
     """The position in the history behind which nothing was broken and nobody else began to lead."""
-    ends = [math.inf if fault.end is None else fault.end for fault in timeline.faults]
+    ends = [math.inf if fault.end is None else fault.end for fault in (*timeline.faults, *timeline.attempts)]
     return max([*ends, *(after.index for _, after in timeline.leader_changes())], default=0)
 
 
@@ -100,7 +100,7 @@ def _unrest(history: History, timeline: Timeline) -> list[_Unrest]:
     """In the order in which it began."""
     events = history.events
     unrest = [_Unrest(events[after.index].time, events[after.index].time) for _, after in timeline.leader_changes()]
-    for fault in timeline.faults:
+    for fault in (*timeline.faults, *timeline.attempts):
         end = math.inf if fault.end is None else events[fault.end].time
         unrest.append(_Unrest(events[fault.start].time, end, fault.targets if fault.kind in ENDING else ()))
     for ready in timeline.ready:

@@ -19,8 +19,8 @@ class Active(NamedTuple):
     heals: int
 
 
-def active(events: Sequence[Event]) -> Iterator[Active]:
-    """Those that took place."""
+def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Active]:
+    """Those that took place; with `attempts` also those that were begun and then skipped."""
     faults: dict[str, dict[str, Event]] = {}
     for event in events:
         value = event.value or {}
@@ -28,7 +28,7 @@ def active(events: Sequence[Event]) -> Iterator[Active]:
             faults.setdefault(value["fault"], {}).setdefault(value["action"], event)
     for actions in faults.values():
         first = actions.get("inject") or actions.get("injected")
-        if first is None or ("skipped" in actions and "injected" not in actions):
+        if first is None or ("skipped" in actions and "injected" not in actions and not attempts):
             continue
         breaks = {**(first.value or {}), **(actions.get("injected", first).value or {})}.get("breaks")
         ends = actions["healed"].index if "healed" in actions else OPEN

@@ -48,7 +48,7 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
 
 def _calm_from(history: History) -> int:
     """Behind the last fault and the last change of leaders, by position; never while a fault was not healed."""
-    return max([0, *_changes(history), *(fault.ends for fault in faults.active(history.events))])
+    return max([0, *_changes(history), *(fault.ends for fault in faults.active(history.events, attempts=True))])
 
 
 def _changes(history: History) -> list[int]:
@@ -62,7 +62,7 @@ def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
     """Whether the node of an acquire stayed up until it had had the time to release what came of it."""
     events = history.events
     spans: list[tuple[float, float, bool]] = [(events[at].time, events[at].time, False) for at in _changes(history)]
-    for fault in faults.active(events):
+    for fault in faults.active(events, attempts=True):
         first = events[fault.begins]
         targets = (first.value or {}).get("targets")
         hit = first.f in FORGETFUL and isinstance(targets, list) and acquire.node in targets

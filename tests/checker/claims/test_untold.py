@@ -11,9 +11,10 @@ from checker.verifier import Proof, Rejected, ghosts
 from tests.checker.script import events
 
 
-def fault(kind: str, node: str, start_s: int, end_s: int) -> str:
+def fault(kind: str, node: str, start_s: int, end_s: int, *, skipped: bool = False) -> str:
     said = f'nemesis {kind} {{"fault": "{kind}", "targets": ["{node}"], "action":'
-    return f'@ {start_s}\n{said} "inject"}}\n@ {end_s}\n{said} "healed"}}\n'
+    given_up = f'{said} "skipped"}}\n' if skipped else ""
+    return f'@ {start_s}\n{said} "inject"}}\n@ {end_s}\n{given_up}{said} "healed"}}\n'
 
 
 @pytest.mark.parametrize(
@@ -22,6 +23,9 @@ def fault(kind: str, node: str, start_s: int, end_s: int) -> str:
         ("", "invalid"),
         (fault("kill", "n1", 1, 2), "valid"),
         (fault("kill", "n2", 1, 2), "invalid"),
+        (fault("disk-lose-unsynced", "n1", 1, 2, skipped=True), "valid"),
+        (fault("disk-lose-unsynced", "n2", 1, 2, skipped=True), "invalid"),
+        ('nemesis kill {"fault": "f1", "targets": ["n1"], "action": "skipped"}', "invalid"),
         (fault("pause", "n1", 1, 2), "invalid"),
         (fault("kill", "n1", 9, 10), "invalid"),
         (fault("partition", "n2", 1, 8) + fault("kill", "n1", 9, 10), "valid"),
