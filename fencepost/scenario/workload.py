@@ -38,6 +38,7 @@ SWITCHES = ("guarded", "shared")
 STEP_FIELDS = ("at", "client", "do", "key", "value", "grant", "when", "lose")
 RESOURCE_FIELDS = ("write_delay",)
 CLIENTS_MAX = 10_000
+LEFT_MAX = 1_000_000
 #: Takes the place of a workload that could not be read while the rest of the file is.
 STAND_IN = WorkloadSpec("mutex", 1, 1, 1.0, 1, (0, 0))
 #: The same for clients of a library: most have no way to look at a lock, and time-outs of their own, which are longer.
@@ -67,7 +68,7 @@ def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
         operations=fields.get("operations", lambda item: item.integer(1, COUNT_MAX), None),
         write_delay_ms=fields.get("write_delay", values.range_ms, STAND_IN.write_delay_ms),
         names=fields.get("names", one_of((PLAIN, ALIKE)), PLAIN),
-        left=fields.get("left", lambda item: item.integer(0, CLIENTS_MAX), 0),
+        left=fields.get("left", lambda item: item.integer(0, LEFT_MAX), 0),
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
         steps=fields.get("steps", lambda item: item.each("steps of clients", _step), None),
     )
