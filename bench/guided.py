@@ -1,10 +1,12 @@
 """How soon fuzzing finds mutants for which no scenario is meant: guided by what earlier runs reached, and not. For all
 of them it may take an hour, so `python -m bench` leaves it out.
 
-python -m bench.guided [--most SECONDS] [--first SEED] [--only guided|unguided] [MUTANT...]
+python -m bench.guided [--most SECONDS] [--first SEED] [--only unguided|cold|guided] [--corpus DIR] [MUTANT...]
 
-Both take turns, on one core, with the runs of `fencepost fuzz --for` without scenarios; processor seconds. A mutant is
-found when a claim is violated, and the true node passes the very same run.
+The ways take turns, on one core, with the runs of `fencepost fuzz --for` without scenarios; processor seconds.
+`unguided` notes no edges, and so pays nothing for them; `cold` is guided without a corpus; `guided` begins with one,
+of which the reading is counted and the making is not. A mutant is found when a claim is violated, and the true node
+passes the very same run.
 """
 
 from __future__ import annotations
@@ -14,19 +16,20 @@ import logging
 import math
 import statistics
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import NamedTuple
 
 from cluster.mutants import MUTANTS
-from fencepost.scenario import Scenario
-from fencepost.search import turns
+from fencepost.scenario import Scenario, load
+from fencepost.search import corpus, turns
 from fencepost.search.fuzz import Guide, jobs_of, work
 from fencepost.search.kill_matrix import SEED_STRIDE, SUITED
 from fencepost.search.simulation import simulate
 
 MOST_S = 600.0
-WAYS = ("unguided", "guided")
+WAYS = ("unguided", "cold", "guided")
 
 
 class Search(NamedTuple):
@@ -42,38 +45,42 @@ def command() -> None:
     parser.add_argument("mutants", nargs="*", metavar="MUTANT", default=[])
     parser.add_argument("--most", type=float, default=MOST_S, help="give up after so many seconds of a core")
     parser.add_argument("--first", type=int, default=0, help="no seed of a kind is lower")
-    parser.add_argument("--only", choices=WAYS, help="search in one way alone")
+    parser.add_argument("--only", choices=WAYS, action="append", help="search in these ways alone")
+    parser.add_argument("--corpus", type=Path, default=corpus.shipped(), help="instead of the one that is shipped")
     chosen = parser.parse_args()
     if unknown := set(chosen.mutants) - set(MUTANTS):
         parser.error(f"no mutant {', '.join(sorted(unknown))}; `fencepost mutants list` names them")
     logging.disable(logging.CRITICAL)
     shipped = turns.shipped()
     simulate(replace(min(shipped, key=turns.cost), place="sim"))  # what is loaded once is nobody's time
-    ways: dict[str, list[Search]] = {way: [] for way in WAYS if chosen.only in (None, way)}
+    ways: dict[str, list[Search]] = {way: [] for way in WAYS if way in (chosen.only or WAYS)}
     print(f"{'mutant':<28}" + "".join(f"{way + ' s':>12}{'runs':>7}" for way in ways))
     for mutant in chosen.mutants or sorted(set(MUTANTS) - set(SUITED)):
         scenarios = [replace(one, mutant=mutant) for one in shipped]
         # Seeds of its own for each: one lucky run would count for many otherwise.
         first = chosen.first + SEED_STRIDE * sorted(MUTANTS).index(mutant)
         for way, searches in ways.items():
-            searches.append(search(scenarios, first, chosen.most, guided=way == "guided"))
+            kept = (replace(load(file), mutant=mutant) for file in corpus.files(chosen.corpus) if way == "guided")
+            searches.append(search(scenarios, first, chosen.most, kept, guided=way != "unguided"))
         row = [searches[-1] for searches in ways.values()]
         claims = ", ".join(dict.fromkeys(claim for one in row for claim in one.claims))
-        print(f"{mutant:<28}" + "".join(f"{one.seconds:>12.1f}{one.runs:>7}" for one in row), claims, flush=True)
+        print(f"{mutant:<28}" + "".join(f"{one.seconds:>12.2f}{one.runs:>7}" for one in row), claims, flush=True)
     for way, searches in ways.items():
         found = sum(bool(one.claims) for one in searches)
         minutes = sum(one.seconds if one.claims else chosen.most for one in searches) / 60
         median = statistics.median(one.seconds for one in searches)
-        print(f"{way}: {found} of {len(searches)} found, {found / minutes:.1f} a minute; median {median:.1f} s")
+        print(f"{way}: {found} of {len(searches)} found, {found / minutes:.1f} a minute; median {median:.2f} s")
 
 
-def search(scenarios: Sequence[Scenario], first: int, most_s: float, *, guided: bool) -> Search:
+def search(
+    scenarios: Sequence[Scenario], first: int, most_s: float, kept: Iterable[Scenario], *, guided: bool
+) -> Search:
     """Until their mutant is found, for `most_s` at most."""
     planned = jobs_of(turns.turns(scenarios, turns.SHIPPED_SHARE, first))
-    guide = Guide(planned)
+    guide = Guide(planned, kept)
     started, runs = time.process_time(), 0
     while time.process_time() - started < most_s:
-        ran = work(replace(next(guide if guided else planned), twice=False))
+        ran = work(replace(next(guide if guided else planned), twice=False, edges=guided))
         runs += 1
         if ran.finding:
             took = time.process_time() - started

@@ -11,7 +11,17 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from fencepost.commands.app import EPILOG, JsonOption, QuietOption, StoreOption, app, make_console, print_json
+from fencepost.commands.app import (
+    EPILOG,
+    JsonOption,
+    QuietOption,
+    StoreOption,
+    app,
+    expect_writable,
+    make_console,
+    print_json,
+    write_file,
+)
 from fencepost.commands.search_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
 
@@ -45,6 +55,10 @@ def fuzz(
         bool | None,
         typer.Option("--guide/--no-guide", help="Every second run is a change of one that reached something new."),
     ] = None,
+    corpus: Annotated[
+        Path | None,
+        typer.Option(metavar="DIR", help="Begin with the runs in this folder, and keep the best there in the end."),
+    ] = None,
     keep_going: Annotated[
         bool, typer.Option("--keep-going", help="Collect violations and failures, don't stop at the first.")
     ] = False,
@@ -64,7 +78,8 @@ def fuzz(
 
     With --for, a part of the time goes to short variants, of which load, faults and settings are all drawn. And every
     second run is a change of an earlier one that reached something new in the nodes; with --seeds only if
-    you ask for it with --guide.
+    you ask for it with --guide or --corpus. Without scenarios and --corpus, that search begins with the runs of a
+    corpus that is shipped.
     """
     import itertools
 
@@ -72,6 +87,7 @@ def fuzz(
     from cluster.words import counted
     from fencepost.runs import runner
     from fencepost.runs.interrupts import terminable
+    from fencepost.search import corpus as corpora
     from fencepost.search import engines, libraries, turns, variants
     from fencepost.search import fuzz as fuzzing
 
@@ -83,6 +99,8 @@ def fuzz(
     except ValueError as problem:
         raise UserError(f"--seeds: found {seeds!r}; expected {problem}") from None
     loaded = [with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else turns.shipped())]
+    if corpus is not None and (guide is False or any(one.library is not None for one in loaded)):
+        raise UserError("--corpus guides a search in the simulation: it goes with neither --no-guide nor a library")
     if any(one.library is not None for one in loaded):
         if others := [one.name for one in loaded if one.library is None]:
             raise UserError(f"{', '.join(others)}: no library; these are simulated, so search them by themselves")
@@ -90,27 +108,46 @@ def fuzz(
         numbers = itertools.count() if chosen is None else chosen
         search = libraries.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
         raise Finished(_libraries(search, jobs, console, folder, as_json=as_json))
-    for one in loaded:
+    guided = (seeds is None or corpus is not None) if guide is None else guide
+    source = corpus or (corpora.shipped() if guided and for_ is not None and not scenarios else None)
+    kept = [with_mutant(runner.load(file, place="sim"), mutant) for file in (corpora.files(source) if source else ())]
+    for one in (*loaded, *kept):
         if (why := places.unfit("sim", systems.create(one.system, one.mutant))) is not None:
             raise UserError(f"the place sim can't run {one.system}: {why}")
     share = turns.NAMED_SHARE if scenarios else turns.SHIPPED_SHARE
     planned = fuzzing.jobs_of(turns.turns(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
-    guided = seeds is None if guide is None else guide
     watch = _Watch(console, folder)
     where = engine_named(engine, jobs)
+    distillery = corpora.Distillery()
+    if corpus is not None and mutant is None:
+        write_file(corpus, lambda path: path.mkdir(parents=True, exist_ok=True))
+        expect_writable(corpora.file_in(corpus, 1))
+
+    def observe(tally: Tally, ran: Ran) -> None:
+        if corpus is not None:
+            distillery.add(ran)
+        watch.observe(tally, ran)
+
     try:
         with terminable():
             tally = fuzzing.fuzz(
-                fuzzing.Guide(planned) if guided else planned,
+                fuzzing.Guide(planned, kept) if guided else planned,
                 where.open,
                 where.width,
                 keep_going=keep_going,
                 for_s=None if for_ is None else seconds("--for", for_),
-                observe=watch.observe,
+                observe=observe,
             )
     except engines.EngineError as problem:
         raise UserError(str(problem)) from None
     watch.line(tally)
+    if corpus is not None and mutant is None:
+        # A search that ends early, or at a bug that the corpus shows, must not cost the corpus its runs.
+        if tally.runs > len(kept) and not (tally.found or tally.failed) and (best := distillery.plans()):
+            write_file(corpus, lambda path: corpora.write(path, best))
+            console.print(f"kept        {counted(len(best), 'run')} in {corpus}", markup=False, soft_wrap=True)
+        else:
+            console.print(f"unchanged   {corpus}", markup=False, soft_wrap=True)
     if tally.interrupted:
         console.print(f"interrupted after {counted(tally.runs, 'run')}; more could have violated something")
     if as_json:

@@ -27,7 +27,6 @@ from fencepost.exits import Exit
 from fencepost.scenario import Scenario
 from fencepost.search.engines import LOST, Deadly, abandon
 from fencepost.search.simulation import simulate
-from fencepost.search.turns import cost
 from fencepost.search.variants import changed, variant
 
 #: One seed in so many is run twice and compared.
@@ -46,13 +45,14 @@ COUNTED = ("operations", "leader_changes", "expiries", "ghosts", "faults")
 @dataclass(frozen=True, slots=True)
 class Job:
     """One seed of one scenario, and how often it was tried before. `exact`: the scenario as it is, seed and all;
-    otherwise the variant that the seed stands for."""
+    otherwise the variant that the seed stands for. `edges`: whether what it reaches is noted."""
 
     scenario: Scenario
     seed: int
     twice: bool = False
     attempt: int = 0
     exact: bool = False
+    edges: bool = True
 
     def variant(self) -> Scenario:
         return self.scenario if self.exact else variant(self.scenario, self.seed)
@@ -72,10 +72,12 @@ class Ran:
     failure: str | None = None
     #: Whether the run did what its scenario expects: a violation, or claims without a verdict.
     expected: bool = False
-    #: What the nodes' cores reached (`cluster.places.sim.reached`).
+    #: What nodes and clients reached (`cluster.places.sim.edges`).
     edges: frozenset[int] = frozenset()
     #: What was run, where the simulation did it.
     plan: Scenario | None = None
+    #: What it cost, in steps of a core.
+    effort: int = 1
 
     @property
     def finding(self) -> bool:
@@ -84,13 +86,16 @@ class Ran:
 
 
 class Guide:
-    """Where to look next. Runs that reached an edge that none before them did are kept; every second job is one of
-    these, changed (`variants.changed`), and more often one that reached rare edges at a low cost. So what comes next
-    depends on what came back first; what was run, a run itself says."""
+    """Where to look next: first the runs of a `corpus`, as they are.
 
-    def __init__(self, planned: Iterable[Job]) -> None:
+    Runs that reached an edge that none before them did are kept. After the corpus every second job is one of these,
+    changed (`variants.changed`), and more often one that reached rare edges at a low cost. So what comes next depends
+    on what came back first; what was run, a run itself says."""
+
+    def __init__(self, planned: Iterable[Job], corpus: Iterable[Scenario] = ()) -> None:
+        self._corpus = iter(corpus)
         self._planned = iter(planned)
-        self._kept: deque[tuple[Scenario, frozenset[int]]] = deque(maxlen=KEPT_MAX)
+        self._kept: deque[tuple[Scenario, frozenset[int], int]] = deque(maxlen=KEPT_MAX)
         #: By how many runs each edge was reached.
         self._reached: Counter[int] = Counter()
         self._number = 0
@@ -99,6 +104,8 @@ class Guide:
         return self
 
     def __next__(self) -> Job:
+        if (plan := next(self._corpus, None)) is not None:
+            return Job(plan, plan.seed, exact=True)
         self._number += 1
         if self._number % 2 or len(self._kept) < RIVALS:
             return next(self._planned)
@@ -106,16 +113,16 @@ class Guide:
         plan = changed(max(rivals, key=self._worth)[0], self._number)
         return Job(plan, plan.seed, twice=self._number % (2 * TWICE_EVERY) == 0, exact=True)
 
-    def _worth(self, kept: tuple[Scenario, frozenset[int]]) -> float:
+    def _worth(self, kept: tuple[Scenario, frozenset[int], int]) -> float:
         """It wears off as changes of the run reach the same edges again."""
-        plan, edges = kept
-        return math.fsum(1 / self._reached[edge] for edge in edges) / cost(plan)
+        _, edges, effort = kept
+        return math.fsum(1 / self._reached[edge] for edge in edges) / effort
 
     def learn(self, ran: Ran) -> None:
         known = len(self._reached)
         self._reached.update(ran.edges)
         if ran.plan is not None and len(self._reached) > known:
-            self._kept.append((ran.plan, ran.edges))
+            self._kept.append((ran.plan, ran.edges, ran.effort))
 
 
 @dataclass(slots=True)
@@ -214,7 +221,7 @@ def jobs_of(turns: Iterable[tuple[Scenario, int]]) -> Iterator[Job]:
 def work(job: Job) -> Ran:
     """Run one job; in a worker."""
     scenario = job.variant()
-    run = simulate(scenario, edges=True)
+    run = simulate(scenario, edges=job.edges)
     failure = run.failure
     if job.twice and failure is None:
         again = simulate(scenario)
@@ -225,6 +232,7 @@ def work(job: Job) -> Ran:
     return Ran(
         scenario.name, job.seed, run.violated, str(run.results.verdict), run.simulated_s, dict(run.results.coverage),
         first_message(run.results), expected=as_expected(scenario, run.results), edges=run.edges, plan=scenario,
+        effort=run.effort,
     )  # fmt: skip
 
 

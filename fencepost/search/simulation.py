@@ -19,11 +19,15 @@ from cluster.places.sim import SimPlace
 from fencepost.runs import analysis, budgets, event_loop, evidence, phases
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import Scenario
+from fencepost.search.calls import call_edges
 from fencepost.store.run_folder import RunFolder
 from nemesis.spec import FaultSpec
 
 #: Of the folders in which runs are simulated, before the number of their process.
 _PREFIX = "fencepost-sim-"
+
+#: A run by itself, and each event of its history, cost about as much as so many steps of a core.
+RUN_STEPS, EVENT_STEPS = 100, 12
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,8 +40,10 @@ class Simulated:
     results: checker.Results | None
     resolved: tuple[FaultSpec, ...]
     failure: str | None = None
-    #: What the nodes' cores have reached (`cluster.places.sim.reached`), where that was asked for.
+    #: What nodes and clients have reached (`cluster.places.sim.edges`), where that was asked for; and what the run
+    #: cost, in steps of a core: counted, so the same on every machine.
     edges: frozenset[int] = frozenset()
+    effort: int = 1
 
     @property
     def violated(self) -> tuple[str, ...]:
@@ -71,8 +77,11 @@ def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
         found = evidence.of(place, run.origin_ns)
     options = analysis.options(scenario, run.service.system.tokens_span_keys, found)
     results = checker.check(events, analysis.claims(scenario, found), options)
-    edges = place.edges() if isinstance(place, SimPlace) else frozenset()
-    return Simulated(scenario, events, results, run.resolved, edges=edges)
+    if not (note_edges and isinstance(place, SimPlace)):
+        return Simulated(scenario, events, results, run.resolved)
+    edges = place.edges().union(call_edges(events, scenario))
+    effort = RUN_STEPS + place.steps() + EVENT_STEPS * len(events)
+    return Simulated(scenario, events, results, run.resolved, edges=edges, effort=effort)
 
 
 @functools.cache

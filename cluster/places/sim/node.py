@@ -76,6 +76,8 @@ class SimNode:
         self.failures: list[str] = []
         #: What the core reaches is noted only where somebody asks for it.
         self.reached: Reached | None = None
+        #: How often the core has had something to do.
+        self.steps = 0
         self.log: list[str] = []
         self._loop, self._seed, self._members, self._elections = loop, seed, members, elections
         self._core_type, self._fsync, self._snapshot_every = core_type, fsync, snapshot_every
@@ -296,7 +298,7 @@ class SimNode:
             core.receive(now, sender, message)
             self._flush(core, now)
             if reached is not None and before is not None:
-                reached.note(message, before, state(core))
+                reached.note(core, message, before)
         except Exception as problem:
             self._fail(problem)
 
@@ -304,7 +306,7 @@ class SimNode:
         before = None if self.reached is None or idle(message) else state(core)
         core.receive(now, sender, message)
         if self.reached is not None and before is not None:
-            self.reached.note(message, before, state(core))
+            self.reached.note(core, message, before)
 
     def accept(self, connection: Connection) -> bool:
         if self.core is None:
@@ -351,6 +353,7 @@ class SimNode:
     # ---- outputs
 
     def _flush(self, core: Core, now: int) -> None:
+        self.steps += 1
         out = core.collect(now)
         links = self.links
         for peer, message in out.now:
@@ -371,6 +374,8 @@ class SimNode:
         if out.applied:
             life, now = self.life, self._loop.now
             self.applied += [(life, now, one) for one in out.applied]
+            if self.reached is not None and len(out.applied) > 1:
+                self.reached.applied(out.applied)
         if out.proposed:
             self.proposed += out.proposed
         raft = core.raft

@@ -40,6 +40,7 @@ from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, PLAIN, US, Connection, Copies, Gateway, Latency, SimLink, connect
 from cluster.places.sim.node import SimNode
 from cluster.places.sim.reached import Reached
+from cluster.places.sim.tables import differences
 from cluster.systems.base import Address, NodeStatus, System, TakesSnapshots
 
 #: Clients and whoever watches connect to different ports: faults of clients spare the latter.
@@ -101,7 +102,8 @@ class SimPlace:
         self._gateways = {node: Gateway() for node in nodes}
         self._connections = 0
         self._closed = False
-        self._notes_edges = False
+        self._differences: tuple[str, ...] = ()
+        self._reached: Reached | None = None
         self.oddities = USUAL
         self._elections = Elections()
 
@@ -125,8 +127,7 @@ class SimPlace:
                 loop, self._seed, node, members, self._core_type, self._storage_type, conditions.fsync,
                 wished or conditions.snapshot_every, self._elections, odd,
             )  # fmt: skip
-            if self._notes_edges:
-                self._nodes[node].reached = Reached()
+            self._nodes[node].reached = self._reached
         for source in self.nodes:
             for target in self.nodes:
                 if source != target:
@@ -191,6 +192,7 @@ class SimPlace:
         if self._closed:
             return
         self._closed = True
+        self._differences = tuple(differences(node.core for node in self._nodes.values() if node.core is not None))
         for name, node in self._nodes.items():
             home = self._folder / "nodes" / name
             home.mkdir(parents=True, exist_ok=True)
@@ -290,19 +292,24 @@ class SimPlace:
 
     def note_edges(self) -> None:
         """Before the start: have `edges` to tell."""
-        self._notes_edges = True
+        self._reached = Reached()
 
     def edges(self) -> frozenset[int]:
         """What the nodes' cores have reached (`cluster.places.sim.reached`)."""
-        reached = [node.reached for node in self._nodes.values() if node.reached is not None]
-        return frozenset().union(*(one.edges() for one in reached))
+        return frozenset(() if self._reached is None else self._reached.edges())
+
+    def steps(self) -> int:
+        """How often a core has had something to do."""
+        return sum(node.steps for node in self._nodes.values())
 
     def seen(self, node: str) -> NodeStatus | None:
         return self._node(node).seen()
 
     def failures(self) -> Sequence[str]:
-        """Nodes that ended by themselves, terms with two leaders, and leaders without a majority."""
-        return [*self._elections.wrong, *(failure for node in self._nodes.values() for failure in node.failures)]
+        """Nodes that ended by themselves, terms with two leaders, leaders without a majority, and nodes that held
+        different locks after the same entries when the place was closed."""
+        ended = (failure for node in self._nodes.values() for failure in node.failures)
+        return [*self._elections.wrong, *ended, *self._differences]
 
     def _node(self, node: str) -> SimNode:
         try:

@@ -1,24 +1,28 @@
-"""Which transitions of the core a run has reached: what steers fuzzing to where it has not been yet.
+"""What the cores of a run have reached: what steers fuzzing to where it has not been yet.
 
-A transition is what a message of one kind, heartbeats left out, did to a node: the role before and after, whether its
-log and what is committed grew or shrank, and whether the message was of an earlier term. An edge is two transitions of
-one node, one after the other. Nothing of it depends on how Python runs the code, so the same seed reaches the same
-edges on every version.
+- A *transition* is what a message of one kind, heartbeats left out, did to a node: the role before and after, whether
+  its log and what is committed grew or shrank, and whether the message was out of date.
+- A *succession* is two transitions of one node, one after the other.
+- *States* are the roles in which a node went on from a snapshot, by its size, and what it applied in one batch.
+
+Nothing of it depends on how Python runs the code, so the same seed reaches the same edges on every version.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from hashlib import blake2b
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import pairwise
 from typing import Any
 
-from cluster.node.core import Core
+from cluster.node.core import Applied, Core
 from cluster.node.messages import Append, AppendReply, SnapshotChunk, VoteReply, VoteRequest
 from cluster.node.protocol import Deliver, Forward
+from cluster.places.sim.edges import Fact, Family, edges, magnitude
 
 #: What tells messages of one kind apart.
 _FORMS: Mapping[type, Callable[[Any], object]] = {
-    Append: lambda append: len(append.entries) > 0,
+    Append: lambda append: len(append.entries) > 1,
     AppendReply: lambda reply: reply.ok,
     VoteRequest: lambda request: (request.pre, request.transfer),
     VoteReply: lambda reply: (reply.granted, reply.pre),
@@ -43,32 +47,41 @@ def state(core: Core) -> State:
 
 
 class Reached:
-    """The edges that one node has reached, over all its lives."""
+    """Of all nodes of a run, over all their lives."""
 
-    __slots__ = ("_edges", "_last", "_numbers")
+    __slots__ = ("_restored", "_states", "_transitions")
 
     def __init__(self) -> None:
-        self._numbers: dict[tuple[object, ...], int] = {}
-        self._edges: set[tuple[int, int]] = set()
-        self._last = 0
+        self._transitions: dict[str, list[Fact]] = {}
+        self._states: Counter[Fact] = Counter()
+        #: Each node's table, which a snapshot replaces, and the magnitude that it began with.
+        self._restored: dict[str, tuple[object, int]] = {}
 
-    def note(self, message: Any, before: State, after: State) -> None:
-        kind = type(message)
+    def note(self, core: Core, message: Any, before: State) -> None:
+        """The core has taken the message."""
+        kind, raft = type(message), core.raft
+        role, term, commit, last = before
         form = _FORMS.get(kind)
-        grown = after[3] - before[3]
+        grown = raft.log.last_index - last
         transition = (
-            kind.__name__, None if form is None else form(message), before[0], after[0], after[1] > before[1],
-            after[2] > before[2], (grown > 0) - (grown < 0), getattr(message, "term", before[1]) < before[1],
+            kind.__name__, None if form is None else form(message), role, raft.role, raft.term > term,
+            raft.commit > commit, (grown > 0) - (grown < 0), getattr(message, "term", term) < term,
+            kind is Append and message.prev_index + len(message.entries) < last,
         )  # fmt: skip
-        number = self._numbers.setdefault(transition, len(self._numbers) + 1)
-        self._edges.add((self._last, number))
-        self._last = number
+        self._transitions.setdefault(core.id, []).append(transition)
+        table, size = self._restored.get(core.id, (None, 0))
+        if table is not core.table:
+            self._restored[core.id] = core.table, magnitude(len(core.table.held))
+        elif size:
+            self._states["restored", size, role, grown > 0] += 1
 
-    def edges(self) -> frozenset[int]:
-        """Each as a number that is the same in every process."""
-        words = ["", *(repr(tuple(map(str, transition))) for transition in self._numbers)]
-        return frozenset(_number(f"{words[first]}>{words[second]}") for first, second in self._edges)
+    def applied(self, batch: Sequence[Applied]) -> None:
+        for one, other in pairwise(entry.command for entry in batch):
+            same = getattr(one, "key", 0) == getattr(other, "key", 1)
+            self._states[type(one).__name__, type(other).__name__, same] += 1
 
-
-def _number(text: str) -> int:
-    return int.from_bytes(blake2b(text.encode(), digest_size=8).digest(), "big")
+    def edges(self) -> Iterator[int]:
+        nodes = self._transitions.values()
+        yield from edges(Family.TRANSITION, Counter(one for node in nodes for one in node))
+        yield from edges(Family.SUCCESSION, {one + other: 1 for node in nodes for one, other in pairwise(node)})
+        yield from edges(Family.STATE, self._states)

@@ -122,3 +122,15 @@ def test_a_claim_that_there_is_not_cannot_be_shrunk(tmp_path: Path) -> None:
     code, _, complaint = finish(start("shrink", "broken.yaml", "--claim", "foo", cwd=tmp_path))
     assert code == 254
     assert "--claim: found 'foo'; there are linearizable, " in complaint
+
+
+def test_a_search_keeps_its_best_runs_and_the_next_begins_with_them(tmp_path: Path) -> None:
+    (tmp_path / "broken.yaml").write_text(BROKEN)
+    search = ("fuzz", "broken.yaml", "--corpus", "kept", "--jobs", "1", "--seeds", "0")
+    assert finish(start(*search, "--no-guide", cwd=tmp_path))[0] == 254
+    assert finish(start(*search, cwd=tmp_path))[0] == 0
+    [kept] = (tmp_path / "kept").iterdir()
+    before = kept.read_text()
+    code, told, _ = finish(start(*search, "--mutant", "every-node-grants", "--keep-going", "--json", cwd=tmp_path))
+    assert (code, len(json.loads(told)["found"])) == (1, 2)
+    assert kept.read_text() == before
