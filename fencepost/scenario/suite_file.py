@@ -31,10 +31,12 @@ from fencepost.scenario.yaml_file import Item, Wrong, one_of, open_yaml
 
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit")
-ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix")
+ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight")
 
 #: Runs that one line of a suite may stand for.
 VARIANTS_MAX = 1000
+
+WEIGHT_MAX = 1000
 
 _A_PATH = "a scenario: its path, relative to this file, or a shipped name"
 _SEEDS = f"a list of seeds, or {A_RANGE}"
@@ -43,7 +45,8 @@ _SEEDS = f"a list of seeds, or {A_RANGE}"
 @dataclass(frozen=True, slots=True)
 class SuiteEntry:
     """One scenario of a suite, and what the suite says instead of its file (None: nothing). `version` is a
-    release of its library that is newer than the one that the file names."""
+    release of its library that is newer than the one that the file names. Within a budget, entries run again in
+    proportion to their `weight`."""
 
     file: Path
     place: str | None = None
@@ -52,6 +55,7 @@ class SuiteEntry:
     time_limit_ns: int | None = None
     version: str | None = None
     network: str | None = None
+    weight: int = 1
 
     def load(self) -> scenarios.Scenario:
         """The scenario as the suite wants it. Raises ScenarioError."""
@@ -113,7 +117,9 @@ def _variants(item: Item, folder: Path) -> tuple[SuiteEntry, ...]:
         return (SuiteEntry(_file(item, folder)),)
     fields = item.fields(ENTRY_FIELDS)
     file = fields.need("scenario", lambda entry: _file(entry, folder), folder, _A_PATH)
-    one = SuiteEntry(file, **{_attribute(name): fields.get(name, _READERS[name], None) for name in VARIED})
+    weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
+    varied = {_attribute(name): fields.get(name, _READERS[name], None) for name in VARIED}
+    one = SuiteEntry(file, weight=weight, **varied)
     nothing: dict[str, tuple[Any, ...]] = {}
     axes = fields.get("matrix", _matrix, nothing)
     if "seeds" in fields:

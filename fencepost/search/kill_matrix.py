@@ -10,6 +10,7 @@ That takes long, so every hunt is kept when it ends, and a matrix can go on wher
 from __future__ import annotations
 
 import statistics
+import textwrap
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -146,7 +147,7 @@ def first_seed(mutant: str, number: int) -> int:
 
 def simulated(scenario: Scenario, seed: int) -> Ran:
     """A variant of it, in the simulation."""
-    return work(Job(replace(scenario, place="sim"), seed))
+    return work(Job(replace(scenario, place="sim"), seed, edges=False))
 
 
 def hunt(
@@ -156,23 +157,25 @@ def hunt(
     first_seed: int,
     run: Callable[[Scenario, int], Ran] = simulated,
 ) -> Hunt:
-    """Try up to `seeds` seeds, from `first_seed` on, in each scenario."""
-    started, runs = time.monotonic(), 0
+    """Try up to `seeds` seeds, from `first_seed` on, in each scenario. Seconds are the processor's in the simulation,
+    which waits for nothing else."""
+    clock = time.process_time if run is simulated else time.monotonic
+    started, runs = clock(), 0
     for number in range(seeds):
         for scenario in scenarios:
             ran = run(replace(scenario, mutant=mutant), first_seed + number)
             runs += 1
             if ran.failure is not None:
                 # The harness that gives up on a mutant (it never served) has seen that something is wrong.
-                took = time.monotonic() - started
+                took = clock() - started
                 said = _headline(ran.failure)
                 return Hunt(mutant, scenario.name, number + 1, took, ("harness",), said, first_seed, runs)
             if ran.violated:
-                took = time.monotonic() - started
+                took = clock() - started
                 said = _headline(ran.message)
                 return Hunt(mutant, scenario.name, number + 1, took, ran.violated, said, first_seed, runs)
     names = ", ".join(one.name for one in scenarios)
-    return Hunt(mutant, names, seeds, time.monotonic() - started, (), "", first_seed, runs)
+    return Hunt(mutant, names, seeds, clock() - started, (), "", first_seed, runs)
 
 
 def _headline(message: str) -> str:
@@ -284,6 +287,17 @@ def rows(known: Iterable[Row], seeds: int, repeats: int, pool: Executor) -> Iter
             yield table[name]
 
 
+def weights(found: Iterable[Row]) -> dict[str, int]:
+    """Of each scenario that found a mutant which it is meant for: how often it has to run to find the hardest of
+    them with a probability of 95%. The suite `nightly` repeats its scenarios in these proportions."""
+    needed: dict[str, int] = {}
+    for row in found:
+        seeds = sum(hunt.seeds for hunt in row.hunts)
+        for name in {hunt.scenario for hunt in row.hunts if hunt.found and row.mutant in SUITED}:
+            needed[name] = max(needed.get(name, 0), repeats_for(row.found, seeds))
+    return dict(sorted(needed.items()))
+
+
 def table(found: Sequence[Row], seeds: int) -> str:
     """The matrix as a page, of as many hunts as there are."""
     counts = sorted({len(row.hunts) for row in found})
@@ -294,9 +308,9 @@ def table(found: Sequence[Row], seeds: int) -> str:
     lines = [
         "# The kill matrix",
         "",
-        "Which deliberately broken `lockd` nodes the testbed finds in the simulation, by which claim, and how soon.",
+        "Which deliberately broken `lockd` nodes and clients the simulation finds, by which claim, and how soon.",
         f"Each was hunted {times} from different seeds, for {seeds} seeds at most, in the scenarios meant for",
-        "its kind of fault; seeds and seconds (of one core, on a machine that did other things too) are medians.",
+        "its kind of fault, or where none are in short variants of all; seeds and processor seconds are medians.",
         "So many runs find it with a probability of 95%, as far as these hunts tell.",
         "The shortest trace is what `fencepost explore` finds: so many events after the beginning, in so many states.",
         "`fencepost mutants matrix` makes this page.",
@@ -321,4 +335,11 @@ def table(found: Sequence[Row], seeds: int) -> str:
             "" if row.trace is None else f"{row.trace.events} events, {row.trace.states:,} states: {row.trace.claim}",
         ]
         lines.append(f"| {' | '.join(cells)} |")
+    if missing := sorted(set(MUTANTS) - {row.mutant for row in found}):
+        names = ", ".join(f"`{name}`" for name in missing)
+        lines += ["", *textwrap.wrap(f"Not hunted for this page: {names}.", 120, break_on_hyphens=False)]
+    lines += ["", "## Runs that a scenario needs", ""]
+    lines += ["To find the hardest mutant that it is meant for; its `weight` in the suite `nightly`.", ""]
+    lines += ["| scenario | runs for 95% |", "|---|---|"]
+    lines += [f"| {name} | {runs} |" for name, runs in weights(found).items()]
     return "\n".join(lines) + "\n"

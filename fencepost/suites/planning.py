@@ -93,12 +93,13 @@ class Plan:
         return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)))
 
     def took(self, job: Job, seconds: float) -> None:
-        """What a run took says how much time others need beside their own."""
-        if self._expected_s[job.place]:
+        """What a run took says how much time others need beside their own, unless its time was virtual."""
+        if self._expected_s[job.place] and job.entry.place != "sim":
             self._overhead_s = 0.7 * self._overhead_s + 0.3 * max(0.0, seconds - self._expected_s[job.place])
 
     def _weight(self, place: int) -> int:
-        return RED_WEIGHT if self._entries[place].file.stem in self._red else 1
+        entry = self._entries[place]
+        return entry.weight * (RED_WEIGHT if entry.file.stem in self._red else 1)
 
     def _needs_s(self, place: int) -> float:
         return self._expected_s[place] + self._overhead_s

@@ -1,25 +1,48 @@
 suite: nightly
 description: >-
   Everything that lockd has to stand, each scenario once and then again with fresh seeds for as long as the night lasts
-  (--for), and a planted bug that has to be found.
+  (--for), most often those that take longest to find a bug; and a planted bug that has to be found.
+# The weights are those at the end of docs/kill-matrix.md.
 scenarios:
-  - mutex-kills
-  - mutex-partitions
+  - {scenario: mutex-kills, weight: 2}
+  - {scenario: mutex-partitions, weight: 5}
   - guarded-resource-pauses
   - asymmetric-links
   - lossy-links
-  - duplicated-messages
+  - {scenario: duplicated-messages, weight: 4}
   - corrupt-links
   - clock-step
-  - wall-clock-step
-  - power-loss
-  - torn-writes
-  - slow-disk-takes-over
+  - {scenario: wall-clock-step, weight: 2}
+  - {scenario: power-loss, weight: 2}
+  - {scenario: torn-writes, weight: 9}
+  - {scenario: slow-disk-takes-over, weight: 16}
   - cold-restart
-  - rolling-membership
-  - waiter-queues
+  - {scenario: rolling-membership, weight: 6}
+  - {scenario: waiter-queues, weight: 3}
   - mass-expiry
-  - stale-leader-read
-  - ghosts
+  - {scenario: stale-leader-read, weight: 7}
+  - {scenario: ghosts, weight: 6}
+  # What the other mutants need, in virtual time.
+  - {scenario: close-elections, weight: 22, place: sim}
+  - {scenario: commit-waits-for-disk, weight: 27, place: sim}
+  - {scenario: contended-key, weight: 2, place: sim}
+  - {scenario: damaged-disk, weight: 9, place: sim}
+  - {scenario: deaf-leader, weight: 5, place: sim}
+  - {scenario: figure-8, weight: 12, place: sim}
+  - {scenario: first-come, weight: 3, place: sim}
+  - {scenario: grants-in-flight, weight: 2, place: sim}
+  - {scenario: late-ghost-release, weight: 15, place: sim}
+  - {scenario: lease-reset-on-failover, weight: 2, place: sim}
+  - {scenario: left-behind-twice, weight: 9, place: sim}
+  - {scenario: mixed-leases, weight: 2, place: sim}
+  - {scenario: orphaned-grants, weight: 4, place: sim}
+  - {scenario: rejoin-without-prevote, weight: 10, place: sim}
+  - {scenario: release-retry-steals, weight: 3, place: sim}
+  - {scenario: replace-cut-off, weight: 11, place: sim}
+  - {scenario: restart-from-snapshot, weight: 2, place: sim}
+  - {scenario: snapshot-hole, weight: 15, place: sim}
+  - {scenario: two-halves, weight: 4, place: sim}
+  - {scenario: voter-restarts, weight: 5, place: sim}
+  - {scenario: waiter-timeout-race, weight: 2, place: sim}
 planted:
   - every-node-grants

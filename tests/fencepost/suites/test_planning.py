@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from fencepost.scenario.suite_file import SuiteEntry
@@ -55,6 +57,17 @@ def test_what_was_red_comes_first_and_more_often(entries):
     names = [job.entry.file.stem for job in jobs]
     assert names[0] == "s3"
     assert names.count("s3") > 2 * names.count("s4")
+
+
+def test_runs_are_shared_by_weight(entries):
+    jobs, _ = spend(Plan([entries[0], replace(entries[1], weight=5)], seed=1, budget_s=1220))
+    assert [sum(job.place == place for job in jobs) for place in (0, 1)] == pytest.approx([10, 50], abs=1)
+
+
+def test_virtual_time_tells_nothing_of_what_real_runs_need(entries):
+    plan = Plan([replace(entries[0], place="sim"), entries[1]], seed=1, budget_s=25)
+    plan.took(plan.next(0.0), 0.1)
+    assert plan.next(0.1) is None
 
 
 def test_shards_are_all_and_share_nothing(entries):
