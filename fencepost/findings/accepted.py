@@ -50,11 +50,13 @@ def load(path: Path) -> Mapping[str, Accepted]:
 
 
 def of(findings: Iterable[Finding], accepted: Mapping[str, Accepted], today: date) -> set[str]:
-    """The names of those that are accepted today."""
+    """The names of those that still show, and are accepted today."""
     return {
         finding.id
         for finding in findings
-        if finding.id in accepted and accepted[finding.id].holds(today, finding.nights[-1].version)
+        if finding.nights[-1].seen
+        and finding.id in accepted
+        and accepted[finding.id].holds(today, finding.nights[-1].version)
     }
 
 

@@ -34,7 +34,7 @@ class Found:
     accepted: frozenset[str]
 
     def state(self, finding: Finding) -> State:
-        return State.ACCEPTED if finding.id in self.accepted and finding.nights[-1].seen else finding.state
+        return State.ACCEPTED if finding.id in self.accepted else finding.state
 
     @property
     def new(self) -> list[Finding]:

@@ -197,8 +197,7 @@ class Pages:
         return [progress(run, RunFolder(self._store / run.folder)) for run in self._runs.going()]
 
     def _state(self, one: Finding) -> State:
-        lived_with = one.nights[-1].seen and accepted.of([one], self._decided, datetime.now(UTC).date())
-        return State.ACCEPTED if lived_with else one.state
+        return State.ACCEPTED if accepted.of([one], self._decided, datetime.now(UTC).date()) else one.state
 
     def _finding(self, request: Request) -> Finding:
         name = request.path_params["name"]
