@@ -30,6 +30,13 @@ def of_contradiction(key: Any, calls: Sequence[Call], contradiction: Contradicti
     return _finding(key, Verdict.INVALID, "\n".join(lines), data)
 
 
+class Shown(str):
+    """Stands for a state that was left in another process, and reads as that does."""
+
+    def __repr__(self) -> str:
+        return str(self)
+
+
 def of_search(key: Any, calls: Sequence[Call], found: Found) -> Finding:
     """Of a key for which a search found no order."""
     lines = [f"{_of(key)}no order of the {len(calls)} operations fits the model"]

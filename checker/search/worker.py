@@ -8,6 +8,7 @@ import sys
 from dataclasses import replace
 from multiprocessing.connection import Connection
 
+from checker.search.findings import Shown
 from checker.search.models import ModelError, create
 from checker.search.rounds import Report, in_turns
 
@@ -20,7 +21,7 @@ def main() -> None:
     try:
         for number, found in in_turns(keys, create(name, settings)):
             # A state may be of a class that the parent doesn't know, and is only shown.
-            reports.send(Report(number, None if found is None else replace(found, state=repr(found.state))))
+            reports.send(Report(number, None if found is None else replace(found, state=Shown(repr(found.state)))))
     except ModelError as problem:
         reports.send(problem)
 

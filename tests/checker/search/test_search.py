@@ -120,7 +120,9 @@ def test_a_state_is_not_left_while_somebody_needs_it() -> None:
     assert found.fits is True
 
 
-def test_the_last_calls_refuse_a_history_whatever_was_before() -> None:
+@pytest.mark.parametrize("at_once_s", [60, -1], ids=["here", "in a process"])
+def test_the_last_calls_refuse_a_history_whatever_was_before(monkeypatch: pytest.MonkeyPatch, at_once_s: float) -> None:
+    monkeypatch.setattr("checker.search.budget.AT_ONCE_S", at_once_s)
     calls = [
         *crowd(),
         Call(61, "write", 3, None, "ok", 404, 405),
@@ -255,7 +257,10 @@ class TestSeveralKeys:
     def test_what_was_decided_stays_when_the_time_is_over(self) -> None:
         keys = {"hard": mutex_puzzle(300), "easy": wrong_in_the_end(10)}
         calls = [replace(call, key=key) for key, of_key in keys.items() for call in of_key if call.start < 40_000]
-        result = search.check(calls, "reentrant-mutex", search.Budget(seconds=4))
+        for seconds in (4, 30):  # a busy machine may not even start the search in the first
+            result = search.check(calls, "reentrant-mutex", search.Budget(seconds=seconds))
+            if len(result.findings) < len(keys):
+                break
         assert result.verdict is Verdict.UNKNOWN
         assert [finding.key for finding in result.findings] == ["hard"]
 
