@@ -23,8 +23,8 @@ from cluster.systems.base import Address
 AGENT_MEMORY = "96m"
 AGENT_PROCESSES_MAX = 64
 
-#: An agent is an interpreter that starts and installs its rules; with many at once that takes a second.
-AGENT_BUDGET_S = 20.0
+#: An agent is an interpreter that starts and installs its rules: a second, and on a busy machine more than twenty.
+AGENT_BUDGET_S = 90.0
 AGENT_POLL_S = 0.05
 #: What the kernel answers at once if there is a way at all.
 DIRECT_BUDGET_S = 1.0

@@ -73,6 +73,8 @@ class DockerPlace(Linked):
     """
 
     name = "docker"
+    #: The engine starts two containers for each node, with what share of a busy machine it gets.
+    start_budget_s = 180.0
     #: `linuxMinMemory` in the engine's daemon_unix.go.
     memory_min_bytes = 6 * 2**20
     capabilities = frozenset(
