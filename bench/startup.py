@@ -1,5 +1,6 @@
 """What short commands take from their start to their end, beside the interpreter alone and git: milliseconds of the
-processor, least of some runs. On an idle machine that is what one waits.
+processor, least of some runs. On an idle machine that is what one waits. A Python that is built with optimisations, as
+Debian's is, takes a third less than one from pyenv.
 
 python -m bench.startup [--runs N]
 """
