@@ -8,7 +8,7 @@ and coverage alone, so an unknown one must not stop a check.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Any
 
@@ -101,6 +101,11 @@ class Timeline:
             clients,
             tuple(fault for fault, skipped in begun if skipped),
         )
+
+    def with_attempts(self) -> Timeline:
+        """For what a fault excuses: one that had to be undone may have been felt, though it was never shown."""
+        undone = [fault for fault in self.attempts if fault.end is not None]
+        return replace(self, faults=tuple(sorted([*self.faults, *undone], key=lambda fault: fault.start)), attempts=())
 
     def active(self, start: int, end: int) -> tuple[Fault, ...]:
         """The faults that were active at some time between two positions of the history, both included."""

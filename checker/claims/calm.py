@@ -35,7 +35,7 @@ class Calm:
     def __init__(self, history: History, timeline: Timeline, harmless: Collection[str] = ()) -> None:
         self._clients = timeline.clients or clients.count(history.operations)
         self._faults: list[_Felt] = []
-        for fault in timeline.faults:
+        for fault in timeline.with_attempts().faults:
             if fault.kind not in harmless:
                 end = 1 << 62 if fault.end_s is None else round(fault.end_s * NANOSECONDS)
                 heals = end if fault.healing_s is None else round(fault.healing_s * NANOSECONDS)

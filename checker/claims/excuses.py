@@ -33,7 +33,7 @@ def terms_of(promises: Promises, clock_error: float, timeline: Timeline, operati
     if not connected and set(promises.survives) == set(EVERYTHING):
         return Terms(clock_error, endless)
     ends = _ending(promises, timeline)
-    faults = [fault for fault in timeline.faults if connected or ends(fault)]
+    faults = [fault for fault in timeline.with_attempts().faults if connected or ends(fault)]
     failovers = [] if "failover" in promises.survives else [after for _, after in timeline.leader_changes()]
     count = timeline.clients or clients.count(operations)
     busy = timeline.busy if connected else ()

@@ -26,6 +26,7 @@ MS = 1_000_000
 def check(history: History, narrator: Narrator, timeline: Timeline, *, margin_s: float) -> ClaimResult:
     findings: list[Finding] = []
     waiters = overtaken = 0
+    timeline = timeline.with_attempts()
     changes = [after.index for _, after in timeline.leader_changes()]
     for operations in history.by_key.values():
         waiting = [one for one in operations if one.f == "acquire" and one.value.get("wait_ms") and _waited(one)]

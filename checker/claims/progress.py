@@ -92,6 +92,7 @@ def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:
     if not events:
         return
     end_ns = next((event.time for event in events if _ends_load(event.process, event.f, event.value)), events[-1].time)
+    timeline = timeline.with_attempts()
     moments = {events[0].time, end_ns}
     for fault in timeline.faults:
         moments |= {events[at].time for at in (fault.start, fault.end) if at is not None}

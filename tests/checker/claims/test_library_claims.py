@@ -250,3 +250,12 @@ def test_two_clients_that_meet_after_a_fault_are_told_of_where_that_is_no_violat
     assert met.warnings[0].startswith("1 time a client got a lock that another had not given up, first 'a' at")
     apart = checker.check(script.events(HELD + "1 release a\n1 ok\n" + after), ["mutual-exclusion"], options)
     assert apart.warnings == ()
+
+
+def test_a_fault_that_was_begun_and_skipped_excuses_until_it_is_undone() -> None:
+    skipped = fault("kill", "n1") + 'nemesis kill {"fault": "f", "action": "skipped"}\n'
+    second, session = "2 acquire a\n2 ok\n", Promises(lease="session")
+    assert judge("mutual-exclusion", HELD + skipped + HEALED + second, promises=session) is Verdict.VALID
+    assert judge("mutual-exclusion", skipped + HEALED + HELD + second, promises=session) is Verdict.INVALID
+    assert judge("timely", ASKS.format(3000) + skipped + "@ 29\n" + HEALED + "1 ok") is Verdict.VALID
+    assert judge("timely", ASKS.format(3000) + "@ 29\n1 ok") is Verdict.INVALID

@@ -32,10 +32,11 @@ class Script:
         self._events.append((end, self._calls, type, f, "k", told, error, node))
 
     def fault(
-        self, kind: str, start: float, end: float, targets: Sequence[str], cuts: Sequence[Sequence[str]] = ()
-    ) -> None:
+        self, kind: str, start: float, end: float, targets: Sequence[str], cuts: Sequence[Sequence[str]] = (),
+        *, outcome: str = "injected",
+    ) -> None:  # fmt: skip
         value = {"fault": f"f{start}", "targets": list(targets), "detail": {"cuts": [list(cut) for cut in cuts]}}
-        for time, action in ((start, "inject"), (start, "injected"), (end, "healed")):
+        for time, action in ((start, "inject"), (start, outcome), (end, "healed")):
             said = {**value, "action": action, "evidence": "seen"}
             self._events.append((time, "nemesis", "info", kind, None, said, None, None))
 
@@ -151,6 +152,13 @@ def test_a_queue_may_be_lost_with_its_leader_or_by_a_fault() -> None:
     script = queue((1, 6, "ok", 3), (3, 4, 2))
     script.fault("partition", 2, 2.5, ["n1"], [["n1", "n2"]])
     assert script.check("order").verdict is Verdict.VALID
+
+
+def test_a_fault_that_was_begun_and_skipped_excuses_as_well() -> None:
+    for claim, script in (("order", queue((1, 6, "ok", 3), (3, 4, 2))), ("progress", silent(["n1", "n2", "n3"]))):
+        assert script.check(claim).verdict is Verdict.INVALID
+        script.fault("kill", 2, 13, ["n1", "n2"], outcome="skipped")
+        assert script.check(claim).verdict is not Verdict.INVALID
 
 
 def test_order_is_judged_only_where_it_is_promised() -> None:
