@@ -123,6 +123,13 @@ def _complete(claim: str, recording: Recording, assumptions: Assumptions) -> Cla
 
 
 def _remarks(joined: Joined, recording: Recording) -> Iterable[str]:
+    worked = {(call.f, call.key) for call in recording.calls if call.outcome == "ok"}
+    refused = {call.key for call in recording.calls if call.outcome == "fail"}
+    if odd := sorted(key for key in refused if ("release", key) in worked and ("acquire", key) not in worked):
+        yield (
+            f"{odd[0]!r} was released and never granted: if its acquire says yes with None, watch it with"
+            " granted=lambda _: True"
+        )
     if joined.endless:
         yield (
             f"{joined.endless} grants were never given back and have no lease that is known: how long they were held"

@@ -58,10 +58,16 @@ def join(recording: Recording, *, abandoned: bool = True) -> Joined:
     clients. Raises HistoryError."""
     if not recording.calls:
         raise HistoryError("no call of a lock was recorded: there is nothing to check")
+    calls = recording.calls
+    acquires = [call for call in calls if call.f == "acquire"]
+    if not acquires:
+        raise HistoryError("only releases were recorded: there is nothing to check")
+    if not any(call.outcome == "ok" for call in acquires):
+        calls = acquires  # a history without any grant has no place for a release
     found: list[_Found] = []
     writers: list[int] = []
     grants: dict[str, int] = {}
-    for number, lane in enumerate(_lanes(recording.calls)):
+    for number, lane in enumerate(_lanes(calls)):
         writers.append(lane[0].writer)
         shift = recording.clocks[recording.writers[writers[-1]].clock].to_wall
         for call in lane:

@@ -14,6 +14,7 @@ import msgspec
 from checker.events import HistoryError
 from checker.formats.files import plain
 from checker.recordings.calls import Call, Clock, Outcome, Recording, Writer
+from checker.recordings.nested import outermost
 
 #: The first has JSON only; the second packs calls and their usual ends.
 FORMATS = (1, 2)
@@ -85,7 +86,7 @@ def read(paths: Sequence[Path]) -> Recording:
             Writer(f"{one.words} on {', '.join(sorted(hosts[one.clock]))}", one.clock, one.last) for one in writers
         ]
     known = {boot: _clock(", ".join(sorted(hosts[boot])), seen) for boot, seen in clocks.items()}
-    return Recording(writers, calls, known, (*warnings, *ended), "; ".join(ended) or None)
+    return Recording(writers, outermost(calls), known, (*warnings, *ended), "; ".join(ended) or None)
 
 
 def _lines(file: Path, path: Path) -> tuple[list[_Line], bool]:

@@ -25,6 +25,7 @@ import fencepost
 from checker import HistoryError, recordings
 from checker.recordings import watched
 from checker.recordings.calls import Call, Recording
+from checker.recordings.check import Assumptions, check
 from fencepost.watching import lock as watching
 from fencepost.watching import recorder
 from tests.needed import needs
@@ -274,6 +275,48 @@ def test_each_thread_gives_back_its_own_grant_and_who_has_none_the_last(folder: 
         other.submit(shared.release).result()
     grants = [call.grant for call in calls(folder)]
     assert [grants.index(grant) for grant in grants] == [0, 1, 0, 1, 4, 4]
+
+
+def somebody_else_works(lease_s: float | None = None) -> None:
+    till = fencepost.watch(Lock(), key="till", lease_s=lease_s)
+    with ThreadPoolExecutor(1) as other:
+        other.submit(lambda: (till.acquire(), till.release())).result()
+
+
+@pytest.mark.parametrize("lease_s", [None, 3600])
+@pytest.mark.parametrize(("meanwhile", "verdict"), [(True, "invalid"), (False, "valid")])
+def test_a_reentrant_lock_is_held_until_its_outermost_release(
+    folder: Path, lease_s: float | None, meanwhile: bool, verdict: str
+) -> None:
+    till = fencepost.watch(threading.RLock(), key="till", lease_s=lease_s)
+    with till:
+        with till, till:
+            pass
+        if meanwhile:
+            somebody_else_works(lease_s)
+    somebody_else_works(lease_s)
+    results, _ = check(read(folder), None, Assumptions())
+    assert (results.verdict, results.claims["alone"].verdict, results.warnings) == (verdict, verdict, ())
+
+
+def test_a_stray_release_is_no_end_of_a_grant_that_was_left_to_its_lease(folder: Path) -> None:
+    till = fencepost.watch(Bare(), key="till", lease_s=1e-9, granted=lambda _: True)
+    till.acquire()
+    somebody_else_works()
+    till.acquire()
+    till.release()
+    till.release()
+    assert check(read(folder), None, Assumptions())[0].verdict == "valid"
+
+
+def test_who_forgot_to_say_what_a_yes_is_gets_told(folder: Path) -> None:
+    till = fencepost.watch(Bare(), key="till")
+    till.release()
+    with pytest.raises(HistoryError, match="only releases were recorded"):
+        check(read(folder), None, Assumptions())
+    till.acquire()
+    results, _ = check(read(folder), None, Assumptions())
+    assert (results.verdict, "granted=" in results.warnings[0]) == ("unknown", True)
 
 
 def test_threads_write_whole_lines(folder: Path) -> None:
