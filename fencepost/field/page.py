@@ -32,7 +32,7 @@ The suite passes when each broken promise shows, and everything else holds. "5 o
 time is the median from the start of the load. What no run can know, such as where a promise stands, is in
 `workloads/field/facts.toml`.
 
-On two cores the suite takes about 7 minutes, and some more the first time, when it installs the libraries. A run takes
+On two cores the suite takes about 8 minutes, and some more the first time, when it installs the libraries. A run takes
 2 s of processor time on average. The twenty runs of each control take 55 minutes with `--jobs 12`.
 """
 
