@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checker.claims.available import GAVE_UP
 from fencepost.report.calls import Call, Ending
 
 #: What a fault does to its targets, after their names.
@@ -53,6 +54,8 @@ def asked_and_answered(call: Call) -> str:
     }.get(f, f"calls {f} on {key}{of_token}")
     if call.ending is Ending.OPEN:
         return f"{asked} and never hears of it again"
+    if call.completion is not None and error in GAVE_UP:
+        return f"{asked} and gives up after {lasting(call.completion.time - call.invoke.time)}"
     if call.ending is Ending.INFO:
         return f"{asked}; whether it worked nobody knows" + (f" ({error})" if error else "")
     if call.ending is Ending.FAIL:

@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Any
 
 from checker.history import Event
-from fencepost.report import late_release, series
+from fencepost.report import causes, series
 from fencepost.report.calls import Call, Ending, pair, renumbered
 from fencepost.report.lanes import Grant, grants_of
 from fencepost.report.leaders import Reign, leaders
@@ -108,7 +108,7 @@ class _Scene:
     clock_error: float
     #: The history is one of programs that recorded their own locks: they are named, and no nodes.
     own_words: bool = False
-    late_release: Call | None = None
+    cause: Call | None = None
     steps: list[tuple[Step, int]] = field(default_factory=list)
 
     def tell(self, time: int, what: str, more: str = "", about: int = -1) -> None:
@@ -161,12 +161,14 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
         _end_as_found(scene, finding["data"])
     both = _both(list(scene.grants.values())) if claim in _AT_ONCE else None
     _operations(scene, finding, both)
-    if both is not None:
-        first, second = sorted([*scene.grants.values()][:2], key=lambda grant: grant.start)
-        late = late_release.between(first, second, calls, grants)
-        if late is not None and late.invoke.index not in cited:
-            cited.add(late.invoke.index)
-            _tell_late_release(scene, late, first)
+    cause = _cause(claim, scene, both, calls, grants)
+    if cause is not None and cause.call.invoke.index not in cited:
+        cited.add(cause.call.invoke.index)
+        scene.calls.append(cause.call)
+        scene.cause = cause.call
+        scene.tell(cause.time, cause.what, cause.more, cause.call.invoke.index)
+    if claim == "available":
+        _tell_last_holder(scene)
     start, end = _frame(scene, both)
     faults = [
         fault
@@ -178,7 +180,8 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
     for position, fault in enumerate(faults[:FAULTS_MAX]):
         what = fault_words(fault.kind, fault.targets, fault.shape).rstrip(".")
         more = "".join(f" Client {process} is {name}." for process, name in renamed.items() if name in fault.targets)
-        scene.tell(fault.start, what, f".{more}", -10 - position)
+        until = "" if fault.healed is None or fault.healed > end else f", until {fault.healed / 1e9:.3f} s"
+        scene.tell(fault.start, what, f"{until}.{more}", -10 - position)
     for place, reign in enumerate(reigns):
         rivals = [other.node for other in reigns if other.term == reign.term is not None]
         if len(rivals) > 1 and rivals[0] == reign.node:
@@ -258,7 +261,8 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         grant = scene.grants.get(call.invoke.index)
         client = f"Client {call.invoke.process}"
         if grant is None:
-            time = call.invoke.time if call.completion is None else call.completion.time
+            # Without an answer, all that is known of a call is when it began.
+            time = call.invoke.time if call.completion is None or call.ending is Ending.INFO else call.completion.time
             what = f"{client} {asked_and_answered(call)}"
             scene.tell(time, what, _role(roles, call), call.invoke.index)
             continue
@@ -288,16 +292,22 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         scene.tell(both[1], over, ".", END_OF_FIRST)
 
 
-def _tell_late_release(scene: _Scene, release: Call, first: Grant) -> None:
-    scene.calls.append(release)
-    scene.late_release = release
-    answer = "is told that it worked" if release.ending is Ending.OK else "never learns what came of it"
-    scene.tell(
-        max(release.invoke.time, first.start),
-        f"Client {release.invoke.process} gives {first.key} back too late",
-        f", and {answer}. The lock is client {first.process}'s by now, and this may have freed it.",
-        release.invoke.index,
-    )
+def _cause(
+    claim: str, scene: _Scene, both: tuple[int, int] | None, calls: Sequence[Call], grants: Sequence[Grant]
+) -> causes.Cause | None:
+    if both is not None:
+        first, second = sorted([*scene.grants.values()][:2], key=lambda grant: grant.start)
+        return causes.of_two_holders(first, second, calls, grants)
+    if claim == "available" and scene.calls:
+        return causes.of_a_lock_without_holder(scene.calls[-1], calls)
+    return None
+
+
+def _tell_last_holder(scene: _Scene) -> None:
+    """Why the lock counts as free."""
+    last = min(scene.grants.values(), key=lambda grant: grant.start, default=None)
+    if last is not None and last.released == "ok":
+        scene.tell(last.believed, f"Client {last.process} gives {last.key} back", ".", END_OF_FIRST)
 
 
 def _role(roles: Mapping[int, str], call: Call) -> str:
@@ -377,5 +387,5 @@ def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
             end = scene.end if call.completion is None else call.completion.time
             bar = Bar(Kind.CALL, invoke.time, end, asked_and_answered(call), step)
         # Who releases late often gets the lock at once: in one row, the words of one bar would hide the other's.
-        rows.setdefault((invoke.process, call is scene.late_release), []).append(bar)
+        rows.setdefault((invoke.process, call is scene.cause), []).append(bar)
     return [Row(f"client {process}", tuple(bars), where[process]) for (process, _), bars in rows.items()]

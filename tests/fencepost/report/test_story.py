@@ -88,6 +88,46 @@ def test_a_late_release_between_two_holders_is_a_step(lease_ms, asked, ending, i
     assert [row.bars[0].step for row in tale.rows if row.name == "client 0"] == [2] * is_told
 
 
+@pytest.mark.parametrize(
+    ("name", "takes_ms", "is_told"),
+    [
+        pytest.param("grant", 6_010, True, id="answered after the next grant"),
+        pytest.param("grant", 5_990, True, id="answered just before it"),
+        pytest.param("grant", 2_000, False, id="over before the next one asked"),
+        pytest.param("token", 6_010, False, id="it names its token"),
+    ],
+)
+def test_a_release_that_may_have_been_sent_twice_is_a_step(name, takes_ms, is_told):
+    script = Script()
+    for process, (at, takes) in enumerate(((0, 5), (4_000, 3_000), (9_000, 5))):
+        script.call(at, takes, process, "acquire", {"lease_ms": 30_000}, "ok", {name: process + 1}, key="k")
+    script.call(1_000, takes_ms, 0, "release", {name: 1}, "ok", key="k")
+    first = told(script, "mutual-exclusion").steps[0]
+    assert first.what == ("Client 0 gives k back" if is_told else "Client 1 gets k")
+    assert ("sent twice" in first.more) == is_told
+
+
+@pytest.mark.parametrize(("takes_ms", "is_told"), [(6_000, True), (1_050, False)])
+def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up(takes_ms, is_told):
+    script = Script()
+    script.call(0, 5, 0, "acquire", {"lease_ms": 20_000}, "ok", {"grant": 1}, key="k")
+    script.call(200, 5, 0, "release", {"grant": 1}, "ok", key="k")
+    for at, action in ((2_000, "inject"), (2_300, "injected"), (9_000, "healed")):
+        script.nemesis(at, "pause", action=action, fault="f1", targets=["n1"])
+    for process, at, wait_ms, takes in ((0, 3_000, 1_000, takes_ms), (1, 12_000, 6_000, 6_000)):
+        asked = {"lease_ms": 20_000, "wait_ms": wait_ms}
+        script.call(at, takes, process, "acquire", asked, "info", key="k", error="gave up")
+    steps = told(script, "available").steps
+    assert [(step.time // 1_000_000, step.what) for step in steps] == [
+        (5, "Client 0 gets k"),
+        (205, "Client 0 gives k back"),
+        (2_000, "n1 is standing still"),
+        *[(3_000, "Client 0 asks for k and gives up after 6.000 s")] * is_told,
+        (12_000, "Client 1 asks for k and gives up after 6.000 s"),
+    ]
+    assert steps[2].more == ", until 9.000 s."
+
+
 def test_who_got_the_lock_first_is_drawn_first():
     """Although the other one had asked before."""
     script = Script()

@@ -1,0 +1,88 @@
+"""The call that may have caused a violation. A finding cites what proves it, and the cause is seldom among that.
+
+A history shows when a call was under way, not what the service did with it: so each of these says "may".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from checker.claims.available import GAVE_UP
+from fencepost.report.calls import Call, Ending
+from fencepost.report.lanes import Grant
+from fencepost.report.phrases import asked_and_answered, lasting
+
+#: A client that has no answer for so long may have sent its command again.
+HELD_UP_NS = 1_000_000_000
+
+
+class Cause(NamedTuple):
+    """A call, and the step that tells of it."""
+
+    call: Call
+    time: int
+    what: str
+    more: str
+
+
+def of_two_holders(first: Grant, second: Grant, calls: Sequence[Call], grants: Iterable[Grant]) -> Cause | None:
+    """The release of somebody else that may have freed the lock of `first` for `second`: one that came after its turn,
+    else one that may have come twice. Of several the last that worked, else the last that may have."""
+    by_token = {grant.token: grant for grant in grants if grant.key == first.key}
+    late, held_up = [], []
+    for call in calls:
+        invoke = call.invoke
+        if invoke.f != "release" or invoke.key != first.key or call.ending is Ending.FAIL:
+            continue
+        token = call.asked("grant") if call.asked("token") is None else call.asked("token")
+        if invoke.process == first.process or token == first.token or invoke.time >= second.start:
+            continue
+        if _is_late(call, None if token is None else by_token.get(token), first):
+            late.append(call)
+        elif not first.fenced and _is_held_up(call) and invoke.time + _took(call) > first.invoked:
+            held_up.append(call)  # one that names its token frees no other by coming twice
+    release = max(late or held_up, key=lambda call: (call.ending is Ending.OK, call.invoke.time), default=None)
+    if release is None:
+        return None
+    what, holder = f"Client {release.invoke.process} gives {first.key} back", f"client {first.process}'s"
+    if not late:
+        more = f", which takes {lasting(_took(release))}. If that was sent twice, it may have freed {holder} lock too."
+        return Cause(release, release.invoke.time, what, more)
+    answer = "is told that it worked" if release.ending is Ending.OK else "never learns what came of it"
+    more = f", and {answer}. The lock is {holder} by now, and this may have freed it."
+    return Cause(release, max(release.invoke.time, first.start), f"{what} too late", more)
+
+
+def of_a_lock_without_holder(in_vain: Call, calls: Sequence[Call]) -> Cause | None:
+    """The first acquire since the key's last grant that was held up, and then told that it has got nothing."""
+    earlier = [
+        call
+        for call in calls
+        if (call.invoke.f, call.invoke.key) == ("acquire", in_vain.invoke.key)
+        and call.invoke.index < in_vain.invoke.index
+    ]
+    granted = max((call.invoke.time + _took(call) for call in earlier if call.ending is Ending.OK), default=0)
+    for call in earlier:
+        end = call.completion
+        if end and end.time > granted and (end.type == "fail" or end.error in GAVE_UP) and _is_held_up(call):
+            more = ". The call was held up. If it was sent twice, the first may have taken the lock unnoticed."
+            return Cause(call, call.invoke.time, f"Client {call.invoke.process} {asked_and_answered(call)}", more)
+    return None
+
+
+def _took(call: Call) -> int:
+    return 0 if call.completion is None else call.completion.time - call.invoke.time
+
+
+def _is_held_up(call: Call) -> bool:
+    """Beyond what it had asked to wait."""
+    return _took(call) - (call.asked("wait_ms") or 0) * 1_000_000 >= HELD_UP_NS
+
+
+def _is_late(release: Call, own: Grant | None, first: Grant) -> bool:
+    if release.invoke.time >= first.start:
+        return own is None or own.in_force_until <= first.start
+    # The release that made way for `first` may be answered after it, too; but that one came within its lease.
+    under_way = release.completion is not None and release.completion.time > first.start
+    return under_way and own is not None and own.lease is not None and own.invoked + own.lease <= first.start
