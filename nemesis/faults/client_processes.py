@@ -41,6 +41,12 @@ class ClientKills(ClientFaults):
         finally:
             await super().undo(fault)
 
+    async def confirm(self, fault: Fault) -> str:
+        """A start that failed, or took too long, is tried again by the client's next call."""
+        if missing := [one.name for one in self._processes(fault.targets) if not one.opened]:
+            return f"undone, but no new process of {', '.join(missing)} is at work yet"
+        return await super().confirm(fault)
+
 
 class ClientClocks(ClientFaults):
     """The wall clock of a client's process jumps, while it works on."""

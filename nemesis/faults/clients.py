@@ -16,7 +16,7 @@ from typing import Protocol
 from cluster.libraries.clients import LibraryClients
 from cluster.libraries.process import ClientProcess
 from cluster.places.base import CutsClients, Place, ProcessState
-from nemesis.faults.probes import MEND_BUDGET_S, MEND_POLL_S, PASS_TIMEOUT_S
+from nemesis.faults.probes import MEND_BUDGET_S, PASS_TIMEOUT_S, until_mended
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.schedule import Planned
@@ -201,18 +201,19 @@ class ClientPartitions:
             raise
 
     async def confirm(self, fault: Fault) -> str:
-        clock = asyncio.get_running_loop().time
-        deadline = clock() + MEND_BUDGET_S
-        running = [node for node in fault.targets if await self._place.state(node) is ProcessState.RUNNING]
-        silent = [node for node in running if node not in self._cut()]
-        while silent and clock() < deadline:
-            reached = await self._reached(silent, PASS_TIMEOUT_S)
-            silent = [node for node in silent if node not in reached]
-            if silent:
-                await asyncio.sleep(MEND_POLL_S)
+        reached, silent = await until_mended(
+            fault.targets, self._open, lambda some: self._reached(some, PASS_TIMEOUT_S)
+        )
         if silent:
             return f"mended, but no client reached {', '.join(silent)} within {MEND_BUDGET_S:g} s"
-        return f"a client reaches {', '.join(running)} again" if running else "its nodes are down"
+        if not reached:
+            return "its nodes are down, or are cut off by another fault"
+        return f"a client reaches {', '.join(reached)} again"
+
+    async def _open(self, nodes: Sequence[str]) -> list[str]:
+        """Those that a client should reach."""
+        running = [node for node in nodes if await self._place.state(node) is ProcessState.RUNNING]
+        return [node for node in running if node not in self._cut()]
 
     def _cut(self) -> frozenset[str]:
         return frozenset(node for nodes in self._active.values() for node in nodes)

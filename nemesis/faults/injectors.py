@@ -6,12 +6,13 @@ from cluster.places.base import Place
 from nemesis import kinds
 from nemesis.faults.clients import ClientPartitions
 from nemesis.faults.clocks import ClockBound, Clocks
+from nemesis.faults.cuts import Cuts
 from nemesis.faults.damage import Cuts as FileCuts
 from nemesis.faults.damage import Files, Flips, Restores, Wipes
 from nemesis.faults.disks import MODES, Disks
 from nemesis.faults.links import Resets, ShapedLinks, Shapings
 from nemesis.faults.membership import Memberships
-from nemesis.faults.partition import Cuts, Flappings, Partitions
+from nemesis.faults.partition import Flappings, Partitions
 from nemesis.faults.processes import CrashLoops, Holds, Kills, Pauses, Stops
 from nemesis.faults.starvation import Starvations
 from nemesis.faults.transfers import Transfers
@@ -37,8 +38,8 @@ def built_in(place: Place, clock_bound: ClockBound) -> list[FaultInjector]:
     return [
         Partitions(place, nodes, cuts),
         Flappings(place, nodes, cuts),
-        *(ShapedLinks(kind, place, nodes, shapings) for kind in SHAPED),
-        Resets(place, nodes),
+        *(ShapedLinks(kind, place, nodes, shapings, cuts) for kind in SHAPED),
+        Resets(place, nodes, cuts),
         Kills(place, nodes, holds),
         Stops(place, nodes, holds),
         CrashLoops(place, nodes, holds),

@@ -22,6 +22,7 @@ from cluster.words import counted
 from nemesis import kinds
 from nemesis.faults.aim import links_of, take_aim
 from nemesis.faults.background import Background, rest
+from nemesis.faults.cuts import Cuts
 from nemesis.faults.probes import PASS_TIMEOUT_S, Probes, listing
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import RESET
@@ -102,12 +103,12 @@ _EFFECTS: dict[str, tuple[Callable[[LinkCounts], int], str, str]] = {
 class ShapedLinks:
     """One kind of fault that shapes links."""
 
-    def __init__(self, kind: str, place: Place, nodes: Sequence[str], shapings: Shapings) -> None:
+    def __init__(self, kind: str, place: Place, nodes: Sequence[str], shapings: Shapings, cuts: Cuts) -> None:
         self.kind = kind
         self._place = place
         self._nodes = tuple(nodes)
         self._shapings = shapings
-        self._probes = Probes(place, nodes)
+        self._probes = Probes(place, nodes, cuts)
 
     async def prepare(self, planned: Planned) -> Fault:
         aim = await take_aim(self._place, self._nodes, planned)
@@ -163,7 +164,7 @@ class ShapedLinks:
         await self._shapings.drop(fault.id)
 
     async def confirm(self, fault: Fault) -> str:
-        return await self._probes.say_mended(await self._probes.to_running_nodes(links_of(fault.detail["cuts"])))
+        return await self._probes.say_mended(links_of(fault.detail["cuts"]))
 
 
 class Resets:
@@ -171,10 +172,10 @@ class Resets:
 
     kind = RESET
 
-    def __init__(self, place: Place, nodes: Sequence[str]) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], cuts: Cuts) -> None:
         self._place = place
         self._nodes = tuple(nodes)
-        self._probes = Probes(place, nodes)
+        self._probes = Probes(place, nodes, cuts)
         self._background = Background()
         self._counts: dict[str, int] = {}
 
@@ -202,5 +203,5 @@ class Resets:
 
     async def confirm(self, fault: Fault) -> str:
         count = self._counts.pop(fault.id, 0)
-        links = await self._probes.to_running_nodes(links_of(fault.detail["cuts"]))
+        links = links_of(fault.detail["cuts"])
         return f"{counted(count, 'reset')} of connections in all; {await self._probes.say_mended(links)}"

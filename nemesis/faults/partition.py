@@ -1,19 +1,15 @@
-"""Partitions and flapping: sets of links that let nothing through, for a while or on and off.
-
-Several may be active at once. What is cut is the union of their cuts, and each that ends takes only its own away, so a
-link that two of them cut stays cut until both have ended.
-"""
+"""Partitions and flapping: sets of links that let nothing through, for a while or on and off."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
-from cluster.places.base import CutsPorts, Link, Place, PortCut, SeesWaysAround
-from cluster.systems.base import MAIN_PORT
+from cluster.places.base import Link, Place, SeesWaysAround
 from cluster.words import counted
 from nemesis.faults.aim import links_of, take_aim
 from nemesis.faults.background import Background, rest
+from nemesis.faults.cuts import Cuts
 from nemesis.faults.probes import Probes, listing
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import FLAPPING, PARTITION
@@ -26,44 +22,6 @@ CUT_TIMEOUT_S = 0.3
 SLOW_S, SLOW_FACTOR = 0.2, 5
 
 
-class Cuts:
-    """All cuts of a place, by the fault that made them; one for both injectors."""
-
-    def __init__(self, place: Place) -> None:
-        self._place = place
-        self._active: dict[str, tuple[frozenset[Link], str | None]] = {}
-
-    async def add(self, fault: str, links: frozenset[Link], port: str | None) -> None:
-        """`port`: that one alone; None: whatever the port."""
-        self._active[fault] = links, port
-        await self._set()
-
-    async def drop(self, fault: str) -> None:
-        if (cut := self._active.pop(fault, None)) is None:
-            return
-        try:
-            await self._set()
-        except BaseException:
-            self._active[fault] = cut  # so that who heals once more does not find it done
-            raise
-
-    def uncut(self, links: Iterable[Link], port: str | None) -> list[Link]:
-        """Those of the links on which something passes, to that port if one is named."""
-        named = port or MAIN_PORT
-        cut = self._whole() | {link for links, of in self._active.values() if of == named for link in links}
-        return [link for link in links if link not in cut]
-
-    def _whole(self) -> frozenset[Link]:
-        return frozenset(link for links, port in self._active.values() if port is None for link in links)
-
-    async def _set(self) -> None:
-        await self._place.set_cuts(self._whole())
-        if isinstance(self._place, CutsPorts):
-            await self._place.cut_ports(
-                PortCut(link, port) for links, port in self._active.values() if port is not None for link in links
-            )
-
-
 class Partitions:
     kind = PARTITION
 
@@ -71,12 +29,12 @@ class Partitions:
         self._place = place
         self._nodes = tuple(nodes)
         self._cuts = cuts
-        self._probes = Probes(place, nodes)
+        self._probes = Probes(place, nodes, cuts)
         self._provable: dict[str, dict[Link, float]] = {}
 
     async def prepare(self, planned: Planned) -> Fault:
         aim, port = await take_aim(self._place, self._nodes, planned), _port(planned.spec)
-        provable = await self._probes.times(await self._open(aim.links, port), port=port)
+        provable = await self._probes.times(await self._probes.open(aim.links, port), port=port)
         if not provable:
             raise Skipped(f"of its {counted(len(aim.links), 'link')} none let a probe through even before the cut")
         self._provable[planned.id] = provable
@@ -110,12 +68,7 @@ class Partitions:
         await self._cuts.drop(fault.id)
 
     async def confirm(self, fault: Fault) -> str:
-        port = _port(fault.explicit)
-        return await self._probes.say_mended(await self._open(links_of(fault.detail["cuts"]), port), port)
-
-    async def _open(self, links: Iterable[Link], port: str | None) -> list[Link]:
-        """Those of the links that should let a probe through: nothing cuts them, and their target runs."""
-        return await self._probes.to_running_nodes(self._cuts.uncut(links, port))
+        return await self._probes.say_mended(links_of(fault.detail["cuts"]), _port(fault.explicit))
 
 
 class Flappings(Partitions):

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from typing import TypeVar
 
 from cluster.places.base import CutsPorts, Link, Place, PortCut, ProcessState
+from nemesis.faults.cuts import Cuts
+
+T = TypeVar("T")
 
 #: A probe through a whole link is back in milliseconds; one that should pass may take longer on a loaded machine.
 PASS_TIMEOUT_S = 1.0
@@ -19,14 +23,19 @@ LINKS_NAMED_MAX = 4
 class Probes:
     """Probes between the nodes of a place."""
 
-    def __init__(self, place: Place, nodes: Sequence[str]) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], cuts: Cuts) -> None:
         self._place = place
         self._nodes = tuple(nodes)
+        self._cuts = cuts
 
     async def to_running_nodes(self, links: Iterable[Link]) -> list[Link]:
         """Those of the links whose target runs, and so could answer."""
         states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
         return [link for link in links if states.get(link.target) is ProcessState.RUNNING]  # a client answers nobody
+
+    async def open(self, links: Iterable[Link], port: str | None = None) -> list[Link]:
+        """Those of the links that should let a probe through: nothing cuts them, and their target runs."""
+        return self._cuts.uncut(await self.to_running_nodes(links), port)
 
     async def passing(
         self, links: Iterable[Link], timeout_s: float = PASS_TIMEOUT_S, port: str | None = None
@@ -55,20 +64,34 @@ class Probes:
         return await self._place.probe_port(PortCut(link, port), timeout_s)
 
     async def say_mended(self, links: Collection[Link], port: str | None = None) -> str:
-        """Wait until probes pass all these links again, for a while; what came of it."""
-        if not links:
-            return "its links lead to nodes that are down, or are cut by another fault"
-        clock = asyncio.get_running_loop().time
-        silent: Collection[Link] = links
-        deadline = clock() + MEND_BUDGET_S
-        while silent and clock() < deadline:
-            passing = await self.passing(silent, port=port)
-            silent = [link for link in silent if link not in passing]
-            if silent:
-                await asyncio.sleep(MEND_POLL_S)
+        """Wait until probes pass these links again, for a while; what came of it."""
+        passed, silent = await until_mended(
+            links, lambda some: self.open(some, port), lambda some: self.passing(some, port=port)
+        )
         if silent:
             return f"mended, but no probe passed {listing(silent)} within {MEND_BUDGET_S:g} s"
-        return f"probes pass {listing(links)} again"
+        if not passed:
+            return "its links lead to nodes that are down, or are cut by another fault"
+        return f"probes pass {listing(passed)} again"
+
+
+async def until_mended(
+    ways: Iterable[T], due: Callable[[list[T]], Awaitable[list[T]]], passing: Callable[[list[T]], Awaitable[list[T]]]
+) -> tuple[list[T], list[T]]:
+    """The ways that let a probe through within the budget, and those that did not although they were `due` to.
+
+    The next fault may begin meanwhile, and its silence is not this one's: so what is due is asked after every round.
+    """
+    clock = asyncio.get_running_loop().time
+    passed: list[T] = []
+    silent = await due(list(ways))
+    deadline = clock() + MEND_BUDGET_S
+    while silent and clock() < deadline:
+        passed += await passing(silent)
+        if silent := [way for way in silent if way not in passed]:
+            await asyncio.sleep(MEND_POLL_S)
+            silent = await due(silent)
+    return passed, silent
 
 
 def listing(links: Collection[Link]) -> str:

@@ -9,8 +9,8 @@ import pytest
 
 from cluster.places.base import Limits, Link, Place, PlaceError, Shaping
 from nemesis.faults.clients import ClientPartitions
+from nemesis.faults.cuts import Cuts
 from nemesis.faults.links import Shapings
-from nemesis.faults.partition import Cuts
 from nemesis.faults.processes import Holds
 from nemesis.faults.starvation import Starvations
 from nemesis.injector import Fault
