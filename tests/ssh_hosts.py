@@ -25,6 +25,7 @@ from cluster.places.base import PlaceError
 from cluster.places.docker import engine as docker_engine
 from cluster.places.ssh.hosts import Host
 from cluster.systems.base import packages
+from tests.patience import until
 
 #: What nodes' images have, what makes a host of it, and a server.
 PACKAGES = (*build.PACKAGES, "openssh-server", "sudo", "tcsh", "redis-server")
@@ -141,6 +142,11 @@ class Lab:
         container.kill()
         container.start()
         self.await_sshd(number)
+
+    def reload_sshd(self, number: int) -> None:
+        """The old one may still answer after the signal. The new one writes its id down once it listens."""
+        self.run(number, "pid=$(cat /run/sshd.pid); rm /run/sshd.pid; kill -HUP $pid")
+        until(lambda: self.run(number, "cat /run/sshd.pid 2>/dev/null; true").strip(), "sshd listens again")
 
     def await_sshd(self, number: int) -> None:
         _await_sshd(self.hosts[number])

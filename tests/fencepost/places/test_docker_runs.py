@@ -34,7 +34,8 @@ def test_the_demo_is_valid_in_docker_and_every_fault_has_evidence(tmp_path: Path
     engine()
     scenario = shortened(ROOT / "workloads" / "scenarios" / "demo.yaml")
     (tmp_path / "demo.yaml").write_text(yaml.safe_dump(scenario))
-    code, stdout, stderr = finish(start("run", "demo.yaml", "--place", "docker", "--json", cwd=tmp_path))
+    process = start("run", "demo.yaml", "--place", "docker", "--json", cwd=tmp_path, long_budgets=True)
+    code, stdout, stderr = finish(process)
     document = json.loads(stdout)
     assert (code, document["verdict"]) == (0, "valid"), stderr
     folder = (tmp_path / document["run"]["folder"]).resolve()
@@ -77,7 +78,7 @@ def killed(tmp_path: Path) -> Iterator[Path]:
     """The folder of a run whose harness was killed with three faults in effect, and what cleans up after it as well."""
     engine()
     (tmp_path / "s.yaml").write_text(LASTING)
-    process = start("run", "s.yaml", "--json", cwd=tmp_path)
+    process = start("run", "s.yaml", "--json", cwd=tmp_path, long_budgets=True)
     run = None
     try:
         until(
@@ -111,7 +112,7 @@ def killed(tmp_path: Path) -> Iterator[Path]:
 def test_a_harness_that_is_killed_leaves_nothing(tmp_path: Path) -> None:
     engine()
     (tmp_path / "s.yaml").write_text(LASTING)
-    process = start("run", "s.yaml", cwd=tmp_path)
+    process = start("run", "s.yaml", cwd=tmp_path, long_budgets=True)
     try:
         until(lambda: history_has(tmp_path, '"pause"', '"injected"') or process.poll() is not None, "a fault")
         run = run_of((tmp_path / "store" / "latest").resolve())

@@ -73,7 +73,7 @@ def test_soon_nothing_is_left(seed: int, tmp_path: Path, folders: list[Path]) ->
     chance = random.Random(seed)
     stage, moment_s = chance.choice(list(STAGES)), chance.uniform(0, MOMENT_S_MAX)
     (tmp_path / "s.yaml").write_text(SCENARIO)
-    process = start("run", "s.yaml", "--seed", seed, cwd=tmp_path)
+    process = start("run", "s.yaml", "--seed", seed, cwd=tmp_path, long_budgets=True)
     try:
         until(lambda: STAGES[stage](tmp_path) or process.poll() is not None, stage, 5 * PATIENCE_S)
         time.sleep(moment_s)

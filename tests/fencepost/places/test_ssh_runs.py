@@ -43,7 +43,7 @@ def run_demo(tmp_path: Path, hosts: Path, *, whole: bool) -> None:
     if not whole:
         scenario = shortened(ROOT / "workloads" / "scenarios" / "demo.yaml")
     (tmp_path / "demo.yaml").write_text(yaml.safe_dump(scenario))
-    process = start("run", "demo.yaml", "--place", "ssh", "--hosts", hosts, "--json", cwd=tmp_path)
+    process = start("run", "demo.yaml", "--place", "ssh", "--hosts", hosts, "--json", cwd=tmp_path, long_budgets=True)
     code, stdout, stderr = finish(process, SECONDS)
     document = json.loads(stdout)
     assert (code, document["verdict"]) == (0, "valid"), stderr
@@ -73,7 +73,7 @@ class Lasting:
     def __init__(self, folder: Path, hosts: Path) -> None:
         self.cwd = folder
         (folder / "s.yaml").write_text(LASTING.replace("place: docker", f"place: ssh\nhosts: {hosts.name}"))
-        self.process: subprocess.Popen[str] = start("run", "s.yaml", "--json", cwd=folder)
+        self.process: subprocess.Popen[str] = start("run", "s.yaml", "--json", cwd=folder, long_budgets=True)
 
     def until_in_effect(self) -> None:
         kinds = ("partition", "pause", "kill")

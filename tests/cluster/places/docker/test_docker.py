@@ -8,6 +8,7 @@ import json
 import os
 import re
 import time
+from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator, Collection, Iterable
 from pathlib import Path
 
@@ -36,24 +37,27 @@ NODES = ("n1", "n2", "n3")
 LINKS = {Link(a, b) for a in NODES for b in NODES if a != b}
 N1_ALONE = {link for link in LINKS if "n1" in link}
 
-#: Run in a container: opens a connection to argv[1] and pings whenever it reads a line; says what became of it.
+#: Run in a container: says its port, and answers one connection. A node would hang up on a stranger after a while.
+ECHO = """
+import socket
+server = socket.create_server(("", 0))
+print(server.getsockname()[1], flush=True)
+there, _ = server.accept()
+while ping := there.recv(4096):
+    there.sendall(ping)
+"""
+#: Run in another: connects to it, and pings when it is told to. For each line that it reads, it says how many pings
+#: have no answer yet, and whether the other side has acknowledged all.
 PINGER = """
-import fcntl, socket, struct, sys, termios, time
-from cluster.node.protocol import Ping
-from cluster.node.wire import frame
-there = socket.create_connection((sys.argv[1], 7420), 3)
-def ping(seconds):
-    there.sendall(frame(Ping()))
-    there.settimeout(seconds)
-    try:
-        answer = there.recv(4096)
-    except TimeoutError:
-        answer = b""
-    unacknowledged = struct.unpack("i", fcntl.ioctl(there, termios.TIOCOUTQ, b"    "))[0]
-    print("answered" if answer else "silence", "unacknowledged" if unacknowledged else "acknowledged", flush=True)
-ping(2)
+import fcntl, select, socket, struct, sys, termios
+there, owed = socket.create_connection(sys.argv[1:]), 0
 for line in sys.stdin:
-    ping(float(line))
+    if line.strip() == "ping":
+        owed += there.send(b"ping")
+    while select.select([there], [], [], 0.5 if owed else 0)[0]:
+        owed -= len(there.recv(4096) or sys.exit("the connection was closed"))
+    unacknowledged = struct.unpack("i", fcntl.ioctl(there, termios.TIOCOUTQ, b"    "))[0]
+    print(owed // len(b"ping"), "unanswered,", "unacknowledged" if unacknowledged else "acknowledged", flush=True)
 """
 
 
@@ -106,30 +110,37 @@ class Pinger:
     @staticmethod
     @contextlib.asynccontextmanager
     async def open(place: DockerPlace, source: str, target: str) -> AsyncIterator[Pinger]:
-        agent = containers(place.run, AGENT_ROLE)[source]
-        host = place._node(target).network.inner.host
-        process = await asyncio.create_subprocess_exec(
-            *("docker", "exec", "-i", str(agent.id), "python3", "-c", PINGER, host),
-            stdin=asyncio.subprocess.PIPE,
-            stdout=asyncio.subprocess.PIPE,
-        )
+        async def python(node: str, *words: str) -> asyncio.subprocess.Process:
+            agent = containers(place.run, AGENT_ROLE)[node]
+            command = ("docker", "exec", "-i", str(agent.id), "python3", "-c", *words)
+            return await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE)
+
+        echo = await python(target, ECHO)
+        port = (await echo.stdout.readline()).decode().strip()
+        process = await python(source, PINGER, place._node(target).network.inner.host, port)
         pinger = Pinger(process)
         try:
-            assert await pinger.says() == "answered acknowledged"
+            await pinger.says("ping")
+            await pinger.until("0 unanswered, acknowledged")
             yield pinger
         finally:
-            assert process.stdin is not None
-            process.stdin.close()
-            await process.wait()
+            await place.set_cuts([])  # the echo ends when it hears the pinger hang up
+            for one in (process, echo):
+                one.stdin.close()
+                await asyncio.wait_for(one.wait(), PATIENCE_S)
 
-    async def says(self) -> str:
-        assert self._process.stdout is not None
-        return (await asyncio.wait_for(self._process.stdout.readline(), PATIENCE_S)).decode().strip()
-
-    async def ping(self, seconds: float) -> str:
+    async def says(self, told: str = "look") -> str:
         assert self._process.stdin is not None
-        self._process.stdin.write(f"{seconds}\n".encode())
-        return await self.says()
+        assert self._process.stdout is not None
+        self._process.stdin.write(f"{told}\n".encode())
+        said = await asyncio.wait_for(self._process.stdout.readline(), PATIENCE_S)
+        assert said, "it has ended"
+        return said.decode().strip()
+
+    async def until(self, expected: str) -> None:
+        deadline = time.monotonic() + PATIENCE_S
+        while (said := await self.says()) != expected:
+            assert time.monotonic() < deadline, said
 
 
 # ---- what is made
@@ -317,14 +328,15 @@ async def test_one_way_cuts_let_the_other_way_flow(place: DockerPlace) -> None:
 async def _one_way(place: DockerPlace) -> None:
     async with Pinger.open(place, "n1", "n2") as pinger:
         await place.set_cuts([Link("n2", "n1")])
-        assert await pinger.ping(0.5) == "silence acknowledged", "n2 got the ping, and its answer is lost"
+        await pinger.says("ping")
+        await pinger.until("1 unanswered, acknowledged")  # n2 got the ping, and its answer is lost
         await place.set_cuts([Link("n1", "n2")])
-        assert (await pinger.ping(2)).startswith("answered"), "what n2 had answered before comes now"
-        assert await pinger.ping(0.5) == "silence unacknowledged", "n2 does not get it"
+        await pinger.until("0 unanswered, acknowledged")  # what n2 had answered before comes now
+        assert await pinger.says("ping") == "1 unanswered, unacknowledged", "n2 does not get it"
         await place.set_cuts([Link("n1", "n2"), Link("n2", "n1")])
-        assert await pinger.ping(0.5) == "silence unacknowledged"
+        assert await pinger.says("ping") == "2 unanswered, unacknowledged"
         await place.set_cuts([])
-        assert await pinger.ping(10) == "answered acknowledged", "TCP sends again what was lost"
+        await pinger.until("0 unanswered, acknowledged")  # TCP sends again what was lost
 
 
 async def test_a_cut_that_is_not_renewed_ends(place: DockerPlace, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -392,8 +392,8 @@ async def test_hosts_are_known_as_ssh_knows_them(lab: Lab, tmp_path: Path) -> No
     signs = f"@cert-authority * {authority.get_name()} {authority.get_base64()}\n"
     shown = " ".join(lab.run(0, "cat /etc/ssh/ssh_host_ed25519_key.pub").split()[:2])
     make = "ssh-keygen -q -t rsa -N '' -f /etc/ssh/ssh_host_rsa_key && cat /etc/ssh/ssh_host_rsa_key.pub"
-    other = " ".join(lab.run(0, f"{make}; kill -HUP $(cat /run/sshd.pid)").split()[:2])
-    lab.await_sshd(0)
+    other = " ".join(lab.run(0, make).split()[:2])
+    lab.reload_sshd(0)
     for names, key in (("[*]:2222", shown), ("*,!lab", other)):
         host.known_hosts.write_text(f"{signs}{names} {key}\n")
         knowing = Connection(host)
