@@ -62,7 +62,7 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
 
 def _covered(results: Results, name: str, needed: int | None) -> str:
     found = results.coverage.get(name, 0)
-    words = f"{name.replace('_', ' ')} {found:,}" + (f" of {needed:,}" if needed is not None else "")
+    words = f"{name.replace('_', ' ')} {found:,}" + (f" (needs {needed:,})" if needed is not None else "")
     return typer.style(words, fg="yellow") if needed and found < needed else words
 
 
@@ -78,7 +78,7 @@ def _settled(results: Results) -> Iterator[str]:
 def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
     result = results.claims[claim]
     if not result.findings:
-        numbers = ", ".join(f"{name.replace('_', ' ')} {value:,}" for name, value in result.numbers.items())
+        numbers = ", ".join(f"{_in_words(claim, name)} {value:,}" for name, value in result.numbers.items())
         return [dim(line) for line in _wrapped(numbers, room)]
     lines = [
         line
@@ -89,6 +89,12 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
     # Only the first violations are findings; all are counted.
     more = max(len(result.findings), int(result.numbers.get("violations", 0))) - len(result.findings[:FINDINGS_MAX])
     return [*lines, dim(f"and {more:,} more")] if more > 0 else lines
+
+
+def _in_words(claim: str, number: str) -> str:
+    """What is lost where no guard is breaks no claim; beside `valid` that needs saying."""
+    words = number.replace("_", " ")
+    return words.replace("lost updates", "updates lost unguarded") if claim == "resource" else words
 
 
 def _wrapped(text: str, room: int) -> list[str]:

@@ -415,7 +415,7 @@ def test_the_run_of_a_system_that_is_not_here_can_be_checked(good: Path, tmp_pat
     result = fencepost("check", tmp_path)
     assert result.returncode == 0, result
     assert "whether tokens of nowhere_at_all:Locks increase over all keys is not known here" in result.stdout
-    assert "kills 1 of 1" in result.stdout
+    assert "kills 1 (needs 1)" in result.stdout
     assert "warning" not in fencepost("check", tmp_path, "--tokens-span-keys").stdout
     (tmp_path / "versions.json").write_text('{"system": {"tokens_span_keys": true}}')
     assert "warning" not in fencepost("check", tmp_path).stdout
