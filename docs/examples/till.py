@@ -45,13 +45,13 @@ class FileLock:
         file.write(f"{os.getpid()} {until}")
 
 
-def serve(number, path):
+def serve(number, path, once):
     till = fencepost.watch(FileLock(path), key="till", lease_s=LEASE_S)
     chance = random.Random(number)
     for customer in range(20):
         time.sleep(chance.uniform(0.001, 0.01))
         till.acquire()
-        slow = number == 0 and customer == 5
+        slow = customer == 5 and once.acquire(block=False)  # the first to get there, so the others have work left
         time.sleep(1 if slow else chance.uniform(0.001, 0.01))
         with contextlib.suppress(TimeoutError):
             till.release()
@@ -62,7 +62,8 @@ if __name__ == "__main__":
         path = f"{folder}/till"
         with open(path, "w") as file:
             file.write("0 0")
-        tills = [multiprocessing.Process(target=serve, args=(n, path)) for n in range(4)]
+        once = multiprocessing.Lock()
+        tills = [multiprocessing.Process(target=serve, args=(n, path, once)) for n in range(4)]
         for one in tills:
             one.start()
         for one in tills:

@@ -18,6 +18,7 @@ SETTINGS = """
 testpaths = ["scenarios", "tests"]
 fencepost_scenarios = ["scenarios/*.yaml"]
 fencepost_store = "build/runs"
+asyncio_default_fixture_loop_scope = "function"
 """
 
 CALM = """
@@ -132,7 +133,7 @@ def test_choosing(project: pytest.Pytester) -> None:
 
 
 def test_other_peoples_yaml_is_let_be(project: pytest.Pytester) -> None:
-    project.makepyprojecttoml("[tool.pytest.ini_options]\n")
+    project.makepyprojecttoml(SETTINGS.replace('fencepost_scenarios = ["scenarios/*.yaml"]', ""))
     (project.path / "tests" / "test_data.yaml").write_text("a: b\n")
     assert collected(project) == []
     assert collected(project, "--fencepost-scenarios", "scenarios/c*.yaml") == ["scenarios/calm.yaml::calm"]

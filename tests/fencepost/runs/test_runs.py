@@ -136,10 +136,9 @@ def test_the_first_signal_ends_the_load_and_analyses_what_there_is(
 
 
 def test_the_second_signal_leaves_at_once(tmp_path: Path, long_run: subprocess.Popen[str]) -> None:
-    log = tmp_path / "store" / "latest" / "harness.log"
-    long_run.send_signal(signal.SIGINT)
-    until(lambda: "SIGINT: the load ends" in log.read_text(), "the first has come")
-    long_run.send_signal(signal.SIGINT)
+    # It stands still meanwhile, or it might be done before the second. Two of one kind would count as one then.
+    for number in (signal.SIGSTOP, signal.SIGINT, signal.SIGTERM, signal.SIGCONT):
+        long_run.send_signal(number)
     code, stdout, _ = finish(long_run)
     assert code == 255
     assert json.loads(stdout)["claims"] == {}, "nothing was analysed"
