@@ -98,12 +98,27 @@ def test_nothing_turns_a_reports_lines_around(tmp_path):
     assert "\\u202egnp.exe" in page
 
 
+#: Its analysis lasts until it is interrupted; a real one may be over before a second signal comes.
+SLOW_TO_CHECK = """
+import os, time
+import checker
+from fencepost.cli import main
+
+def read(*_):
+    os.write(2, b"checking\\n")
+    while True:
+        time.sleep(0.05)
+
+checker.read = read
+main()
+"""
+
+
 def test_a_second_interrupt_has_the_code_of_the_first(tmp_path):
     """Also when it comes while the process is about to end."""
     (tmp_path / "long.yaml").write_text(SHORT.replace("1s", "600s").replace("sim", "local"))
-    command = "from fencepost.cli import main; main()"
     process = subprocess.Popen(
-        [sys.executable, "-c", command, "run", str(tmp_path / "long.yaml"), "--store", str(tmp_path / "s")],
+        [sys.executable, "-c", SLOW_TO_CHECK, "run", str(tmp_path / "long.yaml"), "--store", str(tmp_path / "s")],
         stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
     )  # fmt: skip
     history = tmp_path / "s" / "latest" / "history.jsonl"
@@ -111,6 +126,7 @@ def test_a_second_interrupt_has_the_code_of_the_first(tmp_path):
     assert process.poll() is None
     process.send_signal(signal.SIGINT)
     assert "SIGINT" in process.stderr.readline() + process.stderr.readline()
+    assert "checking\n" in process.stderr
     process.send_signal(signal.SIGINT)
     assert process.wait(timeout=PATIENCE_S) == 255
 

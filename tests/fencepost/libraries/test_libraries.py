@@ -9,6 +9,7 @@ import pytest
 
 from fencepost.scenario import ScenarioError, adapters, load
 from tests.fencepost.typed_apart import fencepost
+from tests.patience import STRETCHES
 
 FIELD = adapters.SHIPPED.parent
 
@@ -122,7 +123,11 @@ def test_a_mistake_in_an_adapter_is_named(tmp_path: Path, library: str, adapter:
 
 
 def test_two_holders_are_found_on_a_healthy_server_and_the_control_is_valid(tmp_path: Path) -> None:
-    broken = fencepost("run", FIELD / "sherlock-expire-none.yaml", "--json", cwd=tmp_path)
+    for stretch in STRETCHES:
+        limit = ("--time-limit", f"{3 * stretch}s")
+        broken = fencepost("run", FIELD / "sherlock-expire-none.yaml", *limit, "--json", cwd=tmp_path)
+        if broken.returncode != 0 or json.loads(broken.stdout)["operations"]["ok"] > 30:
+            break
     assert broken.returncode == 1, broken.stderr
     assert json.loads(broken.stdout)["claims"]["mutual-exclusion"]["verdict"] == "invalid"
     fine = fencepost("run", FIELD / "sherlock-expire-none-control.yaml", "--json", cwd=tmp_path)

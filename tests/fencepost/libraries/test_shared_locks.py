@@ -38,7 +38,7 @@ def test_too_many_holders_are_found_and_no_more(library, kind, violated, tmp_pat
         results = json.loads(ran.stdout)
         found = [name for name, claim in results["claims"].items() if claim["verdict"] == "invalid"]
         assert found in ([], violated), ran.stderr
-        if results["operations"]["ok"] > 10:
+        if results["operations"]["ok"] > 30:  # the first few grants may come one by one, while clients connect
             break
     assert found == violated, ran.stderr
     assert results["operations"]["ok"] > 10

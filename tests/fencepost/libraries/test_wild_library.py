@@ -6,7 +6,7 @@ from pathlib import Path
 import psutil
 
 from tests.fencepost.typed_apart import fencepost
-from tests.patience import STRETCHES
+from tests.patience import STRETCHES, until
 
 ADAPTER = Path(__file__).with_name("wild_library.py")
 SCENARIO = """
@@ -29,7 +29,8 @@ def test_a_wild_library_harms_neither_the_run_nor_the_machine(tmp_path):
         if not unseen:
             break
     assert not unseen
-    assert not [one for one in psutil.process_iter() if str(tmp_path) in marks(one)]
+    # What was killed is there until it has had a processor once more.
+    until(lambda: not any(str(tmp_path) in marks(one) for one in psutil.process_iter()), "no process is left")
 
 
 def marks(process):

@@ -96,6 +96,7 @@ def killed(tmp_path: Path) -> Iterator[Path]:
         assert code == 254
         assert f"its harness is alive (process {process.pid}) and heals what it does by itself" in stderr
         assert left(run) == ["6 containers and 2 networks"]
+        assert blocked(run) == ["n1", "n2"]  # now: a cut outlives its harness by a few seconds only
         for reaper in psutil.Process(process.pid).children():
             reaper.kill()
         process.kill()
@@ -134,7 +135,6 @@ def blocked(run: str) -> list[str]:
 
 def test_heal_undoes_what_a_killed_harness_left(killed: Path, tmp_path: Path) -> None:
     run = run_of(killed)
-    assert blocked(run) == ["n1", "n2"]
     until(lambda: not blocked(run), "the cut ends by itself")
     code, stdout, stderr = finish(start("heal", "--json", cwd=tmp_path))
     assert code == 0, stderr

@@ -18,6 +18,7 @@ import yaml
 
 from checker.history import HistoryWriter
 from cluster import places
+from cluster.places import leftovers
 from cluster.places.base import CutsClients, Place, usable
 from cluster.places.processes import vdso
 from cluster.readiness import await_ready
@@ -229,6 +230,9 @@ def killed_in_the_middle(tmp_path: Path, place: str, more: str, nodes: int, faul
             return done["injected"] == len(faults)
 
         until(in_effect, f"{len(faults)} faults in effect", LONG_S)
+        process.kill()
+        if place == "local":  # or `heal` may be there before the reaper
+            until(lambda: all(one.folder != latest.resolve() for one in leftovers.find()[0]), "the reaper has done")
     finally:
         process.kill()
         process.communicate()

@@ -75,7 +75,7 @@ def test_plots_begin_at_the_violation_and_zoom(browser, address):
     window = page.locator("#window")
     near = window.inner_text()
     page.click("[data-zoom=all]")
-    assert window.inner_text() != near
+    until(lambda: window.inner_text() != near, "the whole run")  # drawn with the next frame
     page.click("[data-zoom=in]")
     until(lambda: not window.inner_text().startswith("0"), "a part of the run")
     page.context.close()

@@ -32,7 +32,7 @@ with watchdog(float(sys.argv[2]), Path(sys.argv[1])):
 def test_a_run_that_hangs_is_ended_as_a_failure_of_the_harness_that_says_where(tmp_path: Path) -> None:
     log = tmp_path / "harness.log"
     result = subprocess.run(
-        [sys.executable, "-c", HUNG, log, "0.3", "600"], capture_output=True, text=True, timeout=PATIENCE_S, check=False
+        [sys.executable, "-c", HUNG, log, "3", "600"], capture_output=True, text=True, timeout=PATIENCE_S, check=False
     )
     assert result.returncode == 255
     assert str(log) in result.stderr

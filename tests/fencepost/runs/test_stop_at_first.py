@@ -14,6 +14,7 @@ from checker.live.online import Alarm, Monitor
 from fencepost import cli, commands
 from fencepost.runs import watching
 from tests.checker import script
+from tests.patience import PATIENCE_S
 
 SCENARIO = """\
 name: watched
@@ -105,7 +106,8 @@ def test_elsewhere_a_process_of_its_own_watches(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "1 acquire a\n1 ok 1\n2 acquire a\n2 fail held"])
-def test_one_that_finds_nothing_ends_with_the_run(tmp_path: Path, text: str) -> None:
+def test_one_that_finds_nothing_ends_with_the_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> None:
+    monkeypatch.setattr(watching, "END_BUDGET_S", PATIENCE_S)  # here it has to start within that, too
     path = tmp_path / "history.jsonl"
 
     async def run() -> None:

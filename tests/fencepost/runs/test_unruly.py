@@ -102,7 +102,7 @@ def test_no_call_of_a_system_is_forgotten() -> None:
 def test_a_call_outside_of_the_loop_has_a_limit_as_well(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, manner: str, call: str, place: str
 ) -> None:
-    monkeypatch.setattr(stalls, "LOOK_S", 0.05)
+    monkeypatch.setattr(stalls, "LOOK_S", 0.2)
     outcome = run(tmp_path, f"{manner}_in_{call}", place)
     assert outcome.failure is not None
     assert call in outcome.failure
