@@ -23,6 +23,9 @@ from cluster.places.networks.choice import PROXIES
 from fencepost.runs.interrupts import SIGNALS
 from fencepost.scenario import Scenario
 
+#: A signal that another thread takes does not wake this one, which has to pass it on.
+LOOK_S = 0.2
+
 T = TypeVar("T")
 
 logger = logging.getLogger(__name__)
@@ -39,17 +42,25 @@ def run(work: Callable[[], T]) -> T:
     ours, theirs = multiprocessing.Pipe(duplex=False)
     for stream in (sys.stdout, sys.stderr):
         stream.flush()  # else both would print what waits there
-    before = {number: signal.getsignal(number) for number in SIGNALS}
-    signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)  # until it is clear whose they are
+    # Until it is clear whose they are, signals wait: in the kernel, or here where another thread has taken them.
+    early: list[int] = []
+    before = {number: signal.signal(number, lambda number, _: early.append(number)) for number in SIGNALS}
+    signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
     caller = os.getpid()
     child = os.fork()
     if child == 0:
+        for number, handler in before.items():
+            signal.signal(number, handler)
         _work(theirs, work, caller)
     theirs.close()
     for number in SIGNALS:
         signal.signal(number, lambda number, _: os.kill(child, number))
+    for waiting in early:
+        os.kill(child, waiting)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
     try:
+        while not ours.poll(LOOK_S):
+            pass
         result, problem = ours.recv()
     except EOFError:
         result, problem = None, PlaceError("the run's process ended before the run did")
@@ -72,9 +83,9 @@ def _work(pipe: Connection, work: Callable[[], Any], caller: int) -> NoReturn:
         except OSError as problem:
             logger.warning("no rights to make hosts: %s", problem)  # the run says which network it has, and why
         namespaces.end_with(caller)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
         said: tuple[Any, BaseException | None]
         try:
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
             said = work(), None
         except BaseException as problem:
             problem.add_note(traceback.format_exc())

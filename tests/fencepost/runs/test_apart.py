@@ -20,10 +20,7 @@ def wait():
     os.kill(os.getppid(), signal.SIGINT)  # as a terminal or a CI server would
     threading.Event().wait()
 
-# The thread inherits this, so that it takes no signal that is held back during the fork.
-signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
 threading.Thread(target=threading.Event().wait, daemon=True).start()  # with which nobody can take the rights himself
-signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGINT})
 print("rights", rights.held(), apart.run(rights.held), rights.held())
 for work in (fail, wait, lambda: os._exit(7)):
     try:
