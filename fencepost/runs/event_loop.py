@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import signal
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -62,6 +63,42 @@ def run(work: Coroutine[Any, Any, T], new_loop: Callable[[], asyncio.AbstractEve
         finally:
             asyncio.set_event_loop(None)
             loop.close()
+
+
+def run_until_interrupted(
+    work: Callable[[], Coroutine[Any, Any, None]], new_loop: Callable[[], asyncio.AbstractEventLoop] | None = None
+) -> None:
+    """As `run`, but Ctrl-C cancels the work and is raised when that has ended; only a second one is raised at once.
+
+    Raised wherever it comes, it leaves coroutines half done, of which Python complains with tracebacks.
+    """
+    in_main = threading.current_thread() is threading.main_thread()
+    if not in_main or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
+        run(work(), new_loop)
+        return
+    task: asyncio.Task[Any] | None = None
+    interrupted = False
+
+    def interrupt(*_: object) -> None:
+        nonlocal interrupted
+        interrupted = True
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        if task is not None and not task.done():
+            task.get_loop().call_soon_threadsafe(task.cancel)
+
+    async def begin() -> None:
+        nonlocal task
+        task = asyncio.current_task()
+        if not interrupted:
+            await work()
+
+    signal.signal(signal.SIGINT, interrupt)
+    try:
+        run(begin(), new_loop)
+    finally:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        if interrupted:
+            raise KeyboardInterrupt from None
 
 
 async def _end() -> None:

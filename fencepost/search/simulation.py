@@ -69,7 +69,7 @@ def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
         if note_edges and isinstance(place, SimPlace):
             place.note_edges()
         try:
-            event_loop.run(run.run(), places.loop_factory(scenario.place))
+            event_loop.run_until_interrupted(run.run, places.loop_factory(scenario.place))
         except budgets.Failure as problem:
             return Simulated(scenario, events, None, run.resolved, str(problem))
         except Exception as problem:

@@ -114,8 +114,7 @@ main()
 """
 
 
-def test_a_second_interrupt_has_the_code_of_the_first(tmp_path):
-    """Also when it comes while the process is about to end."""
+def test_a_second_interrupt_ends_the_analysis(tmp_path):
     (tmp_path / "long.yaml").write_text(SHORT.replace("1s", "600s").replace("sim", "local"))
     process = subprocess.Popen(
         [sys.executable, "-c", SLOW_TO_CHECK, "run", str(tmp_path / "long.yaml"), "--store", str(tmp_path / "s")],
