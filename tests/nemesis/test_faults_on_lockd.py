@@ -51,7 +51,9 @@ async def test_faults_of_clocks(tmp_path: Path) -> None:
         await one_after_the_other(arena, specs)
 
 
-async def test_faults_of_disks(tmp_path: Path) -> None:
+async def test_faults_of_disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The kill waits so long for a sync to be held: in full, where a node is left with nothing to write.
+    monkeypatch.setattr("nemesis.faults.disks.STRAGGLER_BUDGET_S", 5.0)
     async with under_load(tmp_path, Capability.BREAK_DISKS) as arena:
         await one_after_the_other(
             arena,

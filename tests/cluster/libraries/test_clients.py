@@ -56,6 +56,13 @@ async def connect(clients: LibraryClients, timeout: float = 60) -> LibraryClient
             await asyncio.sleep(0.05)
 
 
+def ended(process: psutil.Process) -> bool:
+    try:
+        return not process.is_running() or process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
+
+
 async def test_an_exception_is_an_unknown_outcome_and_the_process_goes_on(clients: LibraryClients) -> None:
     client = await connect(clients)
     process = clients.process("client-0")
@@ -146,7 +153,7 @@ async def test_nothing_is_left_of_what_the_library_started(
     assert (await client.acquire("behaves", 1000, 0)).type == "ok"
     left = psutil.Process(int((tmp_path / file).read_text()))
     await clients.close()
-    assert not left.is_running() or left.status() == psutil.STATUS_ZOMBIE
+    await eventually(lambda: ended(left), "what was killed has ended")
 
 
 async def test_a_stopped_client_stands_still_with_all_its_threads(clients: LibraryClients, tmp_path: Path) -> None:
@@ -156,6 +163,9 @@ async def test_a_stopped_client_stands_still_with_all_its_threads(clients: Libra
     await eventually(lambda: count.exists() and count.read_text() != "", "a thread that counts")
     process.stand_still()
     await eventually(lambda: process.state() is ProcessState.PAUSED, "a stopped process")
+    # That is the state of its main thread. Another one first ends the write that it is in.
+    threads = [psutil.Process(thread.id) for thread in psutil.Process(process.pid).threads()]
+    await eventually(lambda: all(one.status() == psutil.STATUS_STOPPED for one in threads), "stopped threads")
     before = count.read_text()
     call = asyncio.create_task(client.acquire("behaves", 1000, 0))
     await asyncio.sleep(0.2)
@@ -166,10 +176,10 @@ async def test_a_stopped_client_stands_still_with_all_its_threads(clients: Libra
 
 
 async def test_the_time_that_a_client_stands_still_is_none_of_its_calls(clients: LibraryClients) -> None:
-    client = await connect(clients, timeout=1)
+    client = await connect(clients, timeout=4)
     process = clients.process("client-0")
     process.stand_still()
     call = asyncio.create_task(client.acquire("behaves", 1000, 0))
-    await asyncio.sleep(1.5)
+    await asyncio.sleep(4.5)
     process.go_on()
     assert (await call).type == "ok"

@@ -129,8 +129,12 @@ async def test_members_and_leadership_from_the_command_line(three: RealCluster) 
     async with asyncio.timeout(PATIENCE_S):
         while await three.leader() != "n4":
             await asyncio.sleep(0.02)
+    await three.serving("n1")  # it has heard of the new leader, and that has committed an entry of its term
     removed = await asyncio.to_thread(lockd, "members", "remove", "n4", node=port)
     assert (removed.returncode, removed.stdout) == (0, "n4 is no member any more\n")
+    async with asyncio.timeout(PATIENCE_S):
+        while await three.leader() == "n4":  # it serves until its next heartbeat
+            await asyncio.sleep(0.02)
     assert await (await three.serving("n2")).inspect("a") == Reply("ok", token=1)
     wrong = await asyncio.to_thread(lockd, "members", "add", "n5", node=port)
     assert wrong.returncode == 254
@@ -184,6 +188,8 @@ async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: 
 
 async def test_a_node_whose_log_is_gone_votes_for_nobody_and_joins_again(three: RealCluster) -> None:
     """Two of three have granted a token; with the one that has forgotten it and the third it would come again."""
+    for node in three.ports:  # two of them serve before the third has a log
+        await three.serving(node)
     client = await three.serving("n1")
     assert await client.acquire("a", HOUR_MS) == Reply("ok", token=1)
     for node in three.ports:

@@ -69,6 +69,14 @@ def gone(pid: int) -> bool:
         return True
 
 
+def command(process: psutil.Process) -> str:
+    """Empty for one that has ended, as a child of an earlier test may have."""
+    try:
+        return " ".join(process.cmdline())
+    except psutil.NoSuchProcess:
+        return ""
+
+
 async def relays(place: LocalPlace, source: str, target: str) -> bool:
     return await ask(place.address(source), f"relay {target}", PATIENCE_S) == "pong"
 
@@ -225,7 +233,7 @@ async def test_a_node_whose_start_was_interrupted_is_there_once(place: LocalPlac
         await asyncio.wait({starting})
     await place.start_node("n1")
     await until_answers(place, "n1")
-    alive = [one for one in psutil.Process().children(recursive=True) if home in " ".join(one.cmdline())]
+    alive = [one for one in psutil.Process().children(recursive=True) if home in command(one)]
     assert [one.pid for one in alive] == [pid(place, "n1")]
 
 

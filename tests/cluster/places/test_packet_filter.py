@@ -81,8 +81,8 @@ def test_two_runs_on_one_machine_have_rules_of_their_own(kind: type[Nft | Iptabl
 
 
 def test_nft_lets_go_by_itself() -> None:
-    steps = [*Nft().install(), *Nft().replace(BLOCKED, 0.5)]
-    before, after = in_namespace(steps, "nft list ruleset", "sleep 1; nft list ruleset")
+    steps = [*Nft().install(), *Nft().replace(BLOCKED, 5)]
+    before, after = in_namespace(steps, "nft list ruleset", "sleep 5.5; nft list ruleset")
     assert "192.0.2.1" in before
     assert "elements" not in after
 

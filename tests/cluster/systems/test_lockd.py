@@ -159,7 +159,9 @@ def test_nodes_that_others_can_reach_share_a_secret_of_the_run(tmp_path: Path) -
 
 async def test_a_system_may_wrap_a_lockd_for_each_call(tmp_path: Path, place: LocalPlace) -> None:
     """Whatever network the nodes are on, and so whether they ask for a secret."""
-    assert await Lockd().ready(place.address("n1"), PATIENCE_S)
+    async with asyncio.timeout(PATIENCE_S):
+        while not await Lockd().ready(place.address("n1"), PATIENCE_S):  # between two leaders it is refused
+            await asyncio.sleep(0.02)
     views = [NodeView(f"n{i}", Address("0.0.0.0", 7001), {}, tmp_path) for i in (1, 2)]
     one, other = (Lockd().launch(view).env["LOCKD_SECRET"] for view in views)
     assert one == other

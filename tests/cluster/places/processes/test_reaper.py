@@ -79,7 +79,7 @@ def _harness(folder: Path, network: str) -> Iterator[tuple[subprocess.Popen[str]
         nodes = [psutil.Process(int(pid)) for pid in harness.stdout.readline().split()]
         assert len(nodes) == 3
         assert nodes[1].status() == psutil.STATUS_STOPPED
-        assert [child.name() for child in nodes[2].children()] == ["sleep"]
+        until(lambda: [child.name() for child in nodes[2].children()] == ["sleep"], "the child of n3 runs")
         started = psutil.Process(harness.pid).children(recursive=True)
         assert len(started) > 4
         assert {*nodes, *nodes[2].children()} < set(started)
