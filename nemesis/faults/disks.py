@@ -102,12 +102,11 @@ class Disks(ProcessFaults):
     async def _kill_dirty(self, fault: Fault, node: str, begun: asyncio.Event) -> int:
         """How many bytes it lost: none, when it wrote nothing any more once the killing had `begun`."""
         disks = _abilities(self._place)
-        dirty = await self._dirty(node, begun)
-        begun.set()
-        if dirty:
+        if await self._dirty(node, begun):
             # A kill takes its time, longer than a sync where an engine does it.
             await disks.break_disk(node, DiskMode.HELD)
             await self._dirty(node, begun)
+        begun.set()
         self._holds.take(node, fault)
         await self._place.kill_node(node)
         return (await disks.disk_report(node)).unsynced_bytes

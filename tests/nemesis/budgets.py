@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from cluster.places.processes import vdso
 from fencepost.runs import budgets, service
 from nemesis import moments, nemesis, targets
 from nemesis.faults import clients, clocks, damage, disks, links, membership, probes, transfers
@@ -21,6 +22,7 @@ EVIDENCE_S = PATIENCE_S / 3
 
 def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
     for owner, name, value in (
+        (vdso, "STOP_BUDGET_S", ANSWER_S),
         (budgets, "START_BUDGET_S", PATIENCE_S),
         (service, "READY_BUDGET_S", PATIENCE_S),
         (nemesis, "STEP_BUDGET_S", PATIENCE_S),

@@ -19,7 +19,6 @@ from tests.cluster.standin import Standin
 from tests.cluster.writer import Writer, lines
 from tests.needed import needs
 from tests.nemesis.arena import Arena, fault, open_arena
-from tests.nemesis.budgets import EVIDENCE_S
 from tests.patience import PATIENCE_S
 
 pytestmark = pytest.mark.usefixtures("long_budgets")
@@ -30,9 +29,7 @@ mounts = needs(mount.unsupported())
 
 
 @pytest.fixture
-async def arena(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Arena]:
-    # The kill waits so long for a sync to be held; a node that needs no other always comes to one.
-    monkeypatch.setattr("nemesis.faults.disks.STRAGGLER_BUDGET_S", EVIDENCE_S)
+async def arena(tmp_path: Path) -> AsyncIterator[Arena]:
     arena = await open_arena(tmp_path, ("n1",), Writer(), {Capability.BREAK_DISKS})
     yield arena
     await arena.place.close()

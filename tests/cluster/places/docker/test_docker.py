@@ -468,7 +468,7 @@ async def test_a_process_that_is_started_again_has_the_true_time(equipped: Docke
 async def test_disks_stall_and_work_again(equipped: DockerPlace) -> None:
     for node in equipped.nodes:
         await equipped.break_disk(node, DiskMode.STALL)
-    client = await equipped.system.connect(equipped.client_address("n1"), 1)
+    client = await equipped.system.connect(equipped.client_address("n1"), 4)
     assert (await client.acquire("stalled", 1000, 0)).type != "ok"
     async with asyncio.timeout(PATIENCE_S):
         while not any([(await equipped.disk_report(node)).hits for node in equipped.nodes]):

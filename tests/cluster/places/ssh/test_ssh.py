@@ -248,7 +248,7 @@ async def test_clocks_are_turned(place: SshPlace, clock: Clock) -> None:
 async def test_disks_stall_and_work_again(place: SshPlace) -> None:
     for node in NODES:
         await place.break_disk(node, DiskMode.STALL)
-    client = await place.system.connect(place.client_address("n1"), 1)
+    client = await place.system.connect(place.client_address("n1"), 4)
     assert (await client.acquire("stalled", 1000, 0)).type != "ok"
     async with asyncio.timeout(PATIENCE_S):
         while not any([(await place.disk_report(node)).hits for node in NODES]):
