@@ -66,7 +66,10 @@ def test_a_run_is_laid_out_listed_collected_and_cleared(shell: str, tmp_path: Pa
     assert modules == f"{folder}/f00d/compiled:{folder}/f00d/some.whl"
     assert Path(f"{folder}/f00d/some.whl").read_bytes() == wheel.read_bytes()
     assert [path.name for path in Path(f"{folder}/f00d/compiled").iterdir()] == ["quick"]
-    assert remote.runs(folder) == [{"processes": 0, "node": "n1", "run": "f00d"}]
+    # Runs are also found by their processes, and this machine sees those of other tests' hosts.
+    assert [run for run in remote.runs(folder) if run["run"] == "f00d"] == [
+        {"processes": 0, "node": "n1", "run": "f00d"}
+    ]
     Path(f"{folder}/f00d/node/data/file").write_bytes(bytes(range(256)))
     remote.collect(f"{folder}/f00d/node", tmp_path / "here")
     assert (tmp_path / "here" / "data" / "file").read_bytes() == bytes(range(256))
