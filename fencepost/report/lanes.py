@@ -8,7 +8,7 @@ A lock without tokens has the numbers of its handles instead, which say who is w
 
 A bar is red when a finding names its token, when the token was granted twice, or when another grant was made while
 it was in force (as the claim `mutual-exclusion` has it: counted from the *invocation*, shortened by the declared clock
-error, and ended by any release that may have taken effect), and so is the bar of that other one.
+error, and ended by any release that may have reached the lock), and so is the bar of that other one.
 """
 
 from __future__ import annotations
@@ -150,9 +150,9 @@ def _release(grant: Grant, call: Call, end: int) -> None:
     at = end if call.completion is None else call.completion.time
     if call.ending is Ending.OK:
         grant.end = min(grant.end, at)
-    if call.ending is not Ending.FAIL:
-        grant.in_force_until = min(grant.in_force_until, call.invoke.time)
     error = call.completion.error if call.completion is not None else None
+    if call.ending is not Ending.FAIL or error == "not-held":  # as `checker.lock.grants` has it
+        grant.in_force_until = min(grant.in_force_until, call.invoke.time)
     grant.released = call.ending.name.lower() + (f": {error}" if error else "")
     grant.believed = max(grant.end, call.invoke.time)
 

@@ -144,7 +144,8 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
     cited = {operation["index"] for operation in finding.get("operations") or ()}
     cited |= _origins(finding, calls)
     last = max((event.time for event in events), default=0)
-    endless = bool((finding.get("data") or {}).get("endless"))
+    data = finding.get("data") or {}
+    endless = bool(data.get("endless"))
     grants = grants_of(calls, last, clock_error, endless=endless)
     scene = _Scene(
         finding.get("key"),
@@ -157,8 +158,8 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
     if scene.own_words:  # what counts is how long they went on
         for grant in scene.grants.values():
             grant.in_force_until = grant.believed
-    if endless:
-        _end_as_found(scene, finding["data"])
+    if endless or (claim == "mutual-exclusion" and {"operations", "in_force_until_s"} <= data.keys()):
+        _end_as_found(scene, data)
     both = _both(list(scene.grants.values())) if claim in _AT_ONCE else None
     _operations(scene, finding, both)
     cause = _cause(claim, scene, both, calls, grants)
@@ -215,7 +216,7 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
 
 
 def _end_as_found(scene: _Scene, data: Mapping[str, Any]) -> None:
-    """A lock without a lease can end with its client or with a server, which the finding knows."""
+    """A grant can end with its client, with a server, or with the word that it is lost, which the finding knows."""
     first, until_s = scene.grants.get(data["operations"][-2]), data["in_force_until_s"]
     if first is not None and until_s is not None and (until := round(until_s * 1e9)) < first.in_force_until - 1_000:
         first.in_force_until, first.released = until, ""
@@ -289,6 +290,8 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         given_back = scene.own_words or whole is None or earlier.in_force_until < whole
         client = f"Client {earlier.process}"
         over = f"{client} gives {earlier.key} back" if given_back else f"{client}'s lease is over"
+        if given_back and not (scene.own_words or earlier.released):
+            over = f"{client} no longer counts on {earlier.key}"
         scene.tell(both[1], over, ".", END_OF_FIRST)
 
 

@@ -128,6 +128,25 @@ def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up(takes
     assert steps[2].more == ", until 9.000 s."
 
 
+@pytest.mark.parametrize(
+    ("f", "ending", "error", "last"),
+    [
+        ("release", "ok", None, "Client 3 gives k1 back"),
+        ("release", "info", "timeout", "Client 3 gives k1 back"),
+        ("release", "fail", "not-held", "Client 3 gives k1 back"),
+        ("release", "fail", "unavailable", "Client 3's lease is over"),
+        ("renew", "fail", "not-held", "Client 3 no longer counts on k1"),
+    ],
+)
+def test_story_and_finding_agree_however_the_first_grant_ends(f, ending, error, last):
+    script = two_holders()
+    script.call(9_300, 5, 3, f, {"token": 41}, ending, key="k1", error=error)
+    _, finding = story.chosen(checker.check(script.events(), ("mutual-exclusion",)).to_dict())
+    tale = told(script)
+    assert tale.headline.endswith(f"for {finding['data']['early_s']:.3f} s")
+    assert tale.steps[-1].what == last
+
+
 def test_who_got_the_lock_first_is_drawn_first():
     """Although the other one had asked before."""
     script = Script()
