@@ -34,7 +34,7 @@ def _print_version(context: typer.Context, value: bool) -> None:
 
 def _common(
     _: Annotated[
-        bool, typer.Option("--version", callback=_print_version, is_eager=True, help="Print the version.")
+        bool, typer.Option("--version", "-V", callback=_print_version, is_eager=True, help="Print the version.")
     ] = False,
 ) -> None:
     pass
@@ -71,6 +71,13 @@ class Program(typer.Typer):
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         return self.command_line()(*args, **kwargs)
 
+    def names(self) -> set[str]:
+        """Of all commands and their options, without dashes in front."""
+        plain = copy(self)
+        plain.defaults = None
+        commands = _Commands(plain)
+        return {*commands, *(name for command in commands.values() for name in _options(command))}
+
     def command_line(self) -> TyperGroup:
         """All of it, as typer makes it."""
         bare = copy(self)
@@ -79,6 +86,12 @@ class Program(typer.Typer):
         assert isinstance(group, TyperGroup)
         group.commands = _Commands(self)  # type: ignore[assignment]  # which nobody changes
         return group
+
+
+def _options(command: Command) -> dict[str, str]:
+    """Parameters, by the names that they have on the command line."""
+    options = [one for one in command.params if one.param_type_name == "option"]
+    return {max(one.opts, key=len).removeprefix("--"): str(one.name) for one in options}
 
 
 class _Commands(Mapping[str, Command]):
@@ -111,12 +124,8 @@ class _Commands(Mapping[str, Command]):
                 made = group.commands[name]
             assert isinstance(made, Command)
             if self._program.defaults is not None and isinstance(made, TyperCommand):
-                options = {
-                    max(one.opts, key=len).removeprefix("--"): str(one.name)
-                    for one in made.params
-                    if one.param_type_name == "option"
-                }
-                made.context_settings = {**made.context_settings, "default_map": self._program.defaults(name, options)}
+                defaults = self._program.defaults(name, _options(made))
+                made.context_settings = {**made.context_settings, "default_map": defaults}
             self._made[name] = made
         return self._made[name]
 
@@ -144,6 +153,11 @@ class _Commands(Mapping[str, Command]):
 
 
 class _Group(TyperGroup):
+    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
+        if args[:1] in (["help"], ["version"]):  # as with git and docker
+            args = [*args[1:], f"--{args[0]}"]
+        return super().parse_args(ctx, args)
+
     def invoke(self, ctx: typer.Context) -> Any:  # type: ignore[override]
         try:
             return super().invoke(ctx)

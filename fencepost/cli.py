@@ -48,10 +48,10 @@ def main() -> NoReturn:
         code = 255
     except Exception as problem:  # while what explains a failure was loaded
         code = 255
-        with contextlib.suppress(OSError):
-            sys.stderr.write(
-                f"fencepost: {start.intruder() or f'the harness failed: {type(problem).__name__}: {problem}'}\n"
-            )
+        with contextlib.suppress(Exception):  # whatever else is broken, the code stays
+            message = start.intruder() or f"the harness failed: {type(problem).__name__}: {problem}"
+            sys.stderr.write(f"fencepost: {message}\n")
+            _as_json(message, code)
     _end_in_time(code)
     sys.exit(code)
 
@@ -93,7 +93,8 @@ def _exit_code(app: Callable[[], object]) -> int:
         if left.code == 130:
             return _complain("interrupted", Exit.HARNESS)
         if left.code == 2:  # said already
-            return _as_json(str(left.__context__ or "wrong arguments"), Exit.BAD_INPUT)
+            said = getattr(left.__context__, "format_message", lambda: "wrong arguments")  # with the option's name
+            return _as_json(said(), Exit.BAD_INPUT)
         if left.code == 1:
             return _complain("stopped, since nobody reads what it prints", Exit.HARNESS)
         return {0: Exit.VALID, None: Exit.VALID}.get(left.code, Exit.HARNESS)  # type: ignore[arg-type]
@@ -104,7 +105,7 @@ def _exit_code(app: Callable[[], object]) -> int:
     return Exit.VALID
 
 
-def _explain(problem: Exception) -> Exit:
+def _explain(problem: Exception) -> int:
     """Whose fault it is, and what to say."""
     from checker import HistoryError, OptionsError
     from cluster.places.base import PlaceError
@@ -139,9 +140,11 @@ def _complain(message: str, code: Exit) -> Exit:
     return code
 
 
-def _as_json(message: str, code: Exit) -> Exit:
+def _as_json(message: str, code: int) -> int:
     """Who reads JSON on standard output gets a document also where nothing came of the command."""
-    if "--json" in sys.argv:
+    from fencepost import defaults
+
+    if "--json" in sys.argv or defaults.asks_for_json(sys.argv[1:]):
         import json
 
         print(json.dumps({"error": message, "exit_code": int(code)}, indent=2))

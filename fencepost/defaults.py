@@ -8,6 +8,8 @@ of one command before what is said of all.
 from __future__ import annotations
 
 import os
+import warnings
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -25,16 +27,36 @@ def of(command: str, options: dict[str, str]) -> dict[str, Any]:
         raise UserError(f"{FILE}: {command}: found {own!r}; expected a table [{command}] of its options")
     if strangers := [name for name in own if name.replace("_", "-") not in options]:
         raise UserError(f"{FILE}: [{command}]: found {', '.join(strangers)}; expected some of {', '.join(options)}")
-    found: dict[str, Any] = {}
-    for option, parameter in options.items():
-        name = option.replace("-", "_")
-        variables = (f"{PREFIX}{command.upper().replace('-', '_')}_{name.upper()}", f"{PREFIX}{name.upper()}")
-        values = [os.environ.get(variable) for variable in variables]
-        values += [table.get(option, table.get(name)) for table in (own, said)]
-        value = next((value for value in values if value is not None and not isinstance(value, dict)), None)
-        if value is not None:
-            found[parameter] = value
-    return found
+    found = {parameter: _value(command, option, said) for option, parameter in options.items()}
+    return {parameter: value for parameter, value in found.items() if value is not None}
+
+
+def warn_of_typos(names: Collection[str], all_names: Callable[[], Collection[str]]) -> None:
+    """At the top of the file: what is nearly one of a command's `names`, and no other command's. To know those takes
+    longer than a short command does, so it is asked last."""
+    for name in _file():
+        if (option := name.replace("_", "-")) not in names:
+            import difflib
+
+            if (close := difflib.get_close_matches(option, names, 1, 0.65)) and option not in all_names():
+                warnings.warn(f"{FILE}: nothing is called {name}; did you mean {close[0]}?", stacklevel=1)
+
+
+def asks_for_json(words: Sequence[str]) -> bool:
+    """For a command line that has failed, maybe because of the file."""
+    try:
+        said = _file()
+    except UserError:
+        said = {}
+    return str(_value(words[0] if words else "", "json", said)).lower() in ("1", "true", "t", "yes", "y", "on")
+
+
+def _value(command: str, option: str, said: dict[str, Any]) -> Any:
+    name = option.replace("-", "_")
+    variables = (f"{PREFIX}{command.upper().replace('-', '_')}_{name.upper()}", f"{PREFIX}{name.upper()}")
+    values = [os.environ.get(variable) for variable in variables]
+    values += [table.get(option, table.get(name)) for table in (said.get(command), said) if isinstance(table, dict)]
+    return next((value for value in values if value is not None and not isinstance(value, dict)), None)
 
 
 def _file() -> dict[str, Any]:

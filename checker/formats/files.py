@@ -44,6 +44,9 @@ _WIDE = {
 #: Around what was copied from a page or a chat.
 _FENCE = b"```"
 
+#: How a line of JSON begins that a spreadsheet has saved.
+_IN_A_CELL = b'"{""'
+
 #: Bytes that are copied at a time.
 PIECE_BYTES = 1 << 20
 
@@ -70,7 +73,8 @@ def plain(path: Path) -> Iterator[Path]:
 
 @contextmanager
 def plain_text(path: Path) -> Iterator[Path]:
-    """As `plain`, and without what editors do to a text: code pages, line ends of old Macs, the end of a DOS file."""
+    """As `plain`, and without what editors do to a text: code pages, line ends of old Macs, the end of a DOS file,
+    the quotes of a spreadsheet."""
     with plain(path) as file:
         mended = _mended(file, _name(path))
         with nullcontext(file) if mended is None else _copied(lambda copy: copy.write(mended), _name(path)) as place:
@@ -90,6 +94,8 @@ def _mended(file: Path, name: str) -> bytes | None:
     except OSError:
         return None
     data = (found if b"\n" in found else found.replace(b"\r", b"\n")).removesuffix(b"\x1a")
+    if data.removeprefix(codecs.BOM_UTF8).lstrip().startswith(_IN_A_CELL):
+        data = b"\n".join(map(_out_of_its_cell, data.removeprefix(codecs.BOM_UTF8).split(b"\n")))
     try:
         codecs.getincrementaldecoder("utf-8")().decode(data)  # its writer may have been killed within a letter
     except UnicodeDecodeError:
@@ -98,6 +104,11 @@ def _mended(file: Path, name: str) -> bytes | None:
         if (text := code_pages.decoded(data, name)) is not None:
             data = text.encode()
     return None if data == found else data
+
+
+def _out_of_its_cell(line: bytes) -> bytes:
+    cell = line.rstrip(b",;\t\r")  # empty cells beside it
+    return cell[1:-1].replace(b'""', b'"') if cell.startswith(_IN_A_CELL) and cell.endswith(b'"') else cell
 
 
 @contextmanager

@@ -53,6 +53,7 @@ MODULES = {
 def _defaults(command: str, options: dict[str, str]) -> dict[str, Any]:
     from fencepost import defaults
 
+    defaults.warn_of_typos([command, *options], app.names)
     return defaults.of(command, options)
 
 

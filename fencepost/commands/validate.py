@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from fencepost.commands.app import EPILOG, JsonOption, app, print_json
-from fencepost.exits import Exit, Finished
+from fencepost.exits import Exit, Finished, UserError
 
 if TYPE_CHECKING:
     from fencepost.scenario import Scenario
@@ -33,6 +33,8 @@ def validate(
             document = {"file": str(file), "problems": [], **_found(shipped.find(file))}
         except ScenarioError as problem:
             document = {"file": str(file), "problems": [str(one) for one in problem.problems]}
+        except UserError as problem:
+            document = {"file": str(file), "problems": [str(problem)]}
         told.append(document)
         if not as_json:
             lines = document["problems"] or [f"{file}: good", *_lines(document)]

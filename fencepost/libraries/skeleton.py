@@ -46,11 +46,13 @@ def scenario(name: str, folder: Path) -> Skeleton:
     """A scenario of lockd, and the schema by which editors complete it. Raises UserError."""
     from fencepost.scenario import schema
 
+    name = re.sub(r"(?<=.)\.ya?ml$", "", name)
     text = (TEMPLATES / "scenario.yaml.txt").read_text(encoding="utf-8").replace("NAME", json.dumps(name))
     written = _write(folder, name, {f"{folder_name(name)}.yaml": text})
     (folder / schema.FILE).write_text(json.dumps(schema.schema(), indent=1), encoding="utf-8")
     file = str(written.files[0])
-    return Skeleton(written.files, (invocation.command(["validate", file]), invocation.command(["run", file])))
+    files = (*written.files, folder / schema.FILE)
+    return Skeleton(files, (invocation.command(["validate", file]), invocation.command(["run", file])))
 
 
 def _module(name: str) -> str:

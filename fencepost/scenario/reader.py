@@ -32,7 +32,17 @@ from fencepost.scenario.rules import complaints
 from fencepost.scenario.shorter import in_less_time
 from fencepost.scenario.values import COUNT_MAX, SEED_MAX
 from fencepost.scenario.workload import LIBRARY_STAND_IN, STAND_IN, WORKLOAD_FIELDS, read_workload
-from fencepost.scenario.yaml_file import Document, Item, Problem, ScenarioError, Wrong, choice, one_of, open_yaml
+from fencepost.scenario.yaml_file import (
+    Document,
+    Item,
+    Problem,
+    ScenarioError,
+    Wrong,
+    choice,
+    folded,
+    one_of,
+    open_yaml,
+)
 from fencepost.store.run_folder import RunFolder
 from workloads import kinds
 from workloads.spec import WorkloadSpec
@@ -166,7 +176,7 @@ def override(
         scenario = in_less_time(scenario, time_limit_ns)
     changed = replace(
         scenario,
-        place=scenario.place if place is None else place,
+        place=scenario.place if place is None else folded(place, places.names()) or place,
         hosts=scenario.hosts if hosts is None else os.path.abspath(hosts),
         network=scenario.network if network is None else network,
         seed=scenario.seed if seed is None else seed,

@@ -36,6 +36,8 @@ def resolve(path: Path) -> Path:
 def find(path: Path) -> Path:
     """As `resolve`, for what a user has typed. Raises UserError where a name is nobody's."""
     found = resolve(path)
+    if not found.exists() and path.stem in _named(*FOLDERS):  # as the manual has it, which speaks of a checkout
+        raise UserError(f"{path}: found no such file; the shipped one goes by its name alone, {path.stem}")
     if found.exists() or not _may_be_name(path):
         return found
     close = difflib.get_close_matches(path.name, _named(*FOLDERS), n=1)

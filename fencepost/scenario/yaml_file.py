@@ -136,6 +136,8 @@ class Item:
                 self.document.lines[path] = line  # as if it were not there
             elif name not in allowed:
                 remedy = choice(name, allowed)
+                if self.node.flow_style and value_node.tag == _NULL:
+                    remedy = "name: value. In braces a comma ends a value: decimals are written 1.5s, lists [n1, n2]"
                 self.document.problems.append(Problem(self.document.file, line, path, "an unknown field", remedy))
             elif name in items:
                 remedy = "each field once"

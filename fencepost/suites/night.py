@@ -86,7 +86,7 @@ def _one_after_another(
         rest = (
             f", {_minutes(spent_s() / (job.number - 1) * len(plan.left))} to go" if job.number > 1 and plan.left else ""
         )
-        console.rule(f"{job.number} of {max(plan.size, job.number)}: {job.entry.file}{rest}", style="dim")
+        console.rule(f"{job.number} of {max(plan.size, job.number)}: {job.entry.file.stem}{rest}", style="dim")
         entry, interrupted = run_entry(job.entry, lambda one: runner.run(one.load(), store, console))
         ended(job, entry)
         if interrupted:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import csv
 import json
 import os
 import socket
@@ -125,3 +126,41 @@ def test_lockd_answers_in_json_also_without_a_node(tmp_path: Path) -> None:
 def test_the_version_is_told_behind_any_command(words: list[str]) -> None:
     result = fencepost(*words, "--version")
     assert (result.returncode, result.stdout) == (0, fencepost("--version").stdout)
+
+
+@pytest.mark.parametrize(
+    ("typed", "meant"), [("help", "--help"), ("help run", "run --help"), ("version", "--version"), ("-V", "--version")]
+)
+def test_help_and_version_are_asked_for_as_elsewhere(typed: str, meant: str) -> None:
+    result = fencepost(*typed.split())
+    assert (result.returncode, result.stdout) == (0, fencepost(*meant.split()).stdout)
+
+
+def test_a_typo_in_the_project_file_is_told_and_another_commands_option_is_none(folder: Path) -> None:
+    (folder / "fencepost.toml").write_text('plcae = "sim"\nseeds = "1..3"\n[runs]\n')
+    result = ran("fencepost", "run", "s.yaml", "-q", "--place", "SIM", cwd=folder, path=[ROOT])
+    assert result.returncode == 0
+    assert result.stderr == "fencepost: warning: fencepost.toml: nothing is called plcae; did you mean place?\n"
+
+
+def test_json_by_default_is_also_for_mistakes(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("FENCEPOST_JSON", "1")
+    assert "--seed" in json.loads(fencepost("run", "s.yaml", "--seed", "x", cwd=folder).stdout)["error"]
+
+
+def test_every_file_is_validated_whatever_is_wrong_with_the_others(folder: Path) -> None:
+    (folder / "comma.yaml").write_text(TINY.replace("lease: 500ms", "lease: 1,5s"))
+    assert fencepost("new", "scenario", "a.yaml", cwd=folder).returncode == 0
+    result = fencepost("validate", "nope", "workloads/scenarios/demo.yaml", "comma.yaml", "a.yaml", cwd=folder)
+    assert result.returncode == 254
+    for words in ("nope: neither a file", "by its name alone, demo", "a comma ends a value", "a.yaml: good"):
+        assert words in result.stdout
+
+
+@pytest.mark.parametrize(("encoding", "delimiter"), [("utf-8-sig", ","), ("cp1252", ";"), ("utf-16", "\t")])
+def test_a_history_that_a_spreadsheet_has_saved_is_the_same(tmp_path: Path, encoding: str, delimiter: str) -> None:
+    original, saved = ROOT / "docs" / "examples" / "history.jsonl", tmp_path / "history.csv"
+    with saved.open("w", encoding=encoding, newline="") as file:
+        csv.writer(file, delimiter=delimiter).writerows([line, ""] for line in original.read_text().splitlines())
+    result = fencepost("explain", saved)
+    assert (result.returncode, result.stdout) == (1, fencepost("explain", original).stdout)
