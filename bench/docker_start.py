@@ -10,8 +10,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from cluster.errors import PlaceError
 from cluster.places import node_names
-from cluster.places.base import PlaceError
 from cluster.places.docker.place import DockerPlace
 from cluster.readiness import await_ready
 from cluster.systems.lockd import Lockd

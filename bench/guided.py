@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 from cluster.mutants import MUTANTS
 from fencepost.scenario import Scenario, load
-from fencepost.search import corpus, turns
+from fencepost.search import corpus, scenario_schedule
 from fencepost.search.fuzz import Guide, jobs_of, work
 from fencepost.search.kill_matrix import SEED_STRIDE, SUITED
 from fencepost.search.simulation import simulate
@@ -51,8 +51,8 @@ def command() -> None:
     if unknown := set(chosen.mutants) - set(MUTANTS):
         parser.error(f"no mutant {', '.join(sorted(unknown))}; `fencepost mutants list` names them")
     logging.disable(logging.CRITICAL)
-    shipped = turns.shipped()
-    simulate(replace(min(shipped, key=turns.cost), place="sim"))  # what is loaded once is nobody's time
+    shipped = scenario_schedule.shipped()
+    simulate(replace(min(shipped, key=scenario_schedule.cost), place="sim"))  # what is loaded once is nobody's time
     ways: dict[str, list[Search]] = {way: [] for way in WAYS if way in (chosen.only or WAYS)}
     print(f"{'mutant':<28}" + "".join(f"{way + ' s':>12}{'runs':>7}" for way in ways))
     for mutant in chosen.mutants or sorted(set(MUTANTS) - set(SUITED)):
@@ -76,7 +76,7 @@ def search(
     scenarios: Sequence[Scenario], first: int, most_s: float, kept: Iterable[Scenario], *, guided: bool
 ) -> Search:
     """Until their mutant is found, for `most_s` at most."""
-    planned = jobs_of(turns.turns(scenarios, turns.SHIPPED_SHARE, first))
+    planned = jobs_of(scenario_schedule.turns(scenarios, scenario_schedule.SHIPPED_SHARE, first))
     guide = Guide(planned, kept)
     started, runs = time.process_time(), 0
     while time.process_time() - started < most_s:

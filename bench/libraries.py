@@ -21,7 +21,7 @@ from fencepost.scenario import Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.search import libraries
 from fencepost.search.fuzz import Ran
-from fencepost.suites import releases
+from fencepost.suites import latest_releases
 
 #: Beside the first class of each file: other ways in which programs use a library.
 USES = ("etcd3:With", "etcd3gw:With", "postgresql-advisory:Pooled", "sherlock:WithoutExpiry")
@@ -86,7 +86,7 @@ def search() -> int:
 
     with tempfile.TemporaryDirectory() as folder:
         entries = [entry(name, Path(folder)) for name in chosen.adapters or names()]
-        scenarios = [one.load() for one in releases.with_newest(entries, _say)]
+        scenarios = [one.load() for one in latest_releases.with_newest(entries, _say)]
         searched = libraries.Search(scenarios, range(chosen.seeds), keep_going=True, for_s=None)
         tally = searched.run(chosen.jobs, chosen.store, told)
     rows = {str(one.library): row(one, [ran for ran in runs if ran.scenario == one.name]) for one in scenarios}

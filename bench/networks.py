@@ -13,8 +13,8 @@ import tempfile
 import time
 from pathlib import Path
 
+from cluster.errors import PlaceError
 from cluster.places import node_names
-from cluster.places.base import PlaceError
 from cluster.places.local import LocalPlace
 from cluster.places.networks import choice
 from cluster.readiness import await_ready

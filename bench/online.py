@@ -22,7 +22,7 @@ from pathlib import Path
 from checker.history import Event, HistoryWriter
 from checker.live.online import Alarm, Monitor
 from cluster.systems.base import LockClient, Outcome
-from fencepost.runs.watching import InProcessMonitor, SubprocessMonitor
+from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from workloads import kinds
 from workloads.interpreter import Interpreter
 from workloads.spec import WorkloadSpec

@@ -115,7 +115,7 @@ def shrunk(mutant: str, plan: Scenario) -> Row | None:
     shrinker = shrink.Shrinker(None, lambda _: None, BUDGET_S, clock=time.process_time, enough=enough)
     try:
         shrinker.shrink(plan)
-    except shrink.NothingToShrink:
+    except shrink.NothingToShrinkError:
         return None
     assert shrinker.best is not None
     assert shrinker.claim is not None

@@ -39,9 +39,9 @@ class Nothing:
 
 def main() -> None:
     """Runs the measurement where redis-py is, with a server for it."""
-    from cluster.libraries import environment
+    from cluster import venvs
 
-    python = environment.prepare(["redis==8.2.1"], print)
+    python = venvs.prepare(["redis==8.2.1"], print)
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     with tempfile.TemporaryDirectory() as folder:

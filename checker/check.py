@@ -12,7 +12,7 @@ import msgspec
 
 from checker import claims
 from checker.claims import coverage
-from checker.claims.excuses import terms_of
+from checker.claims.exemptions import terms_of
 from checker.explain.narrator import Narrator
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock.grants import Terms
@@ -279,7 +279,7 @@ def _check_columns(
     # Loading numpy takes longer than checking a short history.
     from checker.columns import claims as column_claims
     from checker.columns.reader import read_columns
-    from checker.columns.table import Unsuited
+    from checker.columns.table import UnsupportedHistoryError
     from checker.jobs import usable
 
     with paused_collector():
@@ -287,5 +287,5 @@ def _check_columns(
             jobs = jobs or (usable() if size >= JOBS_BYTES_MIN else 1)
             columns = read_columns(path, jobs)
             return _remarked(column_claims.check(columns, wanted, options, jobs), options)
-        except Unsuited:
+        except UnsupportedHistoryError:
             return None

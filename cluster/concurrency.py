@@ -12,7 +12,7 @@ T = TypeVar("T")
 CANCEL_S_MAX = 1.0
 
 
-class Overdue(TimeoutError):
+class DeadlineError(TimeoutError):
     """What was waited for did not end in time."""
 
 
@@ -41,7 +41,7 @@ async def to_its_end(work: Coroutine[Any, Any, T]) -> T:
 
 
 async def within(work: Awaitable[T], limit_s: float) -> T:
-    """The result of `work`. Raises Overdue when it takes longer.
+    """The result of `work`. Raises DeadlineError when it takes longer.
 
     `asyncio.timeout` cancels the work and then waits for it, for ever where the work swallows the cancellation. Here it
     is left behind. For the same reason a cancellation of the caller always arrives, whatever the work makes of it.
@@ -55,7 +55,7 @@ async def within(work: Awaitable[T], limit_s: float) -> T:
         raise
     if not task.done():
         await _end(task)
-        raise Overdue(f"not within {limit_s:g} s")
+        raise DeadlineError(f"not within {limit_s:g} s")
     if task.cancelled():
         raise RuntimeError("it cancelled itself")
     return task.result()

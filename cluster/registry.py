@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 
-class UnknownName(ValueError):
+class UnknownNameError(ValueError):
     """A scenario names something that can't be found; the message says what would do."""
 
 
@@ -55,23 +55,25 @@ def hidden(name: str, folder: Path) -> Path | None:
 
 
 def resolve(what: str, builtin: Mapping[str, str], name: str) -> Any:
-    """The object called `name`: a key of `builtin`, or a `module:attribute` itself. Raises UnknownName."""
+    """The object called `name`: a key of `builtin`, or a `module:attribute` itself. Raises UnknownNameError."""
     path = builtin.get(name, name)
     module_name, colon, attribute = path.partition(":")
     if not (module_name and colon and attribute):
         choice = ", ".join(builtin)
-        raise UnknownName(f"no {what} {name!r}: there are {choice}; one of your own is named package.module:Class")
+        raise UnknownNameError(f"no {what} {name!r}: there are {choice}; one of your own is named package.module:Class")
     try:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as problem:
         if problem.name is None or not f"{module_name}.".startswith(f"{problem.name}."):
-            raise UnknownName(f"{what} {name!r}: module {module_name} needs {problem.name}: {problem}") from problem
+            raise UnknownNameError(
+                f"{what} {name!r}: module {module_name} needs {problem.name}: {problem}"
+            ) from problem
         where = "in the scenario's folder, in the current one, or installed (PYTHONPATH counts)"
-        raise UnknownName(f"{what} {name!r}: there is no module {problem.name}; it has to be {where}") from problem
+        raise UnknownNameError(f"{what} {name!r}: there is no module {problem.name}; it has to be {where}") from problem
     except Exception as problem:  # a user's module may raise anything while it is imported
         why = f"{type(problem).__name__}: {problem}"
-        raise UnknownName(f"{what} {name!r}: module {module_name} can't be imported ({why})") from problem
+        raise UnknownNameError(f"{what} {name!r}: module {module_name} can't be imported ({why})") from problem
     try:
         return getattr(module, attribute)
     except AttributeError:
-        raise UnknownName(f"{what} {name!r}: module {module_name} has no {attribute}") from None
+        raise UnknownNameError(f"{what} {name!r}: module {module_name} has no {attribute}") from None

@@ -7,16 +7,16 @@ from __future__ import annotations
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from fencepost.api import Result, run
     from fencepost.exits import UserError
-    from fencepost.running import Result, run
     from fencepost.watching.lock import watch
 
 __all__ = ["Result", "UserError", "run", "watch"]
 
 _HOMES = {
-    "Result": "fencepost.running",
+    "Result": "fencepost.api",
     "UserError": "fencepost.exits",
-    "run": "fencepost.running",
+    "run": "fencepost.api",
     "watch": "fencepost.watching.lock",
 }
 

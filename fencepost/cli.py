@@ -108,7 +108,7 @@ def _exit_code(app: Callable[[], object]) -> int:
 def _explain(problem: Exception) -> int:
     """Whose fault it is, and what to say."""
     from checker import HistoryError, OptionsError
-    from cluster.places.base import PlaceError
+    from cluster.errors import PlaceError
     from fencepost.exits import Exit, UserError
     from fencepost.scenario.yaml_file import ScenarioError
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from fencepost.running import Result
+    from fencepost.api import Result
 
 #: The mark of every test that runs a scenario.
 MARK = "fencepost"
@@ -131,9 +131,9 @@ def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
         time_limit: str | None = None,
         **workload: Any,
     ) -> Result:
+        from fencepost.api import called
         from fencepost.exits import UserError
         from fencepost.libraries import chaos
-        from fencepost.running import called
 
         path = tmp_path / "scenario.yaml"
         words = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]

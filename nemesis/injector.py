@@ -49,7 +49,7 @@ class FaultInjector(Protocol):
 
 
 @runtime_checkable
-class Patient(Protocol):
+class SupportsLateEvidence(Protocol):
     """An injector whose evidence may be long in coming, and has nothing to do with that of other faults: where it is
     `patient`, their steps needn't wait for its own."""
 
@@ -57,7 +57,7 @@ class Patient(Protocol):
 
 
 @runtime_checkable
-class Foresees(Protocol):
+class NeedsLookahead(Protocol):
     """An injector that has to look at the cluster so long before its fault begins."""
 
     def notice_ns(self, planned: Planned) -> int: ...

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from checker.history import NEMESIS
-from cluster.places.base import Place, SeesNodes
+from cluster.places.base import Place, SupportsNodeInspection
 from cluster.systems.base import NodeStatus, NodeUnreachable
 from nemesis.nemesis import Recorder
 from nemesis.targets import Leader, ask_node
@@ -123,7 +123,7 @@ class Monitor:
 
     async def run(self) -> None:
         async with asyncio.TaskGroup() as group:
-            if isinstance(self._place, SeesNodes):
+            if isinstance(self._place, SupportsNodeInspection):
                 group.create_task(self._look(self._place))
             else:
                 for node in self._place.nodes:
@@ -137,7 +137,7 @@ class Monitor:
     def record_counters(self) -> None:
         self._record(NEMESIS, "info", "counters", value=self.totals())
 
-    async def _look(self, place: SeesNodes) -> None:
+    async def _look(self, place: SupportsNodeInspection) -> None:
         time = asyncio.get_running_loop().time
         while True:
             for node in self._place.nodes:

@@ -5,7 +5,7 @@ Rules.
 1. A fault is in the ledger before it is applied, and in the history as active from `inject` until `healed`.
 2. Steps (one injection with its evidence, one healing with its evidence) come one at a time, so that evidence for one
    fault is not spoilt by the beginning or the end of another. Faults overlap; their steps don't, but for those of a
-   `Patient` injector.
+   `SupportsLateEvidence` injector.
 3. A step that changes the cluster is never interrupted half-way: whoever cancels waits until it is over (each is
    bounded), so what is known to be active is what is active.
 4. However `run` ends - by itself, cancelled, by an error - it heals everything that is active, at once for all faults.
@@ -22,14 +22,15 @@ from dataclasses import dataclass, replace
 from typing import Any, Literal, Protocol
 
 from checker.history import NEMESIS
-from cluster.places.base import Place, PlaceError
+from cluster.errors import PlaceError
+from cluster.places.base import Place
 from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.faults.injectors import built_in
-from nemesis.injector import Fault, FaultInjector, Foresees, Patient, Skipped
+from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsLateEvidence
 from nemesis.ledger import Entry, Ledger
-from nemesis.moments import moment
 from nemesis.schedule import Planned
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Moment
+from nemesis.triggers import moment
 
 #: Undoing all faults takes milliseconds, starting nodes again included; a place that takes longer is stuck.
 HEAL_BUDGET_S = 10.0
@@ -134,7 +135,7 @@ class Nemesis:
 
     async def _perform(self, planned: Planned) -> None:
         injector = self._injectors[planned.spec.fault]
-        if isinstance(injector, Foresees):
+        if isinstance(injector, NeedsLookahead):
             await self._sleep_until(planned.start_ns - injector.notice_ns(planned))
             async with self._step:
                 await self._change(injector.foresee(planned))
@@ -157,7 +158,9 @@ class Nemesis:
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:
         """What a step has to be taken in."""
-        return contextlib.nullcontext() if isinstance(injector, Patient) and injector.patient else self._step
+        return (
+            contextlib.nullcontext() if isinstance(injector, SupportsLateEvidence) and injector.patient else self._step
+        )
 
     async def _heal_one(self, fault: Fault) -> bool:
         async with self._turn(self._injectors[fault.kind]):

@@ -13,10 +13,10 @@ from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from types import MappingProxyType
 
-from cluster.moment import Moment
 from cluster.places.base import Capability, Clock
+from cluster.plurals import counted
 from cluster.systems.base import Feature
-from cluster.words import counted
+from cluster.trigger import Moment
 from nemesis import kinds
 from nemesis.kinds import (
     DISK_RESTORE,

@@ -23,7 +23,7 @@ LEADER_POLL_S = 0.1
 LEADER_TARGETS = frozenset({"leader", "follower"})
 
 
-class NoTarget(Exception):
+class NoTargetError(Exception):
     """There is nobody to hit right now, and why."""
 
 
@@ -41,11 +41,11 @@ def choose(
     draws: random.Random,
 ) -> tuple[str, ...]:
     """The nodes that `target` names. What is drawn is drawn among `candidates`, those that a fault could still change;
-    how many make a minority or a majority is a matter of all `nodes`. Raises NoTarget."""
+    how many make a minority or a majority is a matter of all `nodes`. Raises NoTargetError."""
     if not isinstance(target, str):
         return tuple(target)
     if target in LEADER_TARGETS and leader is None:
-        raise NoTarget("no node leads")
+        raise NoTargetError("no node leads")
     if target == "leader":
         assert leader is not None
         return (leader,)
@@ -55,7 +55,7 @@ def choose(
     sizes = {"minority": minority(len(nodes)), "majority": majority(len(nodes)), "all": len(nodes)}
     drawn = draws.sample(pool, min(sizes.get(target, 1), len(pool)))
     if not drawn:
-        raise NoTarget(f"no node is left for the target {target}")
+        raise NoTargetError(f"no node is left for the target {target}")
     return tuple(node for node in nodes if node in drawn)
 
 

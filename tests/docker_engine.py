@@ -9,8 +9,8 @@ import docker
 import pytest
 from docker.models.containers import Container
 
-from cluster.image import build
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
+from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
 
 

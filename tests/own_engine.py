@@ -17,7 +17,7 @@ import docker
 import psutil
 from docker.errors import DockerException
 
-from cluster.image import build
+from cluster.places.docker import build
 from tests.docker_engine import engine
 from tests.patience import until
 

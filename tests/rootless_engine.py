@@ -14,7 +14,7 @@ import docker
 import psutil
 from docker.errors import DockerException
 
-from cluster.image import build
+from cluster.places.docker import build
 from tests import ordinary_user
 from tests.docker_engine import engine
 from tests.own_engine import START_BUDGET_S, STOP_BUDGET_S

@@ -20,8 +20,8 @@ from docker.models.containers import Container
 from docker.models.networks import Network
 
 from cluster import systems
-from cluster.image import build
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
+from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
 from cluster.places.ssh.hosts import Host
 from cluster.systems.base import packages

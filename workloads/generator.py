@@ -40,7 +40,7 @@ import msgspec
 from checker.history import Event
 
 
-class Fate(StrEnum):
+class CallFault(StrEnum):
     """What befalls a client in its call, after which nobody knows more of it."""
 
     #: It closes its connection `abandon_ms` after it began, answered or not; a release is not even sent.
@@ -58,7 +58,7 @@ class Op(msgspec.Struct, frozen=True):
     key: str | None = None
     value: dict[str, Any] | None = None
     prompt: bool = False
-    fate: Fate | None = None
+    fate: CallFault | None = None
 
 
 class Wait(msgspec.Struct, frozen=True):

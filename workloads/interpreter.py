@@ -43,14 +43,14 @@ from cluster.systems.base import (
     LockClient,
     NodeUnreachable,
     Outcome,
-    Renews,
-    Shares,
+    SupportsLossCheck,
+    SupportsRenewal,
+    SupportsSharedLocks,
     TagsRequests,
-    TellsLoss,
 )
 from cluster.systems.contract import SLACK_S, foreign
 from workloads.dispatch import Dispatcher, Invocation, Recorder, WorkloadError
-from workloads.generator import Fate, Generator, Nothing, Op
+from workloads.generator import CallFault, Generator, Nothing, Op
 
 #: For a node and the number of a thread.
 Connect = Callable[[str, int], Awaitable[LockClient]]
@@ -88,7 +88,7 @@ class _Worker:
 
 
 @runtime_checkable
-class Mortal(Protocol):
+class ProcessBackedClient(Protocol):
     """A client with a process of its own, whose locks may end with it."""
 
     @property
@@ -96,8 +96,9 @@ class Mortal(Protocol):
 
 
 @runtime_checkable
-class Outlives(Protocol):
-    """A `Mortal` client whose process goes on when it is closed, with the locks that it has; unless it is doomed."""
+class SupportsDetach(Protocol):
+    """A `ProcessBackedClient` client whose process goes on when it is closed, with the locks that it has; unless it is
+    doomed."""
 
     def doom(self) -> None: ...
 
@@ -152,7 +153,9 @@ class Interpreter:
         self._inbox = _Inbox()
         self._closing: set[asyncio.Task[None]] = set()
         self._holding: set[int] = set()
-        self._grants: dict[int, list[Op]] = {}  # of clients that are `Mortal`, as the releases that are to come
+        self._grants: dict[
+            int, list[Op]
+        ] = {}  # of clients that are `ProcessBackedClient`, as the releases that are to come
         self._inherited: dict[int, list[Op]] = {}  # of these, what a thread got under an earlier number
         self._kept: list[_Completion] = []  # of frozen threads
         self._stopped = False
@@ -286,11 +289,11 @@ class Interpreter:
             worker.limit.cancel()
             worker.limit = None
         op = self._dispatcher.outstanding[done.thread]
-        mortal = worker.client if isinstance(worker.client, Mortal) else None
+        mortal = worker.client if isinstance(worker.client, ProcessBackedClient) else None
         if mortal is not None and op.f == "acquire" and done.outcome.type == "ok":
             release = Op(done.thread, "release", op.key, {**(done.outcome.value or {})})
             self._grants.setdefault(done.thread, []).append(release)
-        if done.outdated and isinstance(worker.client, Outlives):
+        if done.outdated and isinstance(worker.client, SupportsDetach):
             worker.client.doom()
         ended = done.outcome.type == "info" or done.outdated
         gone = mortal is not None and ended and mortal.gone
@@ -375,7 +378,7 @@ class Interpreter:
                 return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), rest_ms)
             worker.refused = 0
             worker.tagged = worker.client if isinstance(worker.client, TagsRequests) else None
-        if op.f == "acquire" and isinstance(worker.client, Outlives) and self._inherits(op):
+        if op.f == "acquire" and isinstance(worker.client, SupportsDetach) and self._inherits(op):
             # A library that gives a lock to its own process once more would seem to give it to two.
             return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), REST_MS_MIN, outdated=True)
         if worker.tagged is not None:
@@ -407,16 +410,16 @@ async def _ask(client: LockClient, op: Op) -> Outcome:
         case "acquire":
             acquire = client.acquire
             if value.get(SHARED):
-                if not isinstance(client, Shares):
+                if not isinstance(client, SupportsSharedLocks):
                     return Outcome("fail", error=UNABLE)
                 acquire = client.acquire_shared
             call = foreign("acquire", acquire, key, value["lease_ms"], value["wait_ms"])
             return await (call if "abandon_ms" not in value else _abandon(client, call, value["abandon_ms"]))
         case "release":
             return await foreign("release", client.release, key, _grant(value))
-        case "renew" if isinstance(client, Renews):
+        case "renew" if isinstance(client, SupportsRenewal):
             return await foreign("renew", client.renew, key, _grant(value), value.get("lease_ms"))
-        case "lost" if isinstance(client, TellsLoss):
+        case "lost" if isinstance(client, SupportsLossCheck):
             return await foreign("lost", client.lost, key, _grant(value))
         case "renew" | "lost":
             return Outcome("fail", error=UNABLE)
@@ -433,13 +436,13 @@ def _grant(value: dict[str, Any]) -> int:
 
 async def _befall(client: LockClient, op: Op) -> Outcome:
     """Make the call and let happen what is fated."""
-    if op.fate is Fate.LOSES_REQUEST:
+    if op.fate is CallFault.LOSES_REQUEST:
         return Outcome("info", error="request-lost")
-    if op.fate is Fate.DIES and op.f != "acquire":
+    if op.fate is CallFault.DIES and op.f != "acquire":
         return Outcome("info", error="died")  # its connection is closed as after each call of unknown outcome
     began_s = asyncio.get_running_loop().time()
     outcome = await _ask(client, op)
-    if op.fate is Fate.LOSES_REPLY:
+    if op.fate is CallFault.LOSES_REPLY:
         return Outcome("info", error="reply-lost")
     if outcome.type == "ok":
         after_s = (op.value or {})["abandon_ms"] / 1000

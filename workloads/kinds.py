@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 from functools import partial
 from types import MappingProxyType
 
-from workloads.clients import Behaviour, client
+from workloads.abandoned_locks import Leaves
+from workloads.behaviours import Behaviour, client
 from workloads.combinators import limit, stagger, time_limit
 from workloads.generator import Generator
 from workloads.ghosts import Ghost
 from workloads.guarded_resource import GuardedResource
 from workloads.hedged import Hedged
 from workloads.interpreter import Call
-from workloads.left import Leaves
 from workloads.mixed_leases import LONG_LEASES, MixedLeases
 from workloads.mutex import Mutex
 from workloads.queries import HolderQueries

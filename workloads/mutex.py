@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from checker.history import Event
-from workloads.clients import NS_PER_MS, OBSERVATIONS, Agenda, Step, names, retried
+from workloads.behaviours import NS_PER_MS, OBSERVATIONS, Agenda, Step, names, retried
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 

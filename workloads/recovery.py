@@ -11,10 +11,10 @@ from dataclasses import dataclass
 
 from checker.history import Event
 from cluster.systems.base import UNABLE
-from workloads.clients import NS_PER_MS, OBSERVATIONS, Agenda, Step, client, names, retried
+from workloads.abandoned_locks import FEW
+from workloads.behaviours import NS_PER_MS, OBSERVATIONS, Agenda, Step, client, names, retried
 from workloads.combinators import phases
 from workloads.generator import Generator
-from workloads.left import FEW
 from workloads.mutex import release_again
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

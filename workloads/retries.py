@@ -12,7 +12,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from checker.history import Event
-from workloads.clients import NS_PER_MS, Agenda, retried
+from workloads.behaviours import NS_PER_MS, Agenda, retried
 from workloads.mutex import Mutex
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster.moment import Moment
-from workloads.names import ALIKE, PLAIN, alike
+from cluster.trigger import Moment
+from workloads.key_names import ALIKE, PLAIN, alike
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,8 +16,8 @@ import msgspec
 from msgspec.structs import replace
 
 from checker.history import Event
-from workloads.clients import names
-from workloads.generator import PENDING, Answer, Context, Fate, Generator, Op, Wait, sooner
+from workloads.behaviours import names
+from workloads.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, sooner
 from workloads.spec import Step
 
 #: What a step may do.
@@ -64,9 +64,9 @@ class _Script(msgspec.Struct, frozen=True):
 
     def _op(self, step: Step) -> Op:
         value = self._value(step)
-        fate = None if step.lose is None else Fate(step.lose)
+        fate = None if step.lose is None else CallFault(step.lose)
         if step.do == "die" or "abandon_ms" in (value or {}):
-            fate = Fate.DIES
+            fate = CallFault.DIES
         # Who dies gives its lock up, and nobody knows whether the service ever hears of it.
         return Op(step.client, "release" if step.do == "die" else step.do, step.key, value, fate=fate)
 

@@ -9,7 +9,7 @@ from itertools import accumulate
 from checker.columns import sweep as column_sweep
 from checker.columns.joint import Locks
 from checker.columns.reader import read_columns
-from checker.columns.table import Unsuited
+from checker.columns.table import UnsupportedHistoryError
 from checker.history import OPEN, Operation
 from checker.lock import dense
 from checker.lock import joint as together
@@ -23,7 +23,7 @@ def of_columns(path: str | os.PathLike[str], *, one_order: bool) -> dict[str, Wi
     """Of a history that fits. None where columns are not up to it."""
     try:
         columns = read_columns(path)
-    except Unsuited:
+    except UnsupportedHistoryError:
         return None
     locks = {key: column_sweep.Lock(columns, rows) for key, rows in columns.by_key.items()}
     if one_order and len(locks) > 1:

@@ -23,7 +23,7 @@ from checker.verifier import Certificate, Promises, Proof, Settled, Split, Witne
 from checker.verifier.cycles import Step
 
 
-class NoProof(ValueError):
+class NoProofError(ValueError):
     """The claim can be checked, but there is no proof of its verdict: why."""
 
 
@@ -64,7 +64,7 @@ def certify(path: str | os.PathLike[str], results: Results, options: Options) ->
     for claim, result in results.claims.items():
         try:
             proofs[claim] = _proof(case, claim, result)
-        except NoProof as why:
+        except NoProofError as why:
             unproved[claim] = str(why)
     certificate = Certificate(
         format=verifier.FORMAT,
@@ -99,15 +99,15 @@ def write(path: str | os.PathLike[str], certificate: Certificate) -> None:
 
 def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     if claim in UNPROVABLE:
-        raise NoProof(UNPROVABLE[claim])
+        raise NoProofError(UNPROVABLE[claim])
     if result.verdict is Verdict.UNKNOWN:
-        raise NoProof("the verdict is unknown")
+        raise NoProofError("the verdict is unknown")
     if result.verdict is Verdict.NOT_PROMISED:
-        raise NoProof("the lock does not promise it")
+        raise NoProofError("the lock does not promise it")
     if result.verdict is Verdict.NOT_JUDGED:
-        raise NoProof("the history has nothing that it is about")
+        raise NoProofError("the history has nothing that it is about")
     if claim == mutual_exclusion.CLAIM and not _has_tokens(case):
-        raise NoProof("only locks with tokens, whose leases end by themselves, have proofs of it")
+        raise NoProofError("only locks with tokens, whose leases end by themselves, have proofs of it")
     if result.verdict is Verdict.VALID:
         return Proof("valid", witnesses=_WITNESSES[claim](case) if claim in _WITNESSES else {})
     finding = next(finding for finding in result.findings if finding.verdict is Verdict.INVALID)
@@ -138,7 +138,7 @@ def _held(case: _Case) -> dict[str, Witness]:
     spans = case.options.tokens_span_keys
     if case.options.tokens_dense:
         if spans and len(case.judged.by_key) > 1:
-            raise NoProof("whether tokens can have left no gaps over all keys is not decided, only counted")
+            raise NoProofError("whether tokens can have left no gaps over all keys is not decided, only counted")
         return {key: witnesses.without_gaps(operations) for key, operations in case.judged.by_key.items()}
     found = None if settles(case.options) else witnesses.of_columns(case.path, one_order=spans)
     return found or witnesses.of_keys(case.judged.by_key, one_order=spans)
@@ -151,7 +151,7 @@ def _lasting(case: _Case) -> dict[str, Witness]:
     for key, operations in case.judged.by_key.items():
         held = witnesses.lasting(key, operations, times, case.options.clock_error)
         if held is None:
-            raise NoProof(f"no lock at all fits key {key!r}, so nobody knows when its leases were over")
+            raise NoProofError(f"no lock at all fits key {key!r}, so nobody knows when its leases were over")
         found[key] = held
     return found
 

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker.claims.calm import Calm
+from checker.claims.fault_windows import Calm
 from checker.claims.holders import Holders
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation

@@ -27,7 +27,7 @@ from heapq import heapreplace
 from itertools import zip_longest
 from typing import NamedTuple
 
-from checker.claims.calm import SETTLE_NS, Calm
+from checker.claims.fault_windows import SETTLE_NS, Calm
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
 from checker.lock.grants import uses

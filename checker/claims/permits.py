@@ -11,7 +11,7 @@ from checker.explain.narrator import Narrator
 from checker.history import History
 from checker.lock.any_order import in_any_order
 from checker.lock.grants import Terms, by_time
-from checker.lock.rooms import Permits, Room
+from checker.lock.sharing_policies import Permits, SharingPolicy
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult
 
@@ -23,7 +23,7 @@ def check(history: History, narrator: Narrator, timeline: Timeline, terms: Terms
 
 
 def judge(
-    claim: str, history: History, narrator: Narrator, timeline: Timeline, terms: Terms, room: Room
+    claim: str, history: History, narrator: Narrator, timeline: Timeline, terms: Terms, room: SharingPolicy
 ) -> ClaimResult:
     """Whether there was room for all grants of each key."""
     tally = Tally(narrator, timeline, terms, claim)

@@ -6,7 +6,7 @@ from checker.claims.permits import judge
 from checker.explain.narrator import Narrator
 from checker.history import History
 from checker.lock.grants import Terms
-from checker.lock.rooms import ReadersAndWriters
+from checker.lock.sharing_policies import ReadersAndWriters
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult
 

@@ -8,7 +8,7 @@ client that stood still for a moment, or whose machine was too busy, may be late
 
 from __future__ import annotations
 
-from checker.claims.calm import Calm, by_process
+from checker.claims.fault_windows import Calm, by_process
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History
 from checker.timeline import NANOSECONDS, Timeline

@@ -30,7 +30,7 @@ from checker.columns.table import (
     Columns,
     Ints,
     Mask,
-    Unsuited,
+    UnsupportedHistoryError,
 )
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.jobs import in_processes
@@ -198,7 +198,7 @@ def check_resource(columns: Columns, narrator: Narrator) -> ClaimResult:
         clear = partial(_nothing_stale_or_strange, accepted=accepted)
         for _, of_key in suspects(columns, clear):
             if _are_strange(columns, of_key) is True:
-                raise Unsuited("guarded writes with tokens of nobody")
+                raise UnsupportedHistoryError("guarded writes with tokens of nobody")
             shown = of_key[accepted[of_key]]
             unguarded = shown[columns.unguarded[shown]]
             lost += sum(int(columns.f[late] == WRITE) for _, late in _stale(columns, unguarded))

@@ -7,7 +7,18 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from checker.columns.table import ANY, TOO_LARGE, Columns, Piece, Sink, Source, Unsuited, demand, paired, take
+from checker.columns.table import (
+    ANY,
+    TOO_LARGE,
+    Columns,
+    Piece,
+    Sink,
+    Source,
+    UnsupportedHistoryError,
+    demand,
+    paired,
+    take,
+)
 from checker.events import Event
 from checker.history import BOM, UNREADABLE, cut_warning
 from checker.jobs import in_processes
@@ -20,18 +31,19 @@ PIECE_BYTES = 1 << 18
 
 
 def read_columns(path: str | os.PathLike[str], jobs: int = 1) -> Columns:
-    """Read a history file, in `jobs` processes. Raises Unsuited for all that is not a plain, well-formed history."""
+    """Read a history file, in `jobs` processes. Raises UnsupportedHistoryError for all that is not a plain, well-formed
+    history."""
     try:
         ranges = _ranges(Path(path), jobs)
         parts = in_processes(_read_part, [(Path(path), *where) for where in ranges], jobs)
     except OSError as problem:
-        raise Unsuited(str(problem)) from None
+        raise UnsupportedHistoryError(str(problem)) from None
     whole, *more = parts
     for part in more:
         demand(part.first == whole.first + whole.count or not part.count, "positions are not dense")
         whole.append(part)
     if not whole.count:
-        raise Unsuited("empty")
+        raise UnsupportedHistoryError("empty")
     demand(whole.first == 0, "positions are not dense")
     return paired(whole.sink, whole.others, whole.count, whole.warnings, Source(Path(path), tuple(whole.pieces)))
 
@@ -57,7 +69,7 @@ class _Part:
 
 
 def _read_part(path: Path, start: int, end: int) -> _Part:
-    """The lines that begin from `start` on and before `end`. Raises Unsuited."""
+    """The lines that begin from `start` on and before `end`. Raises UnsupportedHistoryError."""
     part = _Part()
     try:
         for offset, data in _pieces(path, start, end):
@@ -73,9 +85,9 @@ def _read_part(path: Path, start: int, end: int) -> _Part:
             part.pieces.append(Piece(offset, len(data), first))
             part.count += take(data, first, part.sink, part.others)
     except OverflowError:
-        raise Unsuited(TOO_LARGE) from None
+        raise UnsupportedHistoryError(TOO_LARGE) from None
     except (*UNREADABLE, OSError) as problem:
-        raise Unsuited(str(problem)) from None
+        raise UnsupportedHistoryError(str(problem)) from None
     return part
 
 

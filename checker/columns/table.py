@@ -5,8 +5,9 @@ are decoded again from the file for the handful of operations that a finding cit
 as in `checker.operations`, done on whole columns.
 
 Only well-formed histories get here. Whatever is odd, be it ill-formed or merely unusual (a token beyond 64 bits), makes
-reading (`checker.columns.reader`) raise `Unsuited`; the caller then reads the file the plain way, which knows what is
-wrong and says where. Two readers that both explained mistakes would sooner or later explain them differently.
+reading (`checker.columns.reader`) raise `UnsupportedHistoryError`; the caller then reads the file the plain way, which
+knows what is wrong and says where. Two readers that both explained mistakes would sooner or later explain them
+differently.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ class _Leases(dict[Any, int]):
 
     def __missing__(self, lease_ms: float) -> int:
         if not 0 <= lease_ms <= LEASE_MS_MAX:
-            raise Unsuited("lease_ms")
+            raise UnsupportedHistoryError("lease_ms")
         self[lease_ms] = lease_ns = round(lease_ms * NANOSECONDS_PER_MS)
         return lease_ns
 
@@ -89,7 +90,7 @@ NEWLINE = ord("\n")
 TOO_LARGE = "a token, time or process in it is beyond 64 bits; the largest is 2^63 - 1, 9223372036854775807"
 
 
-class Unsuited(Exception):
+class UnsupportedHistoryError(Exception):
     """The history is not one that columns can hold; the plain reader decides what it is."""
 
 
@@ -276,7 +277,7 @@ def take(data: bytes, first: int, sink: Sink, others: list[Event]) -> int:
         lines = [_client_line(line, others) for line in data.removesuffix(b"\n").split(b"\n")]
         mixed = True
     if len(lines) != count:
-        raise Unsuited("an empty line")
+        raise UnsupportedHistoryError("an empty line")
     due = np.arange(first, first + count)
     if mixed:
         due = due[[line is not None for line in lines]]
@@ -405,7 +406,7 @@ def _ints(column: array[int]) -> Ints:
 
 def demand(holds: bool, problem: str) -> None:
     if not holds:
-        raise Unsuited(problem)
+        raise UnsupportedHistoryError(problem)
 
 
 def _check_order(index: Ints, time: Ints, others: list[Event]) -> None:

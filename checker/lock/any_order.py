@@ -4,10 +4,10 @@ Without tokens, two grants whose answers crossed may have been given in either o
 when its client hears of it can't have come before one that was heard of earlier, if the two exclude each other. So
 nearly all come in the order of their answers. Only a waiter whose lease was over before it heard of it may have come
 *early*: before some that were answered earlier. The pass keeps, for each set of those that came early, the ways to have
-let all of them in, by the moments at which there is room again (`checker.lock.rooms`); each grant begins as early as it
-can, since it is over earlier then. There is mostly one such set, the empty one, and one way. In general the question is
-one of scheduling jobs with release times and deadlines, which is NP-hard, so there is a limit to the ways that are
-tried.
+let all of them in, by the moments at which there is room again (`checker.lock.sharing_policies`); each grant begins as
+early as it can, since it is over earlier then. There is mostly one such set, the empty one, and one way. In general the
+question is one of scheduling jobs with release times and deadlines, which is NP-hard, so there is a limit to the ways
+that are tried.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.lock.holds import Clash, Hold, Moment, Undecided
-from checker.lock.rooms import ALONE, Places, Room, no_later
+from checker.lock.sharing_policies import ALONE, Places, SharingPolicy, no_later
 
 #: How many ways are looked at before the answer is that nobody knows.
 WAYS_MAX = 200_000
@@ -24,7 +24,7 @@ WAYS_MAX = 200_000
 Ways = dict[frozenset[int], list[Places]]
 
 
-def in_any_order(holds: Sequence[Hold], room: Room = ALONE) -> list[Clash] | Undecided:
+def in_any_order(holds: Sequence[Hold], room: SharingPolicy = ALONE) -> list[Clash] | Undecided:
     """The contradictions among grants of which only the times are known."""
     holds = sorted(holds, key=lambda hold: hold.shown)
     early = [place for place, hold in enumerate(holds) if hold.over(hold.asked) < hold.shown]
@@ -35,7 +35,7 @@ def in_any_order(holds: Sequence[Hold], room: Room = ALONE) -> list[Clash] | Und
 class _Search:
     """`holds` in the order in which they were shown; `early` are those that may have come before their turn."""
 
-    def __init__(self, holds: Sequence[Hold], room: Room, early: Sequence[int]) -> None:
+    def __init__(self, holds: Sequence[Hold], room: SharingPolicy, early: Sequence[int]) -> None:
         self._holds = holds
         self._room = room
         self._early = sorted(early, key=lambda place: holds[place].asked)

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 from checker.history import OPEN
 from checker.verifier.counting import BEFORE_ALL, Bounds, Lock, count
-from checker.verifier.cycles import NEVER, Reach, Wrong, words
+from checker.verifier.cycles import NEVER, InvalidEdgeError, Reach, words
 from checker.verifier.document import Split
 
 #: Cases that anybody would want to count.
@@ -29,21 +29,21 @@ class Cases:
         self._left = CASES_MAX
 
     def refute(self, split: Split | None) -> None:
-        """Raises Wrong unless each of the cases is impossible."""
+        """Raises InvalidEdgeError unless each of the cases is impossible."""
         self._refute(split, {}, {})
 
     def _refute(self, split: Split | None, latest: Bounds, earliest: Bounds) -> None:
         if split is None:
             self._left -= 1
             if self._left < 0:
-                raise Wrong(f"more than {CASES_MAX} cases")
+                raise InvalidEdgeError(f"more than {CASES_MAX} cases")
             found = count(self._locks, one_order=self._one_order, latest=latest, earliest=earliest)
             if all(reaches[-1].latest for reaches in found.values()) and not (self._dense and self._short(found)):
-                raise Wrong("one of the cases is possible")
+                raise InvalidEdgeError("one of the cases is possible")
             return
         moment = split.key, split.moment
         if split.key not in self._locks or split.moment not in self._locks[split.key].latest:
-            raise Wrong(f"key {split.key!r} has no {words(split.moment)}")
+            raise InvalidEdgeError(f"key {split.key!r} has no {words(split.moment)}")
         gap = split.gap if split.ns is None else split.gap + split.ns
         self._refute(split.until, {**latest, moment: min(latest.get(moment, OPEN), gap)}, earliest)
         self._refute(split.later, latest, {**earliest, moment: max(earliest.get(moment, BEFORE_ALL), gap + 1)})

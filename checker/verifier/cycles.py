@@ -40,7 +40,7 @@ NEVER: Point = ("never", 0)
 EDGES_MAX = 100
 
 
-class Wrong(Exception):
+class InvalidEdgeError(Exception):
     """An edge does not hold; the message says which, and why."""
 
 
@@ -79,8 +79,8 @@ def verify(
     count: Count,
     time: Time | None = None,
 ) -> None:
-    """Raises Wrong unless the cycle is closed and each edge of it holds. `operations` are all of the key, `tokens` all
-    that it was granted for certain. Without `time` leases may end whenever they like."""
+    """Raises InvalidEdgeError unless the cycle is closed and each edge of it holds. `operations` are all of the key,
+    `tokens` all that it was granted for certain. Without `time` leases may end whenever they like."""
     closed(cycle)
     key = Key(operations, tokens, count, time=time)
     for step in cycle:
@@ -88,18 +88,19 @@ def verify(
 
 
 def closed(cycle: Sequence[Step]) -> None:
-    """Raises Wrong unless each edge goes on where the one before it ends, and the first where the last does."""
+    """Raises InvalidEdgeError unless each edge goes on where the one before it ends, and the first where the last
+    does."""
     if not cycle or len(cycle) > EDGES_MAX:
-        raise Wrong(f"a cycle has 1 to {EDGES_MAX} edges, this one has {len(cycle)}")
+        raise InvalidEdgeError(f"a cycle has 1 to {EDGES_MAX} edges, this one has {len(cycle)}")
     _follow(cycle, cycle[0].before)
 
 
 def _follow(path: Sequence[Step], end: Point) -> None:
     for one, other in pairwise(path):
         if one.after != other.before:
-            raise Wrong(f"after {words(one.after)} it goes on with {words(other.before)}")
+            raise InvalidEdgeError(f"after {words(one.after)} it goes on with {words(other.before)}")
     if path[-1].after != end:
-        raise Wrong(f"it ends at {words(path[-1].after)}, not at {words(end)}")
+        raise InvalidEdgeError(f"it ends at {words(path[-1].after)}, not at {words(end)}")
 
 
 def words(point: Point) -> str:
@@ -156,18 +157,20 @@ class Key:
             "counted": self._counted,
         }.get(step.rule)
         if holds is None:
-            raise Wrong(f"there is no rule {step.rule!r}")
+            raise InvalidEdgeError(f"there is no rule {step.rule!r}")
         if step.since and step.rule not in ("leave", "lease"):
-            raise Wrong(f"an edge by the rule {step.rule!r} rests on no others")
+            raise InvalidEdgeError(f"an edge by the rule {step.rule!r} rests on no others")
         if not holds(step):
-            raise Wrong(f"{words(step.before)} need not come before {words(step.after)} by the rule {step.rule!r}")
+            raise InvalidEdgeError(
+                f"{words(step.before)} need not come before {words(step.after)} by the rule {step.rule!r}"
+            )
 
     def _operation(self, point: Point, what: str) -> Operation:
         operation = self._by_index.get(point[1])
         if operation is None or point[0] != what:
-            raise Wrong(f"{words(point)} is not the {what} of an operation of the key")
+            raise InvalidEdgeError(f"{words(point)} is not the {what} of an operation of the key")
         if what == "end" and operation.end == OPEN:
-            raise Wrong(f"the operation that begins at {point[1]} has no end that is known")
+            raise InvalidEdgeError(f"the operation that begins at {point[1]} has no end that is known")
         return operation
 
     def _number(self, event: Point) -> int:
@@ -261,7 +264,7 @@ class Key:
             return True
         reach = self._reaches.get(moment)
         if reach is None:
-            raise Wrong(f"nothing is known of {words(moment)}")
+            raise InvalidEdgeError(f"nothing is known of {words(moment)}")
         at = self._number(event)
         for used, latest in reach.latest.items():
             earliest = max(reach.earliest, self._unknown[used - 1] if used else -1)

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from checker.history import Operation
-from checker.verifier.cycles import Key, Point, Reach, Step, Wrong, closed, shows, words
+from checker.verifier.cycles import InvalidEdgeError, Key, Point, Reach, Step, closed, shows, words
 
 Keys = Mapping[str, Sequence[Operation]]
 
@@ -25,7 +25,7 @@ Keys = Mapping[str, Sequence[Operation]]
 def verify(
     keys: Keys, cycle: Sequence[Step], count: Callable[[], Mapping[str, Sequence[Reach]]], *, dense: bool = False
 ) -> None:
-    """Raises Wrong unless the cycle is closed and each edge of it holds."""
+    """Raises InvalidEdgeError unless the cycle is closed and each edge of it holds."""
     closed(cycle)
     joint = Joint(keys, count, dense=dense)
     for step in cycle:
@@ -60,7 +60,9 @@ class Joint:
         own = {"grants": self._in_order, "gaps": self._missing}.get(step.rule)
         if own is not None:
             if step.since or not own(step.before, step.after):
-                raise Wrong(f"{words(step.before)} need not come before {words(step.after)} by the rule {step.rule!r}")
+                raise InvalidEdgeError(
+                    f"{words(step.before)} need not come before {words(step.after)} by the rule {step.rule!r}"
+                )
         elif not (step.rule == "once" and self._shared(step.before, step.after) and not step.since):
             self._keys[self._concerned(step)].check(step)
 
@@ -101,4 +103,4 @@ class Joint:
         for name in (*events, *moments) if step.rule in ("leave", "effect") else (*moments, *events):
             if name is not None:
                 return name
-        raise Wrong(f"no key has {words(step.before)} and {words(step.after)}")
+        raise InvalidEdgeError(f"no key has {words(step.before)} and {words(step.after)}")

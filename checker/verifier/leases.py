@@ -43,7 +43,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
     else:
         try:
             _lost(history, history.by_key[proof.key], promises.clock_error, proof)
-        except cycles.Wrong as problem:
+        except cycles.InvalidEdgeError as problem:
             raise Rejected(f"it is no contradiction: {problem}") from None
 
 

@@ -41,7 +41,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
             operations = keys[proof.key]
             lock = Lock(operations, dense=dense and not spans)
             cycles.verify(operations, lock.tokens, proof.cycle, lambda: count({"": lock})[""])
-    except cycles.Wrong as problem:
+    except cycles.InvalidEdgeError as problem:
         raise Rejected(f"it is no contradiction: {problem}") from None
 
 

@@ -26,16 +26,16 @@ What it does not cover: more than the bounds; clocks that are so wrong that they
 what a result says, and it says nothing beyond them.
 """
 
-from cluster.explore.promises import Violation
-from cluster.explore.search import BeginningOutOfBounds, Explored, elect, explore
+from cluster.explore.invariants import Violation
+from cluster.explore.search import Explored, InitialStateError, elect, explore
 from cluster.explore.space import Bounds, Event, Space
-from cluster.explore.story import Line, lines, mermaid
+from cluster.explore.trace_format import Line, lines, mermaid
 
 __all__ = [
-    "BeginningOutOfBounds",
     "Bounds",
     "Event",
     "Explored",
+    "InitialStateError",
     "Line",
     "Space",
     "Violation",

@@ -7,12 +7,12 @@ from array import array
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from cluster.explore.promises import Violation
+from cluster.explore.invariants import Violation
 from cluster.explore.space import Event, Space, State
-from cluster.words import counted
+from cluster.plurals import counted
 
 
-class BeginningOutOfBounds(Exception):
+class InitialStateError(Exception):
     """The bounds don't allow what the exploration was to begin with."""
 
 
@@ -131,9 +131,9 @@ def _back(parents: Sequence[int], events: Sequence[Event], number: int) -> list[
 
 def elect(space: Space, node: int = 0) -> list[Event]:
     """The events by which `node` comes to lead a new cluster, with its first entry applied everywhere and nothing on
-    its way. Raises BeginningOutOfBounds, Violation."""
+    its way. Raises InitialStateError, Violation."""
     if not (space.bounds.timeouts and space.bounds.beats):
-        raise BeginningOutOfBounds("to elect a leader takes a time-out and a heartbeat, at least")
+        raise InitialStateError("to elect a leader takes a time-out and a heartbeat, at least")
     events: list[Event] = [("timeout", node, 0)]
     state = space.step(space.first(), events[0])
     beats = 0
@@ -147,5 +147,5 @@ def elect(space: Space, node: int = 0) -> list[Event]:
         events.append(pending[0])
         state = space.step(state, pending[0])
     if state is None:
-        raise BeginningOutOfBounds("to elect a leader more has to be on one link at once (in_flight)")
+        raise InitialStateError("to elect a leader more has to be on one link at once (in_flight)")
     return events

@@ -17,8 +17,8 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
+from cluster.explore.invariants import Ledger, Violation, logs_match
 from cluster.explore.nodes import Nodes, Step
-from cluster.explore.promises import Ledger, Violation, logs_match
 from cluster.node.core import Core
 from cluster.node.defaults import SNAPSHOT_EVERY
 from cluster.node.messages import VoteRequest

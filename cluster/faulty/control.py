@@ -12,10 +12,21 @@ import random
 import struct
 import time
 import zlib
+from enum import StrEnum
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.places.base import DiskMode
+
+class DiskMode(StrEnum):
+    STALL = "stall"  # writes wait
+    FULL = "full"  # ENOSPC
+    ERROR = "error"  # EIO
+    VOLATILE = "volatile"  # what was written reaches the disk slowly, with the fsync, so that a kill loses it
+    HELD = "held"  # the same, and no fsync ends that has something left to bring there, however long a kill takes
+
+
+#: A kill loses what was not synced.
+FORGETFUL = frozenset({DiskMode.VOLATILE, DiskMode.HELD})
 
 _ORDER = struct.Struct("<III")
 _REPORT = struct.Struct("<IQQI")

@@ -17,9 +17,8 @@ import time
 from collections import defaultdict
 from dataclasses import dataclass
 
-from cluster.faulty.control import ControlFile, Order, Report
+from cluster.faulty.control import FORGETFUL, ControlFile, DiskMode, Order, Report
 from cluster.node.files import Files
-from cluster.places.base import FORGETFUL, DiskMode
 
 #: How often a call that is kept waiting looks whether it may go on.
 WAIT_POLL_S = 0.01

@@ -18,11 +18,11 @@ from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 
 #: Parts of `cluster` that run where the testbed runs. What they import, nodes need not have; the agent, which is among
 #: the places, uses the standard library alone.
-NOT_FOR_NODES = frozenset({"image", "libraries", "mounted", "places", "systems"})
+NOT_FOR_NODES = frozenset({"image", "libraries", "mounted", "places", "systems", "requirements.py", "venvs.py"})
 
 #: How many digits of the digest name an image.
 DIGEST_DIGITS = 12

@@ -19,9 +19,9 @@ from collections.abc import Callable
 from importlib import metadata
 from pathlib import Path
 
+from cluster.errors import PlaceError
 from cluster.image import content
 from cluster.image.content import Content, Target
-from cluster.places.base import PlaceError
 
 #: What the agent imports beside the libraries of nodes, and what makes file systems, if that is here.
 AGENT_LIBRARIES = ("psutil", "mfusepy")

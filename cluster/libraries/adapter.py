@@ -11,21 +11,18 @@ from __future__ import annotations
 
 import ast
 import os
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from cluster.registry import UnknownName
+from cluster.registry import UnknownNameError
+from cluster.requirements import INSTALLED, bare, project
 
 NEEDED_CALLS = ("acquire", "release")
 _ATTRIBUTES = ("server", "packages", "promises", "unpromised")
 #: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
 _OPTIONAL_CLAIMS = ("answers", "timely")
-
-#: Instead of a version: the library as it is installed beside Fencepost, as in a library's own tests.
-INSTALLED = "installed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,21 +48,21 @@ class Adapter:
 def find(name: str, folders: Sequence[Path]) -> Adapter:
     """The adapter called `module:Class`, or `module` for the only or first class of a file that is one; dashes in a
     module's name stand for underscores. The folders are looked through in their order. `folder/file.py` is a path from
-    one of them. Raises UnknownName."""
+    one of them. Raises UnknownNameError."""
     module, _, class_name = name.partition(":")
     if "/" in module:
         path = Path(module)
         folders, module = [folder / path.parent for folder in folders], path.name.removesuffix(".py")
     module = module.replace("-", "_")
     if not all(part.isidentifier() for part in [*module.split("."), *([class_name] if class_name else [])]):
-        raise UnknownName(f"{name!r} names no library: module:Class does, or a shipped adapter's name")
+        raise UnknownNameError(f"{name!r} names no library: module:Class does, or a shipped adapter's name")
     relative = Path(*module.split("."))
     for folder in folders:
         for file in (folder / relative.with_suffix(".py"), folder / relative / "__init__.py"):
             if file.is_file():
                 return _read(name, file, folder, module, class_name)
     looked = ", ".join(dict.fromkeys(str(folder) for folder in folders))
-    raise UnknownName(f"there is no {relative}.py in {looked}")
+    raise UnknownNameError(f"there is no {relative}.py in {looked}")
 
 
 def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:
@@ -82,21 +79,6 @@ def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:
     return *kept, *wanted.values()
 
 
-def is_folder(package: str) -> bool:
-    """Whether it is the path of somebody's own library, which is used as it is there, changes included."""
-    return os.path.isabs(package)
-
-
-def project(package: str) -> str:
-    """The name in a requirement, with its extras: redis of redis==8.2.1."""
-    return re.split(r"[<>=!~;@\s]", package, maxsplit=1)[0]
-
-
-def bare(package: str) -> str:
-    """The name in a requirement as everybody can compare it."""
-    return re.sub(r"[-_.]+", "-", project(package).partition("[")[0]).lower()
-
-
 def shipped(folder: Path) -> list[str]:
     """The names of the adapters in a folder."""
     return sorted(file.stem.replace("_", "-") for file in folder.glob("*.py") if not file.stem.startswith("_"))
@@ -106,7 +88,7 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
     try:
         tree = ast.parse(file.read_bytes(), str(file))
     except (OSError, SyntaxError, ValueError) as problem:
-        raise UnknownName(f"{file} can't be read as Python: {problem}") from problem
+        raise UnknownNameError(f"{file} can't be read as Python: {problem}") from problem
     constants = dict(_assigned(tree.body))
     makes_locks = any(isinstance(node, ast.FunctionDef) and node.name == class_name for node in tree.body)
     if makes_locks:
@@ -137,17 +119,18 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
 
 
 def _class(name: str, tree: ast.Module, file: Path) -> Sequence[ast.ClassDef]:
-    """The class of that name, or the first one that is an adapter, and what it inherits from. Raises UnknownName."""
+    """The class of that name, or the first one that is an adapter, and what it inherits from. Raises
+    UnknownNameError."""
     classes = {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
     if name and name not in classes:
-        raise UnknownName(f"{file} has no class {name}; there are {', '.join(classes) or 'none'}")
+        raise UnknownNameError(f"{file} has no class {name}; there are {', '.join(classes) or 'none'}")
     lineages = [list(_lineage(classes[one], classes)) for one in ([name] if name else classes)]
     lineage = next((one for one in lineages if name or _calls(one).issuperset(NEEDED_CALLS)), None)
     if lineage is None:
-        raise UnknownName(f"{file} has no class with {' and '.join(NEEDED_CALLS)}")
+        raise UnknownNameError(f"{file} has no class with {' and '.join(NEEDED_CALLS)}")
     # What a base of another file has can't be seen from here; the driver says it then.
     if _whole(lineage) and (missing := [call for call in NEEDED_CALLS if call not in _calls(lineage)]):
-        raise UnknownName(f"{lineage[0].name} in {file} has no {' and no '.join(missing)}")
+        raise UnknownNameError(f"{lineage[0].name} in {file} has no {' and no '.join(missing)}")
     return lineage
 
 
@@ -185,20 +168,22 @@ def _literal(value: ast.expr, constants: Mapping[str, ast.expr], what: str) -> A
     try:
         return ast.literal_eval(value)
     except (ValueError, TypeError):
-        raise UnknownName(f"{what} is {ast.unparse(value)}: it has to be written out, as the file isn't run") from None
+        raise UnknownNameError(
+            f"{what} is {ast.unparse(value)}: it has to be written out, as the file isn't run"
+        ) from None
 
 
 def _server(said: Any, file: Path) -> str | None:
     if said is not None and (not isinstance(said, str) or not said):
-        raise UnknownName(f"server in {file} is {said!r}: the name of a system is needed, such as 'redis'")
+        raise UnknownNameError(f"server in {file} is {said!r}: the name of a system is needed, such as 'redis'")
     return said
 
 
 def _packages(said: Any, file: Path) -> tuple[str, ...]:
     if not isinstance(said, list | tuple) or not all(isinstance(package, str) and package.strip() for package in said):
-        raise UnknownName(f"packages in {file} is {said!r}: a list such as ['redis==8.2.1'] is needed")
+        raise UnknownNameError(f"packages in {file} is {said!r}: a list such as ['redis==8.2.1'] is needed")
     if options := [package for package in said if package.strip().startswith("-")]:
-        raise UnknownName(f"packages in {file} has {options[0]!r}: packages are needed, not options")
+        raise UnknownNameError(f"packages in {file} has {options[0]!r}: packages are needed, not options")
     paths = (".", "/", "~")
     return tuple(
         os.path.abspath(file.parent / os.path.expanduser(package.strip())) if package.startswith(paths) else package
@@ -208,11 +193,13 @@ def _packages(said: Any, file: Path) -> tuple[str, ...]:
 
 def _promises(said: Any, file: Path) -> dict[str, Any]:
     if not isinstance(said, dict) or not all(isinstance(name, str) for name in said):
-        raise UnknownName(f"promises in {file} is {said!r}: a dictionary such as {{'lease': 'renewed'}} is needed")
+        raise UnknownNameError(f"promises in {file} is {said!r}: a dictionary such as {{'lease': 'renewed'}} is needed")
     return said
 
 
 def _unpromised(said: Any, file: Path) -> tuple[str, ...]:
     if not isinstance(said, list | tuple) or not all(claim in _OPTIONAL_CLAIMS for claim in said):
-        raise UnknownName(f"unpromised in {file} is {said!r}: a list of some of {list(_OPTIONAL_CLAIMS)} is needed")
+        raise UnknownNameError(
+            f"unpromised in {file} is {said!r}: a list of some of {list(_OPTIONAL_CLAIMS)} is needed"
+        )
     return tuple(said)

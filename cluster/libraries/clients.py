@@ -25,12 +25,13 @@ from typing import Any
 
 import psutil
 
+from cluster import requirements, venvs
 from cluster.concurrency import all_of
-from cluster.libraries import adapter, environment
+from cluster.errors import PlaceError
 from cluster.libraries.adapter import Adapter
-from cluster.libraries.process import ClientGone, ClientProcess
+from cluster.libraries.process import ClientGoneError, ClientProcess
 from cluster.places import ownership
-from cluster.places.base import HostsClients, Place, PlaceError
+from cluster.places.base import HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 
@@ -79,9 +80,9 @@ class LibraryClients:
 
     def version(self) -> str | None:
         """Of the library's first package, as it is installed; None: it has none, or is a folder, which may change."""
-        if not self.adapter.packages or adapter.is_folder(self.adapter.packages[0]):
+        if not self.adapter.packages or requirements.is_folder(self.adapter.packages[0]):
             return None
-        return environment.installed(self._python).get(adapter.bare(self.adapter.packages[0]))
+        return venvs.installed(self._python).get(requirements.bare(self.adapter.packages[0]))
 
     async def start(self, servers: Mapping[str, Server], place: Place | None = None) -> None:
         """Have a process for every client, by name; on a host of its own where the place has some for clients. Raises
@@ -122,7 +123,7 @@ class LibraryClients:
             await process.start(self._python, self.adapter, self._environment(), self._watch)
             server = self._servers[name].plain(name, self._servers, self._folder)
             answer = await process.ask(OPEN_BUDGET_S, "open", server=server)
-        except ClientGone as gone:
+        except ClientGoneError as gone:
             await process.kill()
             raise PlaceError(f"{name}: {self.adapter.class_name}(server): {gone}; {process.last_words()}") from gone
         except BaseException:
@@ -135,7 +136,7 @@ class LibraryClients:
 
     def _environment(self) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "PYTHONHOME")}
-        if environment.is_own(self._python) and (path := os.environ.get(environment.PATH_VARIABLE)):
+        if venvs.is_own(self._python) and (path := os.environ.get(venvs.PATH_VARIABLE)):
             inherited["PYTHONPATH"] = path
         return {**inherited, **ownership.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
 
@@ -243,7 +244,7 @@ class LibraryClient:
         self._busy = True
         try:
             answer = await self._process.ask(limit_s, call, **more)
-        except ClientGone as gone:
+        except ClientGoneError as gone:
             return Outcome("info", error=str(gone))
         except asyncio.CancelledError:
             # The library is still in that call. The next one would wait behind it, and be blamed for the time.

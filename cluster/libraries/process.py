@@ -21,8 +21,9 @@ from typing import Any
 
 import psutil
 
+from cluster.errors import PlaceError
 from cluster.libraries.adapter import Adapter
-from cluster.places.base import ClockSetting, PlaceError, Process, ProcessState
+from cluster.places.base import ClockSetting, Process, ProcessState
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.places.processes.reaper import kill_marked
@@ -45,7 +46,7 @@ CLIENT_VARIABLE = "FENCEPOST_CLIENT"
 Spawn = Callable[..., Awaitable[Process]]
 
 
-class ClientGone(Exception):
+class ClientGoneError(Exception):
     """The process ended, or has to be killed, as a call took too long or its answer made no sense."""
 
 
@@ -92,7 +93,7 @@ class ClientProcess:
         self._watch = asyncio.create_task(self._until_end(), name=f"end of {self.name}")
         try:
             loaded = await self._answer(0, START_BUDGET_S)
-        except ClientGone as gone:
+        except ClientGoneError as gone:
             raise PlaceError(f"{self.name} did not start: {gone}; {self.last_words()}") from gone
         if "raised" in loaded:
             raise PlaceError(f"{adapter.file} can't be loaded: {loaded['raised']}: {loaded['says']}")
@@ -106,7 +107,7 @@ class ClientProcess:
         return None if self._process is None else self._process.pid
 
     async def ask(self, limit_s: float, call: str, **more: Any) -> dict[str, Any]:
-        """The driver's answer. Raises ClientGone, after which the process is `doomed`."""
+        """The driver's answer. Raises ClientGoneError, after which the process is `doomed`."""
         assert self._writer is not None
         self._serial += 1
         self._cut_log()
@@ -132,7 +133,7 @@ class ClientProcess:
         finally:
             self._limit = None
         self.doomed = True
-        raise ClientGone(why)
+        raise ClientGoneError(why)
 
     async def _until_end(self) -> None:
         """See that the conversation ends with the process, whoever else has its socket."""

@@ -16,11 +16,11 @@ from pathlib import Path
 
 import mfusepy  # type: ignore[import-untyped, unused-ignore]
 
+from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile
 from cluster.mounted.files import FaultyFolder
-from cluster.mounted.mount import FUSE_TYPE, restore, unmount
 from cluster.mounted.unsynced import Unsynced
-from cluster.places.base import PlaceError
+from cluster.places.mount import FUSE_TYPE, restore, unmount
 
 USAGE = "usage: python -m cluster.mounted CONTROL FOLDER MOUNTPOINT NAME"
 

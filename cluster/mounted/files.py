@@ -20,9 +20,8 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-from cluster.faulty.control import ControlFile, Order, Report
+from cluster.faulty.control import FORGETFUL, ControlFile, DiskMode, Order, Report
 from cluster.mounted.unsynced import Unsynced
-from cluster.places.base import FORGETFUL, DiskMode
 
 #: How often a call that is kept waiting looks whether it may go on.
 WAIT_POLL_S = 0.01

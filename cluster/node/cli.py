@@ -98,10 +98,10 @@ def status(
     node: Node = "127.0.0.1:7420", timeout: Timeout = "5s", secret_file: SecretFile = None, as_json: Json = False
 ) -> None:
     """Print what a node knows of itself."""
-    from cluster.node import inquiry
+    from cluster.node import blocking_status
 
     try:
-        found = inquiry.status(*address(node), milliseconds(timeout) / 1000, secret_in(secret_file))
+        found = blocking_status.status(*address(node), milliseconds(timeout) / 1000, secret_in(secret_file))
     except OSError as error:
         _no_answer(node, error)
     if as_json:

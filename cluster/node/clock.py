@@ -33,7 +33,7 @@ class ClockFileError(Exception):
     """The file can't be used; the message says why and what would do."""
 
 
-class Setting(NamedTuple):
+class ClockState(NamedTuple):
     """At `anchor_ns` of the machine's clock this clock said `says_ns`; since then it runs at `rate`."""
 
     anchor_ns: int
@@ -49,7 +49,7 @@ class Setting(NamedTuple):
         return body + _CRC.pack(zlib.crc32(body))
 
     @classmethod
-    def unpack(cls, record: bytes) -> Setting | None:
+    def unpack(cls, record: bytes) -> ClockState | None:
         """None: this is no record, or one that is being replaced."""
         body = record[: _BODY.size]
         if len(record) != RECORD_BYTES or _CRC.pack(zlib.crc32(body)) != record[_BODY.size :]:
@@ -68,7 +68,7 @@ class FileClock:
         except (OSError, ValueError) as problem:
             raise ClockFileError(f"clock file {path}: {problem}; the testbed makes it before the node") from problem
         self._record = b""
-        self._setting = Setting(0, 0, 1.0)
+        self._setting = ClockState(0, 0, 1.0)
         self._last_ns = 0
 
     def __call__(self) -> int:
@@ -81,7 +81,7 @@ class FileClock:
     def _read(self, record: bytes) -> None:
         # Replacing takes a microsecond; a file that stays broken leaves the clock as it was.
         for _ in range(1000):
-            setting = Setting.unpack(record)
+            setting = ClockState.unpack(record)
             if setting is not None:
                 self._record, self._setting = record, setting
                 return
@@ -94,7 +94,7 @@ class ControlledClock:
     def __init__(self, path: Path, real: Callable[[], int] = time.monotonic_ns) -> None:
         self._real = real
         now = real()
-        self.setting = Setting(now, now, 1.0)
+        self.setting = ClockState(now, now, 1.0)
         self._high_ns = now  # the most that it has said
         self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         os.pwrite(self._file, self.setting.pack(), 0)
@@ -108,16 +108,20 @@ class ControlledClock:
         now = self._real()
         says = self.setting.at(now)
         self._high_ns = max(self._high_ns, says)
-        self._set(Setting(now, says + step_ns, rate))
+        self._set(ClockState(now, says + step_ns, rate))
 
     def right(self) -> None:
         """Run at the true rate from now on, and no longer stand still."""
         now = self._real()
-        self._set(Setting(now, max(self._high_ns, self.setting.at(now)), 1.0))
+        self._set(ClockState(now, max(self._high_ns, self.setting.at(now)), 1.0))
 
-    def _set(self, setting: Setting) -> None:
+    def _set(self, setting: ClockState) -> None:
         self.setting = setting
         os.pwrite(self._file, setting.pack(), 0)
 
     def close(self) -> None:
         os.close(self._file)
+
+
+# Released names, which users' modules may import.
+Setting = ClockState

@@ -13,7 +13,7 @@ from typing import Any, Protocol
 import msgspec
 
 from cluster.node.config import Config
-from cluster.node.newcomers import Newcomers
+from cluster.node.handshake_queue import Newcomers
 from cluster.node.protocol import (
     Hello,
     LockRequest,

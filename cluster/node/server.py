@@ -16,19 +16,19 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from cluster.node.address import split_address
+from cluster.node.applied_log import Record
 from cluster.node.config import Config
 from cluster.node.core import Core, Outputs
 from cluster.node.disk import Disk, Written
+from cluster.node.handshake_queue import AT_ONCE
 from cluster.node.inbound import CONNECTIONS_MAX, Connection, Connections
 from cluster.node.members import Members
-from cluster.node.newcomers import AT_ONCE
 from cluster.node.protocol import (
     Hello,
     LockRequest,
     PeerMessage,
     spoken_in,
 )
-from cluster.node.record import Record
 from cluster.node.storage import DamageError, Storage, StorageError
 from cluster.node.transport import PeerLink
 

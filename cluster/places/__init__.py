@@ -10,7 +10,7 @@ from typing import Protocol, runtime_checkable
 
 from cluster.places.base import Place, PlaceFactory
 from cluster.places.ssh.hosts import Host
-from cluster.registry import UnknownName, resolve
+from cluster.registry import UnknownNameError, resolve
 from cluster.systems.base import Address, System
 
 _BUILTIN = MappingProxyType(
@@ -101,31 +101,31 @@ def names() -> tuple[str, ...]:
 
 
 def load(name: str) -> PlaceFactory:
-    """What makes a place called `name`, or `package.module:Class` of the user's own. Raises UnknownName."""
+    """What makes a place called `name`, or `package.module:Class` of the user's own. Raises UnknownNameError."""
     factory: PlaceFactory = resolve("place", _BUILTIN, name)
     if not callable(factory) or not hasattr(factory, "capabilities"):
-        raise UnknownName(f"place {name!r} is no place: it can't be called, or states no capabilities")
+        raise UnknownNameError(f"place {name!r} is no place: it can't be called, or states no capabilities")
     return factory
 
 
 def unfit(name: str, system: System) -> str | None:
-    """Why the place can't run the system; None if it can. Raises UnknownName."""
+    """Why the place can't run the system; None if it can. Raises UnknownNameError."""
     factory = load(name)
     return factory.unfit(system) if isinstance(factory, Selective) else None
 
 
 def takes_servers(name: str) -> bool:
-    """Whether its nodes run already, and the user says where. Raises UnknownName."""
+    """Whether its nodes run already, and the user says where. Raises UnknownNameError."""
     return isinstance(load(name), OfServers)
 
 
 def needs_hosts(name: str) -> bool:
-    """Whether the user has to name hosts for it. Raises UnknownName."""
+    """Whether the user has to name hosts for it. Raises UnknownNameError."""
     return isinstance(load(name), OnHosts)
 
 
 def network(name: str, wanted: str | None) -> str | None:
-    """How the place's nodes reach each other, in words; None where there is one way only. Raises UnknownName,
+    """How the place's nodes reach each other, in words; None where there is one way only. Raises UnknownNameError,
     PlaceError."""
     factory = load(name)
     return factory.network_words(wanted) if isinstance(factory, ChoosesNetwork) else None
@@ -143,8 +143,8 @@ def create(
     network: str | None = None,
     outside: Sequence[Address] = (),
 ) -> Place:
-    """A place for one run; `hosts`, `servers`, `network` and `outside` for one that needs them. Raises UnknownName,
-    PlaceError."""
+    """A place for one run; `hosts`, `servers`, `network` and `outside` for one that needs them. Raises
+    UnknownNameError, PlaceError."""
     factory = load(name)
     if isinstance(factory, OfServers):
         return factory(system, nodes, folder, servers=servers)
@@ -166,7 +166,7 @@ def prepare(
     system: System | None = None,
 ) -> None:
     """See that there is what the place needs, to run `system` if one is given; may take minutes the first time.
-    Raises UnknownName, PlaceError."""
+    Raises UnknownNameError, PlaceError."""
     factory = load(name)
     if isinstance(factory, OnHosts):
         factory.prepare_hosts(hosts, say, accept_new=accept_new_host_keys)
@@ -177,7 +177,7 @@ def prepare(
 
 
 def loop_factory(name: str) -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """What makes the event loop that runs at this place need; None: any. Raises UnknownName."""
+    """What makes the event loop that runs at this place need; None: any. Raises UnknownNameError."""
     factory = load(name)
     return factory.new_loop if isinstance(factory, Simulation) else None
 

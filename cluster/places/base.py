@@ -9,6 +9,9 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
+from cluster.errors import PlaceError as PlaceError
+from cluster.faulty.control import FORGETFUL as FORGETFUL
+from cluster.faulty.control import DiskMode as DiskMode
 from cluster.systems.base import Address, Feature, NodeStatus, System, features
 
 LOOPBACK = "127.0.0.1"
@@ -214,7 +217,7 @@ class ShapesLinks(Protocol):
 
 
 @runtime_checkable
-class SeesNodes(Protocol):
+class SupportsNodeInspection(Protocol):
     def seen(self, node: str) -> NodeStatus | None:
         """What the node would say of itself, without asking it; None while it would not answer. Whoever only watches
         uses this; whoever wants to know whether a node answers asks it."""
@@ -271,7 +274,7 @@ class CutsPorts(Protocol):
 
 
 @runtime_checkable
-class SeesWaysAround(Protocol):
+class DetectsProxyBypass(Protocol):
     """Where nodes could reach each other past the links that the place can cut."""
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
@@ -287,25 +290,13 @@ class ClockSetting:
 
 
 @runtime_checkable
-class TurnsClocks(Protocol):
+class SupportsClockSkew(Protocol):
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
         """Raises PlaceError, also when the node isn't running."""
 
     async def reset_clock(self, node: str, clock: Clock) -> None:
         """Undo every step and rate. A lease clock keeps what it is ahead, as no monotonic clock goes back. Idempotent;
         does nothing to a node that isn't running. Raises PlaceError."""
-
-
-class DiskMode(StrEnum):
-    STALL = "stall"  # writes wait
-    FULL = "full"  # ENOSPC
-    ERROR = "error"  # EIO
-    VOLATILE = "volatile"  # what was written reaches the disk slowly, with the fsync, so that a kill loses it
-    HELD = "held"  # the same, and no fsync ends that has something left to bring there, however long a kill takes
-
-
-#: A kill loses what was not synced.
-FORGETFUL = frozenset({DiskMode.VOLATILE, DiskMode.HELD})
 
 
 class DiskReport(NamedTuple):
@@ -318,7 +309,7 @@ class DiskReport(NamedTuple):
 
 
 @runtime_checkable
-class BreaksDisks(Protocol):
+class SupportsDiskFaults(Protocol):
     async def break_disk(self, node: str, mode: DiskMode | None, slow_ms: int = 0) -> None:
         """None: whole again. `slow_ms`: how long an fsync takes while the disk is volatile. Raises PlaceError."""
 
@@ -326,7 +317,7 @@ class BreaksDisks(Protocol):
 
 
 @runtime_checkable
-class HoldsData(Protocol):
+class SupportsDataAccess(Protocol):
     """A place that gets at what its nodes have on disk."""
 
     async def read_data(self, node: str) -> Mapping[str, bytes]:
@@ -358,7 +349,7 @@ class Usage(NamedTuple):
 
 
 @runtime_checkable
-class StarvesNodes(Protocol):
+class SupportsResourceLimits(Protocol):
     """A process that is started again has the same share of CPU time. Its limit of memory may be gone."""
 
     async def starve_node(self, node: str, limits: Limits) -> None:
@@ -375,14 +366,14 @@ class ReadsLogs(Protocol):
 
 
 @runtime_checkable
-class TellsOfItself(Protocol):
+class EmitsNotices(Protocol):
     def tell_to(self, tell: Callable[[str], object]) -> None:
         """Have `tell` told, in the event loop's thread, of what happens to the place and ends no run, such as a
         connection that was lost and made again."""
 
 
 @runtime_checkable
-class NoticesLoss(Protocol):
+class SupportsHealthCheck(Protocol):
     async def lost(self) -> str | None:
         """What of the place itself is gone that no fault takes, such as an engine that was stopped; None while all is
         there. Raises PlaceError."""
@@ -401,13 +392,20 @@ class Equippable(Protocol):
         that nobody uses."""
 
 
-class PlaceError(Exception):
-    """The place could not do its part (no port, no program, no permission): a failure of the harness."""
-
-
 class PlaceFactory(Protocol):
     #: Known before a place is made, so that a scenario can be refused in time.
     capabilities: frozenset[Capability]
 
     def __call__(self, system: System, nodes: Sequence[str], folder: Path) -> Place:
         """`folder` is the run's; node data and logs go to `folder/nodes/<node>/`."""
+
+
+# Released names, which users' modules may import.
+SeesWaysAround = DetectsProxyBypass
+TellsOfItself = EmitsNotices
+TurnsClocks = SupportsClockSkew
+BreaksDisks = SupportsDiskFaults
+HoldsData = SupportsDataAccess
+StarvesNodes = SupportsResourceLimits
+NoticesLoss = SupportsHealthCheck
+SeesNodes = SupportsNodeInspection

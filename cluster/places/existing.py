@@ -6,8 +6,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from pathlib import Path
 
-from cluster.places.base import Capability, Link, PlaceError, ProcessState, usable
-from cluster.places.proxies.doors import Doors
+from cluster.errors import PlaceError
+from cluster.places.base import Capability, Link, ProcessState, usable
+from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.systems.base import Address, System
 
 
@@ -24,7 +25,7 @@ class ExistingPlace:
         self.nodes: Sequence[str] = tuple(nodes)
         self._servers = dict(zip(nodes, servers, strict=True))
         self._equipment: frozenset[Capability] = frozenset()
-        self._doors: Doors | None = None
+        self._doors: ClientProxies | None = None
 
     def system_version(self) -> str:
         return f"{self.system.name} at {', '.join(map(str, self._servers.values()))}"
@@ -34,7 +35,7 @@ class ExistingPlace:
 
     async def start(self) -> None:
         if Capability.CUT_CLIENTS in self._equipment:
-            self._doors = Doors(self._servers)
+            self._doors = ClientProxies(self._servers)
             await self._doors.open()
 
     def address(self, node: str) -> Address:

@@ -17,12 +17,12 @@ from pathlib import Path
 
 import psutil
 
-from cluster.mounted import mount
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
+from cluster.places import mount
 from cluster.places.ownership import FOLDER_VARIABLE, HARNESS_VARIABLE, Harness
 from cluster.places.ssh import resources
 from cluster.places.ssh.hosts import Host
-from cluster.words import counted
+from cluster.plurals import counted
 
 #: SIGKILL acts within milliseconds, unless the process is in an uninterruptible system call.
 KILL_BUDGET_S = 5.0

@@ -17,18 +17,16 @@ from pathlib import Path
 from typing import Any
 
 from cluster.concurrency import all_of
-from cluster.mounted import mount
-from cluster.mounted.mount import Mount
-from cluster.places import ownership
+from cluster.errors import PlaceError
+from cluster.faulty.control import DiskMode
+from cluster.places import mount, ownership
 from cluster.places.base import (
     Capability,
     Clock,
     ClockSetting,
-    DiskMode,
     DiskReport,
     Limits,
     Link,
-    PlaceError,
     Process,
     ProcessState,
     Usage,
@@ -36,10 +34,11 @@ from cluster.places.base import (
     usable,
 )
 from cluster.places.links import Linked, Links
+from cluster.places.mount import Mount
 from cluster.places.networks.base import Network
 from cluster.places.networks.choice import PROXIES, choose
 from cluster.places.processes import data_folder, faketime, vdso
-from cluster.places.processes.controls import Controls
+from cluster.places.processes.control_files import Controls
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.systems import versions

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from types import MappingProxyType
 
-from cluster.registry import UnknownName, resolve
+from cluster.registry import UnknownNameError, resolve
 from cluster.systems.base import NodeCounts, System, node_counts
 from cluster.systems.server import Server
 
@@ -33,7 +33,7 @@ def default_nodes(name: str) -> int:
     """How many nodes a scenario has that doesn't say so; also for a name that is none."""
     try:
         return node_counts(create(name)).default
-    except UnknownName:
+    except UnknownNameError:
         return NodeCounts().default
 
 
@@ -41,14 +41,14 @@ def create(name: str, mutant: str | None = None, version: str | None = None) -> 
     """The system called `name`, or `package.module:Class` of the user's own; `mutant` asks for a broken variant, and
     `version` for another one than is installed, of a `Server`.
 
-    The class is called without arguments, or with `mutant=` where one is asked for. Raises UnknownName.
+    The class is called without arguments, or with `mutant=` where one is asked for. Raises UnknownNameError.
     """
     factory = resolve("system", _BUILTIN, name)
     try:
         system: System = factory() if mutant is None else factory(mutant=mutant)
     except (TypeError, ValueError) as problem:
         what = "no arguments" if mutant is None else f"mutant={mutant!r}"
-        raise UnknownName(f"system {name!r} can't be made with {what}: {problem}") from problem
+        raise UnknownNameError(f"system {name!r} can't be made with {what}: {problem}") from problem
     if version is not None and isinstance(system, Server):
         system.wanted = version
     return system

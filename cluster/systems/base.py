@@ -49,7 +49,7 @@ class Feature(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Python:
+class PythonLauncher:
     """How modules of this project are run where a node runs: what the command begins with (a module's name follows),
     and what belongs into its environment."""
 
@@ -57,14 +57,14 @@ class Python:
     env: Mapping[str, str] = field(default_factory=dict)
 
 
-def python_here() -> Python:
+def python_here() -> PythonLauncher:
     """As this process runs them."""
     # -P: a folder called `cluster` where the user happens to stand must not be taken for ours.
     home, given = Path(__file__).parents[2], os.environ.get("PYTHONPATH", "")
     # On a host ours is an archive, and what can't be imported from it comes before it.
     there = str(home) in given.split(os.pathsep) and not home.is_dir()
     path = given if there else os.pathsep.join(filter(None, [str(home), given]))
-    return Python([sys.executable, "-P", "-m"], {"PYTHONPATH": path})
+    return PythonLauncher([sys.executable, "-P", "-m"], {"PYTHONPATH": path})
 
 
 #: The port of `NodeView.listen`, among those of a system that has several.
@@ -101,7 +101,7 @@ class NodeView:
     clock: Path | None = None
     disk: Path | None = None
     advertise: Address | None = None
-    python: Python = field(default_factory=python_here)
+    python: PythonLauncher = field(default_factory=python_here)
     join: bool = False
     ports: Mapping[str, Port] = field(default_factory=dict)
     hostile: bool = False
@@ -109,8 +109,8 @@ class NodeView:
 
     @property
     def applied(self) -> Path:
-        """Where a system writes down what it applies, if it can, in the form of `cluster.node.record`: in the folder of
-        the node that places collect, beside its data."""
+        """Where a system writes down what it applies, if it can, in the form of `cluster.node.applied_log`: in the
+        folder of the node that places collect, beside its data."""
         return self.data.parent / "applied.jsonl"
 
 
@@ -187,7 +187,7 @@ ENDED = "the process ended"
 
 
 @runtime_checkable
-class Renews(Protocol):
+class SupportsRenewal(Protocol):
     """A client that can renew a lock that it holds."""
 
     async def renew(self, key: str, token: int, lease_ms: int | None) -> Outcome:
@@ -195,7 +195,7 @@ class Renews(Protocol):
 
 
 @runtime_checkable
-class Shares(Protocol):
+class SupportsSharedLocks(Protocol):
     """A client of locks that have readers and writers; its `acquire` is for writers."""
 
     async def acquire_shared(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
@@ -203,7 +203,7 @@ class Shares(Protocol):
 
 
 @runtime_checkable
-class TellsLoss(Protocol):
+class SupportsLossCheck(Protocol):
     """A client that can say whether it still holds a lock."""
 
     async def lost(self, key: str, token: int) -> Outcome:
@@ -361,3 +361,10 @@ def promises_of(system: System) -> Mapping[str, Any] | None:
 def features(system: System) -> frozenset[Feature]:
     """What the system offers beyond what every system does."""
     return frozenset(getattr(system, "features", ()))
+
+
+# Released names, which users' modules may import.
+Python = PythonLauncher
+TellsLoss = SupportsLossCheck
+Shares = SupportsSharedLocks
+Renews = SupportsRenewal

@@ -5,8 +5,8 @@ loop. None of that may hold a run up, and none may pass for something that the s
 on, every call of the system goes through here, and its callers need not know:
 
 - a call that is not over a while after its time-out is given up, and counts as one that nobody answered;
-- an exception that the contract doesn't allow becomes a `SystemFault` that names the call. A status that fails is only
-  one that is missing: a run can do without;
+- an exception that the contract doesn't allow becomes a `ContractError` that names the call. A status that fails is
+  only one that is missing: a run can do without;
 - a call that blocks the event loop is interrupted by `fencepost.runs.stalls`, which finds it by `calling`.
 
 `breaches` tells of all of them.
@@ -19,8 +19,8 @@ from collections.abc import Awaitable, Callable, Mapping
 from types import FrameType
 from typing import Any, TypeVar
 
-from cluster.concurrency import Overdue, within
-from cluster.places.base import PlaceError
+from cluster.concurrency import DeadlineError, within
+from cluster.errors import PlaceError
 from cluster.systems.base import NodeUnreachable, Outcome, System
 
 T = TypeVar("T")
@@ -29,7 +29,7 @@ T = TypeVar("T")
 SLACK_S = 2.0
 
 
-class SystemFault(PlaceError):
+class ContractError(PlaceError):
     """The system's module did what it must not do; the message names the call."""
 
 
@@ -83,7 +83,7 @@ class Contract:
                 return await within(foreign(name, theirs, *args, **named), limit_s)
             except (NodeUnreachable, PlaceError):
                 raise
-            except Overdue:
+            except DeadlineError:
                 words = f"{name} did not end within {limit_s:g} s"
                 self.note(words)
                 return _UNANSWERED[name](words)
@@ -92,7 +92,7 @@ class Contract:
                 self.note(words)
                 if name == "status":
                     raise NodeUnreachable(words) from problem
-                raise SystemFault(words) from problem
+                raise ContractError(words) from problem
 
         return call
 
@@ -105,7 +105,7 @@ class Contract:
             except Exception as problem:
                 words = f"{name} raised {problem!r}"
                 self.note(words)
-                raise SystemFault(words) from problem
+                raise ContractError(words) from problem
 
         return call
 

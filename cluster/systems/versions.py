@@ -12,8 +12,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.libraries import environment
-from cluster.places.base import PlaceError
+from cluster import venvs
+from cluster.errors import PlaceError
 from cluster.systems.server import Server, program_here
 
 
@@ -71,8 +71,8 @@ def _from_wheel(system: Server, wanted: str, say: Callable[[str], object]) -> st
     if wheel is None:
         raise PlaceError(f"{system.name} {wanted} can't be had; here is {system.version()}; {remedy}")
     try:
-        python = environment.prepare([f"{wheel.package}=={wanted}.*"], say)
-    except environment.EnvironmentProblem as problem:
+        python = venvs.prepare([f"{wheel.package}=={wanted}.*"], say)
+    except venvs.InstallError as problem:
         raise PlaceError(
             f"{system.name} {wanted} can't be had; here is {system.version()}; {remedy}; {problem}"
         ) from problem

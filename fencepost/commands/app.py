@@ -31,7 +31,7 @@ LOG_WIDTH = 120
 
 #: The module of each command, in the order in which the help lists them.
 MODULES = {
-    "connect": ("new", "try"),
+    "adapters": ("new", "try"),
     "run": ("run", "repro", "runs"),
     "validate": ("validate",),
     "shipped": ("scenarios", "docs"),
@@ -46,7 +46,7 @@ MODULES = {
     "trends": ("diff", "gc"),
     "audit": ("audit",),
     "serve": ("serve",),
-    "upkeep": ("heal", "clean", "doctor", "image"),
+    "maintenance": ("heal", "clean", "doctor", "image"),
 }
 
 

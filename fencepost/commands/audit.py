@@ -54,7 +54,7 @@ def audit_run(
     from fencepost.audit.report import Audit
     from fencepost.files import write_json, write_text
     from fencepost.store import index
-    from fencepost.suites import comparison, night, tables, trust
+    from fencepost.suites import comparison, runner, sanity_checks, tables
     from fencepost.suites import suite as suites
     from fencepost.suites.journal import Journal
     from fencepost.suites.planning import Plan
@@ -66,8 +66,8 @@ def audit_run(
     store.mkdir(parents=True)
     before = [] if baseline is None else _runs(baseline)
     planned, name = suites.collect(scenarios, seed), suites.title(scenarios)
-    entries = night.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs)
-    summary = suites.Summary(name, tuple(entries), tuple(trust.doubts(entries)))
+    entries = runner.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs)
+    summary = suites.Summary(name, tuple(entries), tuple(sanity_checks.doubts(entries)))
     after = index.runs(store, keep=False)
     rows = comparison.compare(before, after) if before else []
     ran = sorted({f"{run.version or run.scenario} at {run.place}" for run in after})

@@ -32,8 +32,8 @@ def explain(
     Exits with 1 when there is a violation to tell, with 0 when nothing was violated.
     """
     from fencepost.report import picture, plain, story
+    from fencepost.run_folder import RunFolder
     from fencepost.scenario.reader import clock_error_of
-    from fencepost.store.run_folder import RunFolder
     from fencepost.terminal import harmless
 
     results, events = _results(run)
@@ -64,7 +64,7 @@ def _results(path: Path) -> tuple[Mapping[str, Any], Sequence[Event]]:
     from fencepost.files import document
     from fencepost.histories import check as checking
     from fencepost.histories import external_formats
-    from fencepost.store.run_folder import RunFolder
+    from fencepost.run_folder import RunFolder
 
     folder = RunFolder(path)
     if path.is_dir() and (results := document(folder.results)):
@@ -79,7 +79,7 @@ def open_report(run: RunArgument = Path("store/latest")) -> None:
     """Open a run's report in the browser."""
     import webbrowser
 
-    from fencepost.store.run_folder import RunFolder
+    from fencepost.run_folder import RunFolder
 
     report = RunFolder(run).report
     if not report.is_file():

@@ -77,7 +77,7 @@ def explore(
             space, begin, explored = exploring.run(
                 setting, mutant, depth=depth, for_s=None if for_ is None else seconds("--for", for_), observe=observe
             )
-    except exploring.BeginningOutOfBounds as problem:
+    except exploring.InitialStateError as problem:
         raise UserError(f"--led: {problem}") from None
     except Violation as violation:
         raise UserError(f"the beginning already violates something ({violation}); begin with --cold") from None

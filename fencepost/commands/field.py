@@ -11,7 +11,7 @@ from fencepost.commands.app import EPILOG, StoreOption, app, expect_writable, ma
 from fencepost.exits import Exit, Finished, UserError
 
 if TYPE_CHECKING:
-    from fencepost.field.seen import Seen
+    from fencepost.field.observations import Seen
 
 
 @app.command(epilog=EPILOG)
@@ -25,7 +25,7 @@ def field(
 
     A story that has runs in the store is told by these, any other as it was told before.
     """
-    from fencepost.field import facts, page, seen
+    from fencepost.field import facts, observations, page
     from fencepost.files import write_json, write_text
     from fencepost.store import index
 
@@ -37,7 +37,9 @@ def field(
     runs = index.runs(folder, keep=False) if folder.is_dir() else []
     known = told(data)
     names = [name for story in stories for name in (story.name, story.control) if name is not None]
-    found = {name: one for name in names if (one := seen.of(facts.FIELD / f"{name}.yaml", folder, runs)) is not None}
+    found = {
+        name: one for name in names if (one := observations.of(facts.FIELD / f"{name}.yaml", folder, runs)) is not None
+    }
     all_ = {name: one for name in names if (one := found.get(name, known.get(name))) is not None}
     write_file(out, lambda path: write_text(path, page.page(stories, all_)))
     write_file(data, lambda path: write_json(path, {name: one.to_dict() for name, one in all_.items()}))
@@ -52,7 +54,7 @@ def told(data: Path) -> dict[str, Seen]:
     """What the page was made of before. Raises UserError."""
     import json
 
-    from fencepost.field.seen import Seen
+    from fencepost.field.observations import Seen
 
     if not data.exists():
         return {}

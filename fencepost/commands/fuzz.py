@@ -84,12 +84,13 @@ def fuzz(
     import itertools
 
     from cluster import places, systems
-    from cluster.words import counted
+    from cluster.plurals import counted
+    from fencepost import executors
     from fencepost.runs import runner
     from fencepost.runs.interrupts import terminable
     from fencepost.search import corpus as corpora
-    from fencepost.search import engines, libraries, turns, variants
     from fencepost.search import fuzz as fuzzing
+    from fencepost.search import libraries, scenario_schedule, variants
 
     console = make_console(as_json, quiet=quiet)
     if (seeds is None) == (for_ is None):
@@ -98,7 +99,9 @@ def fuzz(
         chosen: Iterable[int] | None = None if seeds is None else variants.seeds_of(seeds)
     except ValueError as problem:
         raise UserError(f"--seeds: found {seeds!r}; expected {problem}") from None
-    loaded = [with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else turns.shipped())]
+    loaded = [
+        with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else scenario_schedule.shipped())
+    ]
     if corpus is not None and (guide is False or any(one.library is not None for one in loaded)):
         raise UserError("--corpus guides a search in the simulation: it goes with neither --no-guide nor a library")
     if any(one.library is not None for one in loaded):
@@ -114,11 +117,13 @@ def fuzz(
     for one in (*loaded, *kept):
         if (why := places.unfit("sim", systems.create(one.system, one.mutant))) is not None:
             raise UserError(f"the place sim can't run {one.system}: {why}")
-    share = turns.NAMED_SHARE if scenarios else turns.SHIPPED_SHARE
-    planned = fuzzing.jobs_of(turns.turns(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
+    share = scenario_schedule.NAMED_SHARE if scenarios else scenario_schedule.SHIPPED_SHARE
+    planned = (
+        fuzzing.jobs_of(scenario_schedule.turns(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
+    )
     watch = _Watch(console, folder)
     where = engine_named(engine, jobs)
-    distillery = corpora.Distillery()
+    distillery = corpora.CorpusMinimizer()
     if corpus is not None and mutant is None:
         write_file(corpus, lambda path: path.mkdir(parents=True, exist_ok=True))
         expect_writable(corpora.file_in(corpus, 1))
@@ -138,7 +143,7 @@ def fuzz(
                 for_s=None if for_ is None else seconds("--for", for_),
                 observe=observe,
             )
-    except engines.EngineError as problem:
+    except executors.EngineError as problem:
         raise UserError(str(problem)) from None
     watch.line(tally)
     if corpus is not None and mutant is None:

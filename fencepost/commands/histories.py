@@ -126,9 +126,9 @@ def check(
 
     from msgspec import structs
 
+    from fencepost.console import verdicts
     from fencepost.histories import check as checking
     from fencepost.histories import external_formats, recordings
-    from fencepost.printed import verdicts
     from fencepost.terminal import harmless
 
     names = [name.strip() for name in ",".join(claims).split(",") if name.strip()] if claims else None

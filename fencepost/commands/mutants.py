@@ -117,9 +117,9 @@ def mutants_matrix(
     In the simulation; the table also says after how many seeds and seconds. It is written after every hunt, so one that
     was interrupted can be resumed.
     """
+    from fencepost import executors
     from fencepost.files import write_json, write_text
     from fencepost.runs.interrupts import terminable
-    from fencepost.search import engines
     from fencepost.search import kill_matrix as matrix
 
     for name in names or ():
@@ -146,7 +146,7 @@ def mutants_matrix(
         console.print("interrupted: --resume goes on from here")
         raise Finished(Exit.UNKNOWN) from None
     finally:
-        engines.abandon(pool)
+        executors.abandon(pool)
     console.print(f"written     {out} and {data}", markup=False, soft_wrap=True)
     raise Finished(Exit.VALID if all(rows[name].found for name in hunted) else Exit.UNKNOWN)
 

@@ -146,7 +146,7 @@ def runs(
     """
     from dataclasses import asdict
 
-    from fencepost.printed import tables
+    from fencepost.runs import tables
     from fencepost.store import index
 
     if not folder.is_dir():
@@ -167,7 +167,7 @@ def runs(
 def _state(folder: Path) -> str:
     """Of a run without results."""
     from cluster.places.ownership import Harness
-    from fencepost.store.run_folder import RunFolder
+    from fencepost.run_folder import RunFolder
 
     harness = Harness.parse(str(RunFolder(folder).recorded().get("harness")))
     return "running" if harness is not None and harness.alive() else "killed"

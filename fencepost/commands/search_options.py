@@ -10,8 +10,8 @@ import typer
 from fencepost.exits import UserError
 
 if TYPE_CHECKING:
+    from fencepost.executors import Engine
     from fencepost.scenario import Scenario
-    from fencepost.search.engines import Engine
 
 JobsOption = Annotated[
     int | None, typer.Option("--jobs", min=1, metavar="N", help="Processes that run seeds; without it, one per core.")
@@ -24,11 +24,11 @@ EngineOption = Annotated[
 
 
 def engine_named(name: str | None, jobs: int | None) -> Engine:
-    from fencepost.search import engines
+    from fencepost import executors
 
     try:
-        return engines.named(name, jobs)
-    except engines.EngineError as problem:
+        return executors.named(name, jobs)
+    except executors.EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
 
 

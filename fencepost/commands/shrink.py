@@ -52,14 +52,14 @@ def shrink(
 
     from checker import CLAIMS
     from cluster import places, systems
+    from fencepost import executors
     from fencepost import scenario as scenarios
     from fencepost.files import write_text
     from fencepost.report import sequence, story
     from fencepost.runs import runner
     from fencepost.runs.interrupts import terminable
-    from fencepost.search import candidates as simpler
-    from fencepost.search import engines
     from fencepost.search import shrink as shrinking
+    from fencepost.search import shrink_candidates as simpler
     from fencepost.search.trials import SHRINKING, Trials
 
     if claim is not None and claim not in CLAIMS:
@@ -96,7 +96,7 @@ def shrink(
     try:
         with terminable():
             best = shrink_it()
-    except shrinking.NothingToShrink as problem:
+    except shrinking.NothingToShrinkError as problem:
         console.print(f"nothing to shrink: {problem}", markup=False, soft_wrap=True)
         raise Finished(Exit.UNKNOWN) from None
     except KeyboardInterrupt:
@@ -105,14 +105,14 @@ def shrink(
             console.print("interrupted before shrinking began: nothing is written")
             raise Finished(Exit.UNKNOWN) from None
         best = shrinker.best
-    except engines.LOST:
+    except executors.LOST:
         if shrinker.best is None:
             raise
         say("a process that ran seeds was killed, perhaps for want of memory: this is as far as it got")
         best = shrinker.best
     finally:
         if shrinker.pool is not None:
-            engines.abandon(shrinker.pool)
+            executors.abandon(shrinker.pool)
     small = best.scenario
     write_file(target, partial(write_text, text=scenarios.dump(small)))
     finding = simpler.finding(best)

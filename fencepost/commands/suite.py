@@ -83,12 +83,12 @@ def suite(
     JUnit, violations, missed expectations and too little coverage are failures, told apart by their type; a missing
     verdict, an interrupted run, a failed harness and a bad file are errors.
     """
+    from fencepost.executors import EngineError
     from fencepost.files import write_json, write_text
-    from fencepost.search.engines import EngineError
     from fencepost.suites import junit as junit_xml
+    from fencepost.suites import latest_releases, runner, tables, workers
     from fencepost.suites import markdown as markdown_page
     from fencepost.suites import metrics as open_metrics
-    from fencepost.suites import night, releases, tables, workers
     from fencepost.suites import suite as suites
     from fencepost.suites.journal import Journal
     from fencepost.suites.planning import Plan
@@ -104,19 +104,19 @@ def suite(
     interrupted = Journal.resume(folder, name) if resume else None
     planned = suites.collect(scenarios, drawn if interrupted is None else interrupted.seed, network=network)
     if newest:
-        planned = releases.with_newest(
+        planned = latest_releases.with_newest(
             planned, lambda line: console.print(line, markup=False, highlight=False, soft_wrap=True)
         )
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
     budget_s = journal.budget_s if budget is None else _seconds(budget)
-    plan = Plan(planned, seed=journal.seed, budget_s=budget_s, shard=_shard(shard), red=night.red(where))
+    plan = Plan(planned, seed=journal.seed, budget_s=budget_s, shard=_shard(shard), red=runner.red(where))
     width = jobs or workers.usual(planned)
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     try:
-        entries = night.run(plan, journal, folder, progress, width, cluster)
+        entries = runner.run(plan, journal, folder, progress, width, cluster)
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
-    result, found = night.concluded(name, entries, where, accepted, only_new=fail_on == "new")
+    result, found = runner.concluded(name, entries, where, accepted, only_new=fail_on == "new")
     journal.end(result.exit)
     console.print(tables.summary_table(result), soft_wrap=True)
     if found.known:

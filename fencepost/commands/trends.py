@@ -76,7 +76,7 @@ def gc(
     from datetime import UTC, datetime, timedelta
 
     from cluster.quantities import parse_duration_ns
-    from fencepost.maintenance import collection
+    from fencepost.maintenance import retention
     from fencepost.store import index
 
     try:
@@ -84,9 +84,9 @@ def gc(
     except ValueError as problem:
         raise UserError(f"--age: found {age!r}; expected {problem}") from None
     runs = index.runs(folder) if folder.is_dir() else []
-    found = collection.superfluous(runs, keep, young, datetime.now(UTC))
+    found = retention.superfluous(runs, keep, young, datetime.now(UTC))
     if delete:
-        freed = collection.remove(folder, found)
+        freed = retention.remove(folder, found)
         print(f"{len(found)} of {len(runs)} runs deleted, {freed / 1e6:,.1f} MB")
     else:
         for run in found:

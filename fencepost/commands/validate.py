@@ -60,7 +60,7 @@ def _found(file: Path) -> dict[str, Any]:
 
 
 def _faults(scenario: Scenario) -> list[str]:
-    from fencepost.printed.plan import fault_words
+    from fencepost.runs.plan import fault_words
     from fencepost.scenario import fault_plan
 
     return [fault_words(fault) for fault in fault_plan.plan(scenario)]

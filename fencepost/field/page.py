@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from fencepost.field.facts import Story
-from fencepost.field.seen import Seen
+from fencepost.field.observations import Seen
 
 HEAD = """\
 # Locks that people run

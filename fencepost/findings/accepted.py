@@ -16,7 +16,7 @@ from pathlib import Path
 
 from fencepost.findings.finding import Finding
 from fencepost.scenario import Problem, ScenarioError
-from fencepost.scenario.yaml_file import Item, Wrong, open_yaml
+from fencepost.scenario.yaml_file import InvalidValueError, Item, open_yaml
 
 FIELDS = ("signature", "reason", "until")
 
@@ -43,7 +43,7 @@ def load(path: Path) -> Mapping[str, Accepted]:
     try:
         fields = root.fields(("accepted",))
         found: tuple[Accepted, ...] = fields.need("accepted", _all, (), "a list of findings")
-    except Wrong as wrong:
+    except InvalidValueError as wrong:
         raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
     root.document.finish()
     return {one.signature: one for one in found}

@@ -22,10 +22,10 @@ from fencepost.files import document, write_json, write_text
 from fencepost.findings.finding import Finding, Night, Size
 from fencepost.findings.signature import Signature
 from fencepost.report import picture, story
+from fencepost.run_folder import RunFolder
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario.reader import clock_error_of
-from fencepost.store.run_folder import RunFolder
-from fencepost.suites.suite import Entry
 
 #: What says something about whether a bug is still there.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})

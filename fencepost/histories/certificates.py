@@ -12,7 +12,7 @@ from checker import verifier
 from checker.certificates import write as certificates
 from checker.verifier import Certificate
 from fencepost.exits import UserError
-from fencepost.store.run_folder import RunFolder
+from fencepost.run_folder import RunFolder
 from fencepost.terminal import harmless
 
 

@@ -14,7 +14,7 @@ from checker.history import Event
 from fencepost.exits import UserError
 from fencepost.histories import external_formats, recordings
 from fencepost.histories.recordings import parse_share
-from fencepost.store.run_folder import RunFolder
+from fencepost.run_folder import RunFolder
 
 # Scenarios and reports take longer to load than most histories to check, so they are loaded where they are needed.
 if TYPE_CHECKING:

@@ -16,7 +16,7 @@ from checker.formats.edn import read_all
 from checker.formats.files import plain_text
 from checker.history import Event, History, HistoryError
 from fencepost.exits import UserError
-from fencepost.store.run_folder import RunFolder
+from fencepost.run_folder import RunFolder
 
 
 class Reading(msgspec.Struct, frozen=True):

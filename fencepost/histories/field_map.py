@@ -6,7 +6,7 @@ from pathlib import Path
 
 from checker.recordings.logs import EVENTS, GRANTED, LATE_NS, Constant, Meaning, Source
 from fencepost.scenario import values
-from fencepost.scenario.yaml_file import Item, Problem, ScenarioError, Wrong, open_yaml
+from fencepost.scenario.yaml_file import InvalidValueError, Item, Problem, ScenarioError, open_yaml
 
 FIELDS = ("time", "event", "events", "key", "process", "host", "lease", "late")
 
@@ -19,7 +19,7 @@ def load(path: Path) -> Meaning:
     root = open_yaml(path, "a field map")
     try:
         fields = root.fields(FIELDS)
-    except Wrong as wrong:
+    except InvalidValueError as wrong:
         raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
     nowhere: Source = ""
     found = Meaning(
@@ -41,7 +41,7 @@ def _events(item: Item) -> dict[str, tuple[str, ...]]:
     nothing: tuple[str, ...] = ()
     found = {event: fields.get(event, _texts, nothing) for event in EVENTS if event in fields}
     if GRANTED not in found:
-        raise Wrong(item.found(), f"{GRANTED} among them, which says that a client has the lock")
+        raise InvalidValueError(item.found(), f"{GRANTED} among them, which says that a client has the lock")
     return found
 
 
@@ -52,7 +52,7 @@ def _texts(item: Item) -> tuple[str, ...]:
 
 def _process(item: Item) -> tuple[Source, ...]:
     if item.is_empty():
-        raise Wrong(item.found(), "at least one field")
+        raise InvalidValueError(item.found(), "at least one field")
     return item.each("fields", _source) if item.is_list() else (_source(item),)
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import checker
 from checker.formats import Format, detect, lint, read_file
-from checker.formats.operations import calls, named_for
+from checker.formats.search_calls import calls, named_for
 from checker.history import HistoryError, Operation
 from checker.search import REENTRANT, Budget, Call, ModelError, create
 from checker.search import check as search

@@ -8,13 +8,13 @@ from dataclasses import replace
 from msgspec import structs
 
 from cluster import systems
-from cluster.registry import UnknownName
+from cluster.registry import UnknownNameError
 from fencepost.exits import UserError
 from fencepost.histories.check import Request
-from fencepost.runs import analysis, evidence
+from fencepost.run_folder import RunFolder
+from fencepost.runs import analysis, node_evidence
 from fencepost.runs.outcome import cut_short
 from fencepost.scenario import Scenario, ScenarioError, read
-from fencepost.store.run_folder import RunFolder
 
 
 def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, settle: bool) -> Request:
@@ -32,7 +32,7 @@ def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, s
             f"whether tokens of {scenario.system} increase over all keys is not known here; fencing is checked within"
             " each (--tokens-span-keys: over all)",
         )
-    found = evidence.read(folder.path)
+    found = node_evidence.read(folder.path)
     options = analysis.options(scenario, spans is True, found)
     if own_error:
         options = replace(options, clock_error=request.options.clock_error)
@@ -63,5 +63,5 @@ def _spans_keys(scenario: Scenario, folder: RunFolder) -> bool | None:
         return recorded
     try:
         return systems.create(scenario.system, scenario.mutant).tokens_span_keys
-    except UnknownName:
+    except UnknownNameError:
         return None

@@ -13,7 +13,7 @@ from checker.events import Event
 from checker.history import paused_collector
 from checker.recordings import PATTERN, files
 from fencepost.exits import UserError
-from fencepost.store.run_folder import RunFolder
+from fencepost.run_folder import RunFolder
 
 # Judging them takes longer to load than most histories to check.
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster.libraries.adapter import INSTALLED
-from cluster.libraries.environment import PATH_VARIABLE
+from cluster.requirements import INSTALLED
+from cluster.venvs import PATH_VARIABLE
 from fencepost.exits import UserError
 
 #: What is done to whom, and for how many seconds: longer than the lease and than the time-outs of most libraries. What

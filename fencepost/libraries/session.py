@@ -6,11 +6,11 @@ import contextlib
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
-from cluster import places, systems
-from cluster.libraries import environment
+from cluster import places, systems, venvs
+from cluster.errors import PlaceError
 from cluster.libraries.adapter import Adapter
 from cluster.libraries.clients import LibraryClients, Server
-from cluster.places.base import CutsClients, PlaceError
+from cluster.places.base import CutsClients
 from cluster.readiness import await_ready
 from cluster.systems.base import client_nodes, node_counts
 from cluster.systems.server import missing
@@ -25,7 +25,7 @@ async def opened(
 ) -> AsyncIterator[LibraryClients]:
     """The fewest nodes that the system has, on this machine, and clients that have connected; all gone afterwards.
     Raises PlaceError, UnknownName, EnvironmentProblem."""
-    python = environment.prepare(library.packages, say)
+    python = venvs.prepare(library.packages, say)
     system = systems.create(system_name)
     if (lacking := missing(system)) is not None:
         raise PlaceError(lacking)

@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from checker import Promises
-from checker.claims.excuses import RENEWED_WITH_LEFT
+from checker.claims.exemptions import RENEWED_WITH_LEFT
 from checker.promises import Lease
+from cluster.errors import PlaceError
 from cluster.libraries.clients import GAVE_UP, HELD, LibraryClient, LibraryClients
-from cluster.places.base import PlaceError
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
 
 #: The lease that is asked for, where its end is waited for; servers such as etcd have none that are shorter.

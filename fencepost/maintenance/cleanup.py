@@ -10,15 +10,15 @@ from typing import Any
 import docker
 import msgspec
 
-from cluster.image import build
+from cluster.errors import PlaceError
 from cluster.places import leftovers
-from cluster.places.base import PlaceError
+from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
 from cluster.places.leftovers import Leftover
 from cluster.places.ownership import Harness
 from cluster.places.ssh.hosts import Host
 from fencepost.exits import Exit, UserError
-from fencepost.store.run_folder import RunFolder
+from fencepost.run_folder import RunFolder
 from nemesis.ledger import Entry, Ledger, unfinished
 
 Say = Callable[[str], object]

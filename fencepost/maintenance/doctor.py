@@ -24,12 +24,12 @@ from rich.text import Text
 
 import workloads
 from cluster import systems
-from cluster.image import build
-from cluster.mounted import mount
+from cluster.errors import PlaceError
+from cluster.places import mount
 from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
-from cluster.places.base import PlaceError
+from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.processes import faketime, vdso
 from cluster.places.ssh import inspection
 from cluster.places.ssh.hosts import Host
@@ -199,7 +199,7 @@ def _root() -> Check:
 
 def _namespaces() -> Check:
     use = "the place local with an address for each node; without them links are proxied"
-    if problem := rights.unsupported():
+    if problem := privileges.unsupported():
         says, _, remedy = problem.rpartition(": ")
         return Check("namespaces", False, says, use, remedy)
     return Check("namespaces", True, "hosts with addresses of their own can be made", use)

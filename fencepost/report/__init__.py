@@ -19,9 +19,9 @@ from markupsafe import Markup
 from checker.history import Event
 from fencepost.report import clocks, picture, series, story
 from fencepost.report.calls import Call, Ending, pair
-from fencepost.report.compiled import Compiled
 from fencepost.report.lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
+from fencepost.report.template_cache import Compiled
 from fencepost.report.words import CLAIMS, COVERAGE, VERDICTS
 from fencepost.terminal import harmless
 

@@ -15,9 +15,9 @@ from checker.timeline import NANOSECONDS, Timeline
 from cluster.libraries.clients import RAISED
 from fencepost import invocation, report
 from fencepost.files import write_text
+from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Outcome
 from fencepost.scenario import Scenario, adapters
-from fencepost.store.run_folder import RunFolder
 from workloads.steps import MOMENT
 
 #: The claim that rests on evidence from inside the nodes.

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Sequence
 from typing import TypeVar
 
 from cluster import places
-from cluster.concurrency import Overdue, within
+from cluster.concurrency import DeadlineError, within
 from cluster.places.base import Place
 from cluster.readiness import Readiness, await_ready
 from fencepost.scenario import Scenario
@@ -31,7 +31,7 @@ SLACK_S = 15.0
 T = TypeVar("T")
 
 
-class Failure(Exception):
+class PhaseError(Exception):
     """The testbed could not do its part; the message is for the user."""
 
 
@@ -66,14 +66,14 @@ def budget_s(scenario: Scenario) -> float:
 
 
 async def bounded(work: Awaitable[T], budget_s: float, complaint: str) -> T:
-    """Raises Failure when it takes longer."""
+    """Raises PhaseError when it takes longer."""
     try:
         return await within(work, budget_s)
-    except Overdue as problem:
-        raise Failure(f"{complaint} within {budget_s:g} s") from problem
+    except DeadlineError as problem:
+        raise PhaseError(f"{complaint} within {budget_s:g} s") from problem
 
 
 async def readiness(place: Place, nodes: Sequence[str], budget_s: float) -> Readiness:
-    """Asking a node is bounded; asking a place what a node does is bounded here. Raises Failure."""
+    """Asking a node is bounded; asking a place what a node does is bounded here. Raises PhaseError."""
     work = await_ready(place, nodes, budget_s)
     return await bounded(work, budget_s + SLACK_S, f"the place {place.name} did not say what its nodes do")

@@ -15,7 +15,7 @@ from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any, TypeVar
 
-from cluster.concurrency import Overdue, within
+from cluster.concurrency import DeadlineError, within
 
 T = TypeVar("T")
 
@@ -115,5 +115,5 @@ async def _end() -> None:
         _left.extend(left)
     try:
         await within(asyncio.get_running_loop().shutdown_asyncgens(), END_S_MAX)
-    except Overdue:
+    except DeadlineError:
         logger.warning("some generators did not end, and are left behind")

@@ -14,8 +14,8 @@ from checker.verdict import Results, Verdict
 from cluster.places.ownership import Harness
 from fencepost.exits import Exit
 from fencepost.files import document
+from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
-from fencepost.store.run_folder import RunFolder
 
 #: The end of a history in which its last phase stands: only open calls end after it.
 TAIL_BYTES = 1_000_000

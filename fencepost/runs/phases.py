@@ -9,7 +9,7 @@
 Rules: every phase has a budget, and one that is spent ends the phase, never the run without healing. What is cancelled
 is not waited for without a limit either: system and place may be anybody's code. Nothing is slept for that can be
 probed. The place is closed on every way out, and so is the history. What the service does is an outcome and goes into
-the history; what the testbed cannot do is a `Failure`: it ends the load, the run still heals and leaves its history,
+the history; what the testbed cannot do is a `PhaseError`: it ends the load, the run still heals and leaves its history,
 but nothing is said about the service.
 """
 
@@ -21,14 +21,14 @@ from contextlib import closing
 from typing import Any
 
 from checker.history import Event, EventType, HistoryWriter, Recorder
-from cluster.places.base import PlaceError
-from fencepost.runs import evidence
-from fencepost.runs.budgets import Failure, stop_budget_s
+from cluster.errors import PlaceError
+from fencepost.run_folder import RunFolder
+from fencepost.runs import node_evidence
+from fencepost.runs.budgets import PhaseError, stop_budget_s
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.recording import Record, Recording
 from fencepost.runs.service import Service
 from fencepost.scenario import Scenario
-from fencepost.store.run_folder import RunFolder
 from nemesis.ledger import Ledger
 from nemesis.spec import FaultSpec
 
@@ -63,20 +63,20 @@ class Run:
         self.origin_ns = 0
 
     async def run(self) -> None:
-        """Raises Failure. There is no history when the user interrupted before the cluster was ready."""
+        """Raises PhaseError. There is no history when the user interrupted before the cluster was ready."""
         problems: list[str] = []
         self._enter("starting")
         try:
             await self._unless_stopped(self.service.start())
             if not self._interrupts.stop.is_set():
                 await self._record()
-        except (PlaceError, Failure) as problem:
+        except (PlaceError, PhaseError) as problem:
             problems.append(str(problem))
         finally:
             self._enter("stopping")
             problems += await self.service.close()
         if problems:
-            raise Failure("; ".join(problems))
+            raise PhaseError("; ".join(problems))
 
     async def _record(self) -> None:
         """Everything that is in the history."""
@@ -87,7 +87,7 @@ class Run:
             return round((time() - started_s) * 1e9)
 
         self.origin_ns = round(started_s * 1e9)
-        evidence.begin(self._folder.path, self.service.place, self.origin_ns)
+        node_evidence.begin(self._folder.path, self.service.place, self.origin_ns)
         with (
             closing(HistoryWriter(self._folder.history, clock) if self._keeps else Recorder(clock)) as writer,
             closing(Ledger(self._folder.ledger)) as ledger,
@@ -116,6 +116,6 @@ class Run:
             task.cancel()
             await asyncio.wait({task}, timeout=stop_budget_s(self._scenario))
         if not task.done():
-            raise Failure("the start could not be given up")
+            raise PhaseError("the start could not be given up")
         if not task.cancelled():
             task.result()

@@ -10,19 +10,20 @@ from typing import Any
 from checker.history import NEMESIS, Event
 from checker.timeline import BUSY
 from cluster import places
-from cluster.concurrency import Overdue, within
-from cluster.libraries import busy
-from cluster.places.base import PlaceError, TellsOfItself
+from cluster.concurrency import DeadlineError, within
+from cluster.errors import PlaceError
+from cluster.libraries import cpu_contention
+from cluster.places.base import EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
-from fencepost.runs import cues, losses, quorum
+from fencepost.runs import place_health, quorum, step_triggers
 from fencepost.runs.budgets import (
     COUNTERS_BUDGET_S,
     DRAIN_S,
     HEAL_BUDGET_S,
     RECOVERY_BUDGET_S,
     SLACK_S,
-    Failure,
+    PhaseError,
     final_budget_s,
     main_budget_s,
     readiness,
@@ -105,12 +106,12 @@ class Recording:
 
     async def run(self) -> None:
         place = self._place
-        if isinstance(place, TellsOfItself):
+        if isinstance(place, EmitsNotices):
             place.tell_to(lambda words: self._record(NEMESIS, "info", "place", value={"says": words}))
         watches = [asyncio.create_task(self._watch(), name="monitor")]
         if self._library is not None:
-            watches.append(asyncio.create_task(busy.watch(self._library.pids, self._busy), name="busy"))
-        loss = asyncio.create_task(losses.awaited(self._place), name="loss")
+            watches.append(asyncio.create_task(cpu_contention.watch(self._library.pids, self._busy), name="busy"))
+        loss = asyncio.create_task(place_health.awaited(self._place), name="loss")
         loss.add_done_callback(self._lose)
         try:
             await self._main()
@@ -118,7 +119,7 @@ class Recording:
                 await self._recovery()
             if self._calm:
                 await self._final()
-            if self._calm and (lost := await losses.found(self._place)) is not None:
+            if self._calm and (lost := await place_health.found(self._place)) is not None:
                 self._problems.append(lost)
         finally:
             loss.remove_done_callback(self._lose)
@@ -127,10 +128,10 @@ class Recording:
                 watch.cancel()
             await asyncio.wait({*watches, loss}, timeout=SLACK_S)
             await self._last_words()
-            if isinstance(place, TellsOfItself):
+            if isinstance(place, EmitsNotices):
                 place.tell_to(logger.info)
         if self._problems:
-            raise Failure("; ".join(self._problems))
+            raise PhaseError("; ".join(self._problems))
 
     def _busy(self, seconds: float) -> None:
         self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000)})
@@ -170,7 +171,9 @@ class Recording:
         load = asyncio.create_task(self._clients.run(self._workload.main), name="clients")
         chaos = asyncio.create_task(self._nemesis.run(), name="nemesis")
         steps = self._scenario.workload.steps or ()
-        cued = asyncio.create_task(cues.give(self._place, steps, self._record, self._clients.tell), name="cues")
+        cued = asyncio.create_task(
+            step_triggers.give(self._place, steps, self._record, self._clients.tell), name="cues"
+        )
         stop = asyncio.create_task(self._over())
         ran_out = False
         try:
@@ -287,7 +290,7 @@ class Recording:
         self._phase("end")
         try:
             await within(self._clients.close(), DRAIN_S)
-        except Overdue:
+        except DeadlineError:
             logger.warning("some connections did not close within %g s", DRAIN_S)
 
 

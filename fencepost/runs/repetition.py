@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import Any
 
-from cluster.words import counted
+from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.runs.outcome import Outcome
 

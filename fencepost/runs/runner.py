@@ -19,25 +19,23 @@ import checker
 from checker.history import Event, HistoryError
 from checker.live.online import Alarm, Monitor
 from checker.subhistory import OPERATIONS_MAX_FOR_PARTS, with_parts
-from cluster import places, registry, systems
-from cluster.libraries import environment
-from cluster.places.base import PlaceError
+from cluster import places, registry, systems, venvs
+from cluster.errors import PlaceError
 from cluster.quantities import parse_duration_ns
-from cluster.registry import UnknownName
+from cluster.registry import UnknownNameError
 from fencepost import scenario as scenarios
+from fencepost.console.progress import Progress, shown
 from fencepost.exits import UserError
 from fencepost.files import NO_ROOM, unwritable, write_json, write_text
-from fencepost.printed import plan, tables
-from fencepost.printed.progress import Progress, shown
-from fencepost.runs import analysis, apart, budgets, event_loop, evidence, phases
+from fencepost.run_folder import RunFolder
+from fencepost.runs import analysis, budgets, event_loop, node_evidence, phases, plan, tables, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
+from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.outcome import Outcome
 from fencepost.runs.stalls import StallWatch
 from fencepost.runs.versions import versions
-from fencepost.runs.watching import InProcessMonitor, SubprocessMonitor
 from fencepost.scenario import Scenario, adapters, hosts_file, shipped
 from fencepost.store import folders
-from fencepost.store.run_folder import RunFolder
 from nemesis.spec import FaultSpec
 
 #: Checking and drawing, on top of what the phases of a run may take.
@@ -98,7 +96,7 @@ def run(
     word of hosts that nobody knows, and writes their keys down.
     """
     work = partial(_run_here, scenario, store_folder, console, stop_at_first, accept_new_host_keys)
-    return apart.run(work) if apart.helps(scenario) else work()
+    return userns_fork.run(work) if userns_fork.helps(scenario) else work()
 
 
 def _run_here(
@@ -152,7 +150,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         progress.enter("checking")
         try:
             history = checker.read(folder.history)
-            found = evidence.read(folder.path)
+            found = node_evidence.read(folder.path)
             options = analysis.options(scenario, end.tokens_span_keys, found)
             results = checker.check(history, analysis.claims(scenario, found), options)
             if sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
@@ -230,7 +228,7 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
             logger.info("network %s", network)
             console.print(Text.assemble((f"{'network':<12}", "dim"), network), soft_wrap=True)
         if scenario.library is not None:
-            environment.prepare(adapters.packages(scenario), tell)
+            venvs.prepare(adapters.packages(scenario), tell)
         places.prepare(
             scenario.place,
             say,
@@ -238,7 +236,7 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
             accept_new_host_keys=accept_new_host_keys,
             system=systems.create(scenario.system, scenario.mutant, scenario.server_version),
         )
-    except (PlaceError, environment.EnvironmentProblem) as problem:
+    except (PlaceError, venvs.InstallError) as problem:
         logger.error("the place could not be prepared: %s", problem)
         return str(problem)
     return None
@@ -311,10 +309,10 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
                 about["version"] = run.service.serving
                 write_json(folder.versions, told | {"system": about})
             resolved = run.resolved
-            evidence.collect(folder.path, run.service.place, run.origin_ns)
+            node_evidence.collect(folder.path, run.service.place, run.origin_ns)
     except asyncio.CancelledError:
         failure = NOT_ANALYSED
-    except (budgets.Failure, PlaceError, UnknownName) as problem:
+    except (budgets.PhaseError, PlaceError, UnknownNameError) as problem:
         failure = str(problem)
     except OSError as problem:
         # Such as that of a full disk, which names no file.

@@ -4,28 +4,28 @@ from __future__ import annotations
 
 import logging
 
-from cluster import places, systems
-from cluster.libraries import environment
+from cluster import places, systems, venvs
+from cluster.errors import PlaceError
 from cluster.libraries.clients import LibraryClients, Server
-from cluster.places.base import Capability, CutsClients, Equippable, KnowsVersion, Place, PlaceError
-from cluster.places.oddities import HasOddities
-from cluster.places.proxies.doors import Doors
+from cluster.places.base import Capability, CutsClients, Equippable, KnowsVersion, Place
+from cluster.places.proxies.client_proxies import ClientProxies
+from cluster.places.simulation_options import SupportsSimulationOptions
 from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
 from cluster.systems.contract import Contract
 from cluster.systems.server import serving
+from fencepost.run_folder import RunFolder
 from fencepost.runs.budgets import (
     LIBRARY_BUDGET_S,
     READY_BUDGET_S,
-    Failure,
+    PhaseError,
     bounded,
     readiness,
     start_budget_s,
     stop_budget_s,
 )
-from fencepost.runs.sharing import Sharing
+from fencepost.runs.shared_connections import Sharing
 from fencepost.scenario import Scenario, adapters, fault_plan, hosts_file
 from fencepost.scenario.model import addresses
-from fencepost.store.run_folder import RunFolder
 from nemesis.faults.clients import client_name
 
 logger = logging.getLogger(__name__)
@@ -33,7 +33,7 @@ logger = logging.getLogger(__name__)
 
 class Service:
     def __init__(self, scenario: Scenario, folder: RunFolder) -> None:
-        """Raises Failure when a library can't be installed."""
+        """Raises PhaseError when a library can't be installed."""
         self._scenario = scenario
         self.system = systems.create(scenario.system, scenario.mutant, scenario.server_version)
         self.contract = Contract()
@@ -52,7 +52,7 @@ class Service:
             network=scenario.network,
             outside=addresses(scenario.outside),
         )
-        if isinstance(self.place, HasOddities):
+        if isinstance(self.place, SupportsSimulationOptions):
             self.place.oddities = scenario.simulation
         if isinstance(self.place, Equippable):
             self.place.equip(fault_plan.needs(scenario))
@@ -65,24 +65,24 @@ class Service:
             nodes = client_nodes(self.system, self.place.nodes)
             self._connect = Sharing(self._open, len(nodes), shared).connect
         #: What clients go through, where replies are to be lost.
-        self.doors: Doors | None = None
+        self.doors: ClientProxies | None = None
 
     def version(self) -> str:
         there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None
         return there or self.system.version()
 
     async def start(self) -> None:
-        """Returns when every node serves. Raises Failure, PlaceError."""
+        """Returns when every node serves. Raises PhaseError, PlaceError."""
         await bounded(self.place.start(), start_budget_s(self._scenario), "the place did not start")
         logger.info("nodes: %s", ", ".join(f"{node} at {self.place.address(node)}" for node in self.place.nodes))
         ready = await readiness(self.place, self.place.nodes, READY_BUDGET_S)
         logger.info("%s", ready.describe())
         if not ready.complete:
             problems = [f"the cluster did not get ready: {ready.describe()}", *self.contract.breaches()]
-            raise Failure("; ".join(problems))
+            raise PhaseError("; ".join(problems))
         self.serving = await serving(self.system, self.place.address(self.place.nodes[0]))
         if Capability.LOSE_REPLIES in fault_plan.needs(self._scenario):
-            doors = Doors({node: self.client_address(node) for node in self.place.nodes})
+            doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
             await doors.open()
             self.doors = doors
         if self.library is not None:
@@ -124,7 +124,7 @@ class Service:
             try:
                 if part is not None:
                     await bounded(part.close(), stop_budget_s(self._scenario), f"the {who} did not stop")
-            except (PlaceError, Failure) as problem:
+            except (PlaceError, PhaseError) as problem:
                 problems.append(str(problem))
         return problems
 
@@ -134,7 +134,7 @@ def _library(scenario: Scenario, folder: RunFolder) -> LibraryClients | None:
     if found is None:
         return None
     try:
-        python = environment.prepare(adapters.packages(scenario), logger.info)
-    except environment.EnvironmentProblem as problem:
-        raise Failure(str(problem)) from problem
+        python = venvs.prepare(adapters.packages(scenario), logger.info)
+    except venvs.InstallError as problem:
+        raise PhaseError(str(problem)) from problem
     return LibraryClients(found, python, folder.path)

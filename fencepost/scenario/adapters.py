@@ -22,13 +22,13 @@ from checker.claims import (
     told,
 )
 from checker.promises import missing
-from cluster import systems
-from cluster.libraries import adapter, environment
+from cluster import systems, venvs
+from cluster.libraries import adapter
 from cluster.libraries.adapter import Adapter
-from cluster.registry import UnknownName
+from cluster.registry import UnknownNameError
 from cluster.systems.base import promises_of
+from fencepost.run_folder import RunFolder
 from fencepost.scenario.model import Scenario
-from fencepost.store.run_folder import RunFolder
 
 #: Those that come with Fencepost.
 SHIPPED = Path(workloads.__file__).parent / "field" / "adapters"
@@ -42,7 +42,7 @@ MOVED = {
 
 
 def of(scenario: Scenario) -> Adapter | None:
-    """None where the system's own client is used. Raises UnknownName."""
+    """None where the system's own client is used. Raises UnknownNameError."""
     return None if scenario.library is None else find(scenario.library, scenario.path)
 
 
@@ -53,7 +53,7 @@ def promises(scenario: Scenario) -> Promises | None:
         if scenario.library is not None:
             return promised(find(scenario.library, scenario.path))
         said = promises_of(systems.create(scenario.system))
-    except UnknownName:
+    except UnknownNameError:
         part = "system" if scenario.library is None else "library"
         recorded = {} if scenario.path is None else RunFolder(scenario.path.parent).recorded().get(part)
         said = recorded.get("promises") if isinstance(recorded, dict) else None
@@ -72,29 +72,30 @@ def promised(found: Adapter) -> Promises:
 
 
 def words(scenario: Scenario) -> str:
-    """The library and what is installed for it, for people. Raises UnknownName."""
+    """The library and what is installed for it, for people. Raises UnknownNameError."""
     return ", ".join([scenario.library or "none", *packages(scenario)])
 
 
 def recorded(scenario: Scenario) -> dict[str, Any] | None:
-    """What a run's folder has to know of the library, also where its adapter is not at hand. Raises UnknownName."""
+    """What a run's folder has to know of the library, also where its adapter is not at hand. Raises
+    UnknownNameError."""
     found, promised = of(scenario), promises(scenario)
     if found is None or promised is None:
         return None
-    installed = environment.installed(environment.prepare(packages(scenario), logger.info))
+    installed = venvs.installed(venvs.prepare(packages(scenario), logger.info))
     said = {"promises": promised.to_dict(), "packages": installed}
     return {"name": found.name, "folder": str(found.root), **said}
 
 
 def packages(scenario: Scenario) -> tuple[str, ...]:
-    """What is installed for its library. Raises UnknownName."""
+    """What is installed for its library. Raises UnknownNameError."""
     found = of(scenario)
     return () if found is None else adapter.packages(found, scenario.version)
 
 
 def find(name: str, scenario: Path | None) -> Adapter:
     """Looked for in the scenario's folder, where the run found it if that is a run's, in the current folder, and among
-    the shipped ones. Raises UnknownName."""
+    the shipped ones. Raises UnknownNameError."""
     folders = [Path.cwd(), SHIPPED]
     if scenario is not None:
         recorded = RunFolder(scenario.parent).recorded().get("library")
@@ -102,7 +103,7 @@ def find(name: str, scenario: Path | None) -> Adapter:
         folders[:0] = [scenario.parent, *([Path(found)] if isinstance(found, str) else [])]
     try:
         return adapter.find(name, folders)
-    except UnknownName:
+    except UnknownNameError:
         moved = MOVED.get(name.replace("_", "-"))
         if moved is None or adapter.find(name.partition(":")[0], folders).root != SHIPPED.resolve():
             raise
@@ -145,7 +146,7 @@ def defaults(name: str | None, scenario: Path) -> Defaults:
             return Defaults()
         found = find(name, scenario)
         said = promised(found)
-    except (UnknownName, PromiseError):
+    except (UnknownNameError, PromiseError):
         return Defaults()
     checks = tuple(claim for claim in CLAIMS if unjudged(claim, found, said) is None)
     asks = tuple(f for f, call in (("renew", "renew"), ("lost", "held")) if call in found.can)

@@ -15,41 +15,41 @@ from nemesis.spec import FaultSpec
 
 
 def capabilities(scenario: Scenario) -> frozenset[Capability]:
-    """What its place can do to its system. Raises UnknownName."""
+    """What its place can do to its system. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
     able = usable(places.load(scenario.place).capabilities, system)
     return able | by_testbed(scenario.place, library=scenario.library is not None)
 
 
 def by_testbed(place: str, *, library: bool) -> frozenset[Capability]:
-    """What is done at a place without its doing, to clients of a library or others. Raises UnknownName."""
+    """What is done at a place without its doing, to clients of a library or others. Raises UnknownNameError."""
     replies = [] if places.loop_factory(place) is not None else [Capability.LOSE_REPLIES]
     return frozenset([*replies, *([Capability.HAVE_CLIENT_PROCESSES] if library else [])])
 
 
 def lacking_features(scenario: Scenario) -> Mapping[Capability, Feature]:
-    """What its place could do as well if its system had such features. Raises UnknownName."""
+    """What its place could do as well if its system had such features. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
     return lacking(places.load(scenario.place).capabilities, system)
 
 
 def ports(scenario: Scenario) -> tuple[str, ...]:
-    """The names of the ports of its system. Raises UnknownName."""
+    """The names of the ports of its system. Raises UnknownNameError."""
     return MAIN_PORT, *other_ports(systems.create(scenario.system, scenario.mutant))
 
 
 def files(scenario: Scenario) -> Sequence[str] | None:
-    """The names of the files that a node of its system keeps; None: they aren't known. Raises UnknownName."""
+    """The names of the files that a node of its system keeps; None: they aren't known. Raises UnknownNameError."""
     return data_files(systems.create(scenario.system, scenario.mutant))
 
 
 def roles(scenario: Scenario) -> Sequence[str]:
-    """What a node of its system may be. Raises UnknownName."""
+    """What a node of its system may be. Raises UnknownNameError."""
     return system_roles(systems.create(scenario.system, scenario.mutant))
 
 
 def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
-    """Its nemesis, with what `random` draws. Raises UnknownName."""
+    """Its nemesis, with what `random` draws. Raises UnknownNameError."""
     return swarm.expand(
         scenario.nemesis,
         scenario.seed,

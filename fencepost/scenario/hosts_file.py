@@ -15,7 +15,7 @@ from cluster import places
 from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.ssh.hosts import FOLDER, SSH_PORT, Host, known_hosts
 from fencepost.scenario.model import Scenario
-from fencepost.scenario.yaml_file import Fields, Item, Problem, ScenarioError, Wrong, open_yaml
+from fencepost.scenario.yaml_file import Fields, InvalidValueError, Item, Problem, ScenarioError, open_yaml
 
 #: What may be said once for all hosts, and otherwise for one.
 COMMON_FIELDS = ("port", "user", "key", "sudo", "systemd", "node_port", "python", "folder", "known_hosts")
@@ -47,7 +47,7 @@ def load(path: Path) -> tuple[Host, ...]:
         fields = root.fields(FIELDS)
         common = _common(fields, path.parent, {})
         hosts = fields.need("hosts", lambda item: _hosts(item, path.parent, common), NO_HOSTS, "a list of hosts")
-    except Wrong as wrong:
+    except InvalidValueError as wrong:
         raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
     root.document.finish()
     return hosts
@@ -55,7 +55,7 @@ def load(path: Path) -> tuple[Host, ...]:
 
 def _hosts(item: Item, folder: Path, common: dict[str, Any]) -> tuple[Host, ...]:
     if item.is_empty():
-        raise Wrong(item.found(), "at least one host")
+        raise InvalidValueError(item.found(), "at least one host")
     places_taken: dict[tuple[str, int], str] = {}
 
     def host(one: Item) -> Host:
@@ -64,7 +64,7 @@ def _hosts(item: Item, folder: Path, common: dict[str, Any]) -> tuple[Host, ...]
             taken = places_taken.setdefault(name, one.path)
             if taken != one.path:
                 what = "node_address" if name[1] < 0 else "address"
-                raise Wrong(f"the {what} {name[0]} of {taken} again", "a host for each node")
+                raise InvalidValueError(f"the {what} {name[0]} of {taken} again", "a host for each node")
         return found
 
     return item.each("hosts", host)
@@ -112,7 +112,7 @@ def _text(remedy: str, unfit: str = "") -> Callable[[Item], str]:
     def parse(item: Item) -> str:
         text = item.text(remedy)
         if not text or text.startswith("-") or any(letter.isspace() or letter in unfit for letter in text):
-            raise Wrong(item.found(), remedy)
+            raise InvalidValueError(item.found(), remedy)
         return text
 
     return parse
@@ -121,14 +121,14 @@ def _text(remedy: str, unfit: str = "") -> Callable[[Item], str]:
 def _user(item: Item) -> str:
     remedy = "the name of a user"
     if not _USER.fullmatch(item.text(remedy)):
-        raise Wrong(item.found(), remedy)
+        raise InvalidValueError(item.found(), remedy)
     return item.text(remedy)
 
 
 def _address(item: Item) -> str:
     address = item.text(_AN_ADDRESS)
     if not _ADDRESS.fullmatch(address):
-        raise Wrong(item.found(), _AN_ADDRESS)
+        raise InvalidValueError(item.found(), _AN_ADDRESS)
     return address
 
 
@@ -137,7 +137,7 @@ def _ip(item: Item) -> str:
     try:
         return _usable(text)
     except ValueError:
-        raise Wrong(item.found(), _AN_IP) from None
+        raise InvalidValueError(item.found(), _AN_IP) from None
 
 
 def _resolved(address: str) -> str:
@@ -146,15 +146,15 @@ def _resolved(address: str) -> str:
         found = socket.getaddrinfo(address, None, type=socket.SOCK_STREAM)
     except OSError:
         remedy = f"a name that can be resolved; or node_address, {_AN_IP}"
-        raise Wrong(f"{address!r}, which has no address", remedy) from None
+        raise InvalidValueError(f"{address!r}, which has no address", remedy) from None
     return _usable(str(found[0][4][0]))
 
 
 def _usable(address: str) -> str:
-    """Raises Wrong for one that means this or any machine, and ValueError for none."""
+    """Raises InvalidValueError for one that means this or any machine, and ValueError for none."""
     parsed = ipaddress.ip_address(address)
     if parsed.is_loopback or parsed.is_unspecified:
-        raise Wrong(f"{address}, which is no address of one host", f"node_address, {_AN_IP}")
+        raise InvalidValueError(f"{address}, which is no address of one host", f"node_address, {_AN_IP}")
     return str(parsed)
 
 
@@ -166,5 +166,5 @@ def _path(item: Item, folder: Path) -> Path:
 def _file(item: Item, folder: Path) -> Path:
     path = _path(item, folder)
     if not path.is_file():
-        raise Wrong(f"{str(path)!r}, where there is no file", "the file of a private key")
+        raise InvalidValueError(f"{str(path)!r}, where there is no file", "the file of a private key")
     return path

@@ -9,7 +9,7 @@ from pathlib import Path
 from checker.verdict import ASSUMPTION_BROKEN, NEUTRAL, ClaimResult, Results, Verdict
 from cluster.node.address import split_address
 from cluster.places import node_names
-from cluster.places.oddities import USUAL, Oddities
+from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.systems.base import Address
 from nemesis.spec import FaultSpec
 from workloads.spec import WorkloadSpec
@@ -92,7 +92,7 @@ class Scenario:
     #: So many entries of a node's log between two snapshots; None: as many as the system likes.
     snapshot_every: int | None = None
     #: What is unusual about simulated nodes.
-    simulation: Oddities = USUAL
+    simulation: SimulationOptions = USUAL
     #: Every random choice of a run comes from it.
     seed: int = 0
     #: The declared bound on the rate error of any clock, as a share: 0.01 is 1%.

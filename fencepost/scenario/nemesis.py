@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator, Mapping
 from types import MappingProxyType
 
 from cluster import quantities
-from cluster.moment import Moment
 from cluster.places.base import Clock
 from cluster.quantities import tidy
+from cluster.trigger import Moment
 from fencepost.scenario import values
 from fencepost.scenario.values import COUNT_MAX
-from fencepost.scenario.yaml_file import Fields, Item, Wrong, choice, folded, one_of
+from fencepost.scenario.yaml_file import Fields, InvalidValueError, Item, choice, folded, one_of
 from nemesis.kinds import KINDS, RANDOM, Aim, Form, Value, parameters
 from nemesis.spec import CLIENT, CLIENT_TARGETS, ROLES, SHAPES, TARGETS, FaultSpec
 from nemesis.swarm import RANDOM_THROUGHOUT
@@ -30,7 +30,7 @@ def read_nemesis(item: Item) -> tuple[FaultSpec, ...]:
     if item.is_mapping():
         return item.each("faults", _fault)
     if folded(item.text("a list of faults, or random"), (RANDOM,)) is None:
-        raise Wrong(item.found(), "a list of faults, or random")
+        raise InvalidValueError(item.found(), "a list of faults, or random")
     return (RANDOM_THROUGHOUT,)
 
 
@@ -95,7 +95,7 @@ def _target(item: Item) -> str | tuple[str, ...]:
     name = item.text(choices)
     meant = folded(name, (*TARGETS, *ROLES))
     if meant is None:
-        raise Wrong(item.found(), f"{choice(name, tuple(TARGETS))}, or a list of nodes")
+        raise InvalidValueError(item.found(), f"{choice(name, tuple(TARGETS))}, or a list of nodes")
     return meant
 
 
@@ -110,7 +110,7 @@ def _node(item: Item) -> str:
 def _cut(item: Item) -> tuple[str, str]:
     ends = item.each("two nodes: from, to", _node)
     if len(ends) != 2:
-        raise Wrong(f"a list of {len(ends)}", "two nodes: from, to")
+        raise InvalidValueError(f"a list of {len(ends)}", "two nodes: from, to")
     return ends[0], ends[1]
 
 

@@ -14,8 +14,9 @@ from cluster import places, quantities, registry, systems
 from cluster.node.address import split_address
 from cluster.node.progress import USUAL_SIZES
 from cluster.places.networks.choice import NAMES as NETWORKS
-from cluster.places.oddities import USUAL, Oddities
-from cluster.words import counted
+from cluster.places.simulation_options import USUAL, SimulationOptions
+from cluster.plurals import counted
+from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters, values
 from fencepost.scenario.model import (
     OVERTAKING_NS,
@@ -29,21 +30,20 @@ from fencepost.scenario.model import (
 )
 from fencepost.scenario.nemesis import read_nemesis
 from fencepost.scenario.rules import complaints
-from fencepost.scenario.shorter import in_less_time
+from fencepost.scenario.time_limit import in_less_time
 from fencepost.scenario.values import COUNT_MAX, SEED_MAX
 from fencepost.scenario.workload import LIBRARY_STAND_IN, STAND_IN, WORKLOAD_FIELDS, read_workload
 from fencepost.scenario.yaml_file import (
     Document,
+    InvalidValueError,
     Item,
     Problem,
     ScenarioError,
-    Wrong,
     choice,
     folded,
     one_of,
     open_yaml,
 )
-from fencepost.store.run_folder import RunFolder
 from workloads import kinds
 from workloads.spec import WorkloadSpec
 
@@ -155,7 +155,7 @@ def _read(path: Path) -> tuple[Scenario, Document]:
         raise ScenarioError([Problem(str(path), None, "", "a suite", remedy)])
     try:
         return _scenario(root, path), root.document
-    except Wrong as wrong:
+    except InvalidValueError as wrong:
         raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
 
 
@@ -218,7 +218,7 @@ def _judge_hosts(scenario: Scenario, document: Document) -> None:
     try:
         if not places.needs_hosts(scenario.place):
             return
-    except registry.UnknownName:
+    except registry.UnknownNameError:
         return
     if scenario.hosts is None:
         if not document.broken("hosts"):
@@ -290,7 +290,7 @@ def _versions(item: Item) -> _Versions:
 def _server(item: Item) -> str:
     text = item.text(_A_SERVER)
     if split_address(text) is None:
-        raise Wrong(item.found(), _A_SERVER)
+        raise InvalidValueError(item.found(), _A_SERVER)
     return text
 
 
@@ -303,7 +303,7 @@ def _assumptions(item: Item) -> _Assumptions:
     def parse(error: Item) -> float:
         share = values.share(error)
         if share >= 1:
-            raise Wrong(error.found(), "less than 100%")
+            raise InvalidValueError(error.found(), "less than 100%")
         return share
 
     fields = item.fields(("clock_error", "late", "leader_changes", "progress", "overtaking", "settle"))
@@ -317,9 +317,9 @@ def _assumptions(item: Item) -> _Assumptions:
     )
 
 
-def _simulation(item: Item) -> Oddities:
+def _simulation(item: Item) -> SimulationOptions:
     fields = item.fields(("late", "election", "chunk", "entries", "batch"))
-    return Oddities(
+    return SimulationOptions(
         late=fields.get("late", values.share, USUAL.late),
         election_ms=fields.get("election", values.lease_ms, None),
         chunk_bytes=fields.get("chunk", lambda size: size.integer(1, USUAL_SIZES.chunk_bytes), None),
@@ -339,11 +339,11 @@ def _expectation(item: Item) -> Expectation:
         if "excused" in fields and "invalid" not in fields:
             return Expectation(excused=fields.get("excused", _claims, NO_CLAIMS))
         if "excused" in fields:
-            raise Wrong("both invalid and excused", "one of them")
+            raise InvalidValueError("both invalid and excused", "one of them")
         return Expectation(fields.need("invalid", _claims, NO_CLAIMS, "a list of claims"))
     remedy = "valid, {invalid: [claims]} or {excused: [claims]}"
     if item.text(remedy) != "valid":
-        raise Wrong(item.found(), remedy)
+        raise InvalidValueError(item.found(), remedy)
     return Expectation()
 
 
@@ -351,10 +351,10 @@ def _claims(item: Item) -> tuple[str, ...]:
     """A list of claims that is not empty and has none twice."""
     claims = item.each("claims", one_of(CLAIMS))
     if item.is_empty():
-        raise Wrong(item.found(), "at least one claim")
+        raise InvalidValueError(item.found(), "at least one claim")
     for claim in CLAIMS:
         if claims.count(claim) > 1:
-            raise Wrong(f"{claim} twice", "each claim once")
+            raise InvalidValueError(f"{claim} twice", "each claim once")
     return claims
 
 
@@ -362,7 +362,7 @@ def _name(item: Item) -> str:
     name = unicodedata.normalize("NFC", item.text(_A_NAME))  # a Mac may save accents apart from their letters
     # What joins emojis is not printable by itself.
     if not name.strip() or not name.replace("\u200d", "").isprintable() or len(name) > NAME_CHARACTERS_MAX:
-        raise Wrong(item.found(), _A_NAME)
+        raise InvalidValueError(item.found(), _A_NAME)
     return name
 
 
@@ -373,7 +373,7 @@ def _hosts(item: Item, folder: Path) -> str:
 def _time_limit_ns(item: Item) -> int:
     ns = values.duration_ns(item)
     if ns > TIME_LIMIT_NS_MAX:
-        raise Wrong(item.found(), _A_TIME_LIMIT)
+        raise InvalidValueError(item.found(), _A_TIME_LIMIT)
     return ns
 
 

@@ -15,13 +15,13 @@ from checker.claims.coverage import FAULT_KINDS
 from cluster import places, registry, systems
 from cluster.libraries import adapter
 from cluster.places.base import Capability
-from cluster.places.oddities import USUAL
+from cluster.places.simulation_options import USUAL
+from cluster.plurals import counted
 from cluster.quantities import NS_PER_MS, format_duration, plain
-from cluster.registry import UnknownName
+from cluster.registry import UnknownNameError
 from cluster.systems import versions
 from cluster.systems.base import System, TakesSnapshots, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from cluster.words import counted
 from fencepost.scenario import adapters, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.yaml_file import choice
@@ -59,7 +59,7 @@ def _names(scenario: Scenario) -> Iterator[Complaint]:
     system = None
     try:
         system = systems.create(scenario.system)
-    except UnknownName as problem:
+    except UnknownNameError as problem:
         yield _unknown("system", scenario.system, systems.names(), problem)
     else:
         folder = None if scenario.path is None else scenario.path.parent
@@ -80,7 +80,7 @@ def _names(scenario: Scenario) -> Iterator[Complaint]:
     try:
         places.load(scenario.place)
         unfit = None if system is None else places.unfit(scenario.place, system)
-    except UnknownName as problem:
+    except UnknownNameError as problem:
         yield _unknown("place", scenario.place, places.names(), problem)
     else:
         yield from _existing(scenario)
@@ -144,7 +144,7 @@ def _library(scenario: Scenario) -> Iterator[Complaint]:
             yield Complaint("place", f"{scenario.place} for a library", remedy, ("library",))
     except PromiseError as problem:
         yield Complaint("library", f"{scenario.library}: {problem}", "promises as `fencepost docs libraries` has them")
-    except UnknownName as problem:
+    except UnknownNameError as problem:
         shipped = ", ".join(adapter.shipped(adapters.SHIPPED))
         yield Complaint(
             "library", str(problem), f"module:Class of your own (`fencepost docs libraries`), or one of {shipped}"
@@ -154,7 +154,7 @@ def _library(scenario: Scenario) -> Iterator[Complaint]:
 def _sharing(scenario: Scenario) -> Iterator[Complaint]:
     if not kinds.shares(scenario.workload.kind):
         return
-    with contextlib.suppress(UnknownName, PromiseError):  # complaints of their own
+    with contextlib.suppress(UnknownNameError, PromiseError):  # complaints of their own
         promised = adapters.promises(scenario)
         if promised is None or not promised.shared:
             found = f"{scenario.workload.kind} for a lock without readers"
@@ -162,7 +162,7 @@ def _sharing(scenario: Scenario) -> Iterator[Complaint]:
             yield Complaint("workload.kind", found, remedy, ("library", "system"))
 
 
-def _unknown(field: str, name: str, known: tuple[str, ...], problem: UnknownName) -> Complaint:
+def _unknown(field: str, name: str, known: tuple[str, ...], problem: UnknownNameError) -> Complaint:
     if registry.is_own(name):
         return Complaint(field, str(problem), f"package.module:Class, or one of {', '.join(known)}")
     return Complaint(field, repr(name), f"{choice(name, known)}, or one of your own: package.module:Class")
@@ -243,7 +243,7 @@ def _faults(scenario: Scenario) -> Iterator[Complaint]:
         capabilities, lacking = fault_plan.capabilities(scenario), fault_plan.lacking_features(scenario)
         ports, files = fault_plan.ports(scenario), fault_plan.files(scenario)
         roles = fault_plan.roles(scenario)
-    except UnknownName:
+    except UnknownNameError:
         return
     nodes = scenario.node_names()
     if scenario.recovery == RECOVER_QUORUM and Capability.KILL not in capabilities:
@@ -349,7 +349,7 @@ def attainable(scenario: Scenario) -> dict[str, _Bound]:
 def _drawn(scenario: Scenario) -> tuple[FaultSpec, ...]:
     try:
         return fault_plan.faults(scenario)
-    except UnknownName:  # a complaint of its own
+    except UnknownNameError:  # a complaint of its own
         return scenario.nemesis
 
 

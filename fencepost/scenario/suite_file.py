@@ -27,7 +27,7 @@ from fencepost import scenario as scenarios
 from fencepost.scenario import shipped, values
 from fencepost.scenario.reader import NODES_MAX
 from fencepost.scenario.values import SEED_MAX
-from fencepost.scenario.yaml_file import Item, Wrong, one_of, open_yaml
+from fencepost.scenario.yaml_file import InvalidValueError, Item, one_of, open_yaml
 
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit")
@@ -99,7 +99,7 @@ def load(path: Path) -> Suite:
             fields.need("scenarios", lambda item: _entries(item, path.parent), (), "a list of scenario files"),
             fields.get("planted", lambda item: _entries(item, path.parent), ()),
         )
-    except Wrong as wrong:
+    except InvalidValueError as wrong:
         raise scenarios.ScenarioError([scenarios.Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
     root.document.finish()
     return suite
@@ -107,7 +107,7 @@ def load(path: Path) -> Suite:
 
 def _entries(item: Item, folder: Path) -> tuple[SuiteEntry, ...]:
     if item.is_empty():
-        raise Wrong(item.found(), "at least one scenario file")
+        raise InvalidValueError(item.found(), "at least one scenario file")
     return tuple(chain.from_iterable(item.each("scenario files", lambda entry: _variants(entry, folder))))
 
 
@@ -126,7 +126,7 @@ def _variants(item: Item, folder: Path) -> tuple[SuiteEntry, ...]:
         seeds: tuple[int, ...] = fields.get("seeds", _seeds, (0,))
         axes = {"seed": seeds, **axes}
     if prod(map(len, axes.values())) > VARIANTS_MAX:
-        raise Wrong("more variants than a night can run", f"{VARIANTS_MAX} at most")
+        raise InvalidValueError("more variants than a night can run", f"{VARIANTS_MAX} at most")
     cells = product(*axes.values())
     return tuple(replace(one, **dict(zip(map(_attribute, axes), cell, strict=True))) for cell in cells)
 
@@ -147,9 +147,9 @@ def _seeds(item: Item) -> tuple[int, ...]:
         return item.each("seeds", _seed)
     seeds = values.parsed(item, parse_numbers, _SEEDS)
     if seeds.stop > SEED_MAX + 1:
-        raise Wrong(item.found(), _SEEDS)
+        raise InvalidValueError(item.found(), _SEEDS)
     if len(seeds) > VARIANTS_MAX:
-        raise Wrong(item.found(), f"{VARIANTS_MAX} seeds at most")
+        raise InvalidValueError(item.found(), f"{VARIANTS_MAX} seeds at most")
     return tuple(seeds)
 
 
@@ -177,7 +177,7 @@ def _time_limit_ns(item: Item) -> int:
     try:
         return parse_duration_ns(item.text(A_DURATION))
     except ValueError as problem:
-        raise Wrong(item.found(), str(problem)) from None
+        raise InvalidValueError(item.found(), str(problem)) from None
 
 
 _READERS: dict[str, Callable[[Item], Any]] = {

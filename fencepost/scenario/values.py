@@ -1,4 +1,4 @@
-"""The values of a scenario's fields, each from how people write it, with units. All raise `Wrong`."""
+"""The values of a scenario's fields, each from how people write it, with units. All raise `InvalidValueError`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from typing import TypeVar
 
 from cluster import quantities
-from fencepost.scenario.yaml_file import Item, Wrong, folded
+from fencepost.scenario.yaml_file import InvalidValueError, Item, folded
 
 T = TypeVar("T")
 
@@ -29,7 +29,7 @@ def parsed(item: Item, parse: Callable[[str], T], remedy: str) -> T:
     try:
         return parse(item.text(remedy))
     except ValueError as problem:
-        raise Wrong(item.found(), str(problem)) from None
+        raise InvalidValueError(item.found(), str(problem)) from None
 
 
 def time_ns(item: Item) -> int:
@@ -39,7 +39,7 @@ def time_ns(item: Item) -> int:
 def duration_ns(item: Item) -> int:
     ns = time_ns(item)
     if ns == 0:
-        raise Wrong(item.found(), "more than 0s")
+        raise InvalidValueError(item.found(), "more than 0s")
     return ns
 
 
@@ -50,7 +50,7 @@ def duration_ms(item: Item) -> int:
 def lease_ms(item: Item) -> int:
     ms = duration_ms(item)
     if ms == 0:
-        raise Wrong(item.found(), "at least 1ms")
+        raise InvalidValueError(item.found(), "at least 1ms")
     return ms
 
 
@@ -61,7 +61,7 @@ def range_ms(item: Item) -> tuple[int, int]:
 def rate(item: Item) -> float:
     rate = parsed(item, quantities.parse_rate, quantities.A_RATE)
     if rate == 0:
-        raise Wrong(item.found(), "more than 0/s")
+        raise InvalidValueError(item.found(), "more than 0/s")
     return rate
 
 
@@ -70,12 +70,12 @@ def share(item: Item) -> float:
     if share is None:
         share = parsed(item, quantities.parse_share, quantities.A_SHARE)
     if not 0 <= share <= 1:
-        raise Wrong(item.found(), quantities.A_SHARE)
+        raise InvalidValueError(item.found(), quantities.A_SHARE)
     return share
 
 
 def factor(item: Item) -> float:
     number = item.number()
     if number is None:
-        raise Wrong(item.found(), "a factor, such as 1.5")
+        raise InvalidValueError(item.found(), "a factor, such as 1.5")
     return number

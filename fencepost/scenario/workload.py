@@ -10,7 +10,7 @@ from fencepost.scenario.nemesis import read_moment
 from fencepost.scenario.values import COUNT_MAX, SEED_MAX
 from fencepost.scenario.yaml_file import Fields, Item, one_of
 from workloads import kinds
-from workloads.names import ALIKE, PLAIN
+from workloads.key_names import ALIKE, PLAIN
 from workloads.spec import Step, WorkloadSpec
 from workloads.steps import ACTIONS
 

@@ -6,8 +6,7 @@ from typing import Any
 
 import yaml
 
-from cluster.moment import Moment
-from cluster.places.oddities import USUAL, Oddities
+from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.quantities import (
     NS_PER_MS,
     format_duration,
@@ -17,11 +16,12 @@ from cluster.quantities import (
     format_speed,
     format_step,
 )
+from cluster.trigger import Moment
 from fencepost.scenario.model import OVERTAKING_NS, PROGRESS_NS, RECOVER_ALL, SETTLE_NOTHING, Expectation, Scenario
 from nemesis.kinds import Form, parameters
 from nemesis.spec import FaultSpec
 from workloads import kinds
-from workloads.names import PLAIN
+from workloads.key_names import PLAIN
 from workloads.spec import Step, WorkloadSpec
 
 
@@ -95,7 +95,7 @@ def _assumptions(scenario: Scenario) -> dict[str, Any]:
     return {"clock_error": scenario.clock_error, **late, **changes, **others, **settle}
 
 
-def _simulation(odd: Oddities) -> dict[str, Any]:
+def _simulation(odd: SimulationOptions) -> dict[str, Any]:
     said = {
         "late": odd.late or None,
         "election": None if odd.election_ms is None else format_duration(odd.election_ms * NS_PER_MS),

@@ -7,7 +7,8 @@ Aliases share nodes, so a few lines can describe a tree of any size; what is vis
 What people write is read as they mean it, as long as it has one meaning: `"5"` where a number is needed, `KILL` for
 kill, `Time limit` for time_limit, one name where a list is needed, in any encoding that a file tells by itself.
 
-Reading goes on after a problem: a function that reads a value raises `Wrong`, the fields of a mapping collect them.
+Reading goes on after a problem: a function that reads a value raises `InvalidValueError`, the fields of a mapping
+collect them.
 """
 
 from __future__ import annotations
@@ -70,7 +71,7 @@ class ScenarioError(Exception):
         super().__init__("\n".join(map(str, self.problems)))
 
 
-class Wrong(Exception):
+class InvalidValueError(Exception):
     """A value is not what it has to be."""
 
     def __init__(self, found: str, remedy: str) -> None:
@@ -122,9 +123,9 @@ class Item:
     node: yaml.Node
 
     def fields(self, allowed: Collection[str]) -> Fields:
-        """The value as a mapping; unknown and repeated fields are reported. Raises Wrong if it is none."""
+        """The value as a mapping; unknown and repeated fields are reported. Raises InvalidValueError if it is none."""
         if not isinstance(self.node, yaml.MappingNode):
-            raise Wrong(self.found(), f"fields: {', '.join(allowed)}")
+            raise InvalidValueError(self.found(), f"fields: {', '.join(allowed)}")
         items: dict[str, Item] = {}
         for key_node, value_node in self.node.value:
             self.document.visit()
@@ -148,7 +149,8 @@ class Item:
         return Fields(self.document, self.path, items)
 
     def items(self, what: str) -> list[Item]:
-        """The value as a list of `what`, of which there may be one only, or several with commas. Raises Wrong."""
+        """The value as a list of `what`, of which there may be one only, or several with commas. Raises
+        InvalidValueError."""
         if isinstance(self.node, yaml.SequenceNode):
             nodes = self.node.value
         elif isinstance(self.node, yaml.MappingNode):
@@ -157,7 +159,7 @@ class Item:
             marks = self.node.start_mark, self.node.end_mark
             nodes = [yaml.ScalarNode(_STR, part.strip(), *marks) for part in self.node.value.split(",")]
         else:
-            raise Wrong(self.found(), f"a list of {what}")
+            raise InvalidValueError(self.found(), f"a list of {what}")
         items = []
         for position, node in enumerate(nodes):
             self.document.visit()
@@ -172,7 +174,7 @@ class Item:
         for item in self.items(what):
             try:
                 values.append(parse(item))
-            except Wrong as wrong:
+            except InvalidValueError as wrong:
                 self.document.complain(item.path, wrong.found, wrong.remedy)
         return tuple(values)
 
@@ -192,27 +194,27 @@ class Item:
 
     def text(self, remedy: str) -> str:
         """The value as it is written, also a number, a date or a truth value; `remedy` says what would do. Raises
-        Wrong."""
+        InvalidValueError."""
         if isinstance(self.node, yaml.ScalarNode) and self.node.tag in _PLAIN:
             return _TYPED_QUOTES.sub(r"\1", str(self.node.value))
-        raise Wrong(self.found(), remedy)
+        raise InvalidValueError(self.found(), remedy)
 
     def integer(self, low: int, high: int) -> int:
-        """The value as a decimal integer within bounds. Raises Wrong."""
+        """The value as a decimal integer within bounds. Raises InvalidValueError."""
         remedy = f"a whole number from {low} to {high}"
         text = tidy(self.text(remedy))
         match = _DECIMAL.fullmatch(text)
         if match is None and _GROUPED.fullmatch(text):
-            raise Wrong(self.found(), f"{remedy}, without marks between its digits")
+            raise InvalidValueError(self.found(), f"{remedy}, without marks between its digits")
         if match is None or not low <= int(match[1]) <= high:
-            raise Wrong(self.found(), remedy)
+            raise InvalidValueError(self.found(), remedy)
         return int(match[1])
 
     def boolean(self) -> bool:
-        """The value as a truth value. Raises Wrong."""
+        """The value as a truth value. Raises InvalidValueError."""
         word = tidy(self.text("true or false")).lower()
         if word not in _TRUTHS:
-            raise Wrong(self.found(), "true or false")
+            raise InvalidValueError(self.found(), "true or false")
         return _TRUTHS[word]
 
     def number(self) -> float | None:
@@ -260,7 +262,7 @@ class Fields:
             return default
         try:
             return parse(item)
-        except Wrong as wrong:
+        except InvalidValueError as wrong:
             self.document.complain(item.path, wrong.found, wrong.remedy)
             return default
 
@@ -294,7 +296,7 @@ def one_of(allowed: Collection[str]) -> Callable[[Item], str]:
         name = item.text(f"one of {', '.join(allowed)}")
         meant = folded(name, allowed)
         if meant is None:
-            raise Wrong(item.found(), choice(name, allowed))
+            raise InvalidValueError(item.found(), choice(name, allowed))
         return meant
 
     return parse

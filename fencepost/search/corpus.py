@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from checker.verdict import Verdict
-from cluster.places.sim.edges import family_of
+from cluster.places.sim.coverage_ids import family_of
 from fencepost.files import write_text
 from fencepost.scenario import Scenario, dump
 from fencepost.search.fuzz import Ran
@@ -65,7 +65,7 @@ def write(folder: Path, plans: Sequence[Scenario]) -> None:
         file.unlink()
 
 
-class Distillery:
+class CorpusMinimizer:
     """Takes any number of runs, and tells the best."""
 
     def __init__(self) -> None:

@@ -9,11 +9,11 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 
-from cluster.explore import BeginningOutOfBounds, Bounds, Event, Explored, Space, elect, explore
+from cluster.explore import Bounds, Event, Explored, InitialStateError, Space, elect, explore
 from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 
-__all__ = ["PLAIN", "SHOWS", "BeginningOutOfBounds", "Setting", "run", "setting_for"]
+__all__ = ["PLAIN", "SHOWS", "InitialStateError", "Setting", "run", "setting_for"]
 
 
 @dataclass(frozen=True, slots=True)

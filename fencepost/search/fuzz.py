@@ -1,6 +1,6 @@
 """Seeds in, violations out: scenarios at the place `sim`, one run for each seed, on all cores.
 
-The seam to more machines is `concurrent.futures.Executor` (`fencepost.search.engines`): whatever can call a function
+The seam to more machines is `concurrent.futures.Executor` (`fencepost.executors`): whatever can call a function
 elsewhere will do. A run that is lost with its worker is run again; one that was counted is never counted twice.
 
 Every so many seeds one is run twice: a simulation that isn't the same twice is worth nothing, and is a failure of the
@@ -22,10 +22,10 @@ from dataclasses import dataclass, field, replace
 import msgspec
 
 from checker.verdict import Results, Verdict
-from cluster.words import counted
+from cluster.plurals import counted
+from fencepost.executors import LOST, WorkerCrashError, abandon
 from fencepost.exits import Exit
 from fencepost.scenario import Scenario
-from fencepost.search.engines import LOST, Deadly, abandon
 from fencepost.search.simulation import simulate
 from fencepost.search.variants import changed, variant
 
@@ -72,7 +72,7 @@ class Ran:
     failure: str | None = None
     #: Whether the run did what its scenario expects: a violation, or claims without a verdict.
     expected: bool = False
-    #: What nodes and clients reached (`cluster.places.sim.edges`).
+    #: What nodes and clients reached (`cluster.places.sim.coverage_ids`).
     edges: frozenset[int] = frozenset()
     #: What was run, where the simulation did it.
     plan: Scenario | None = None
@@ -286,7 +286,7 @@ def fuzz(
                 job = running.pop(future)
                 try:
                     ran = future.result()
-                except Deadly as problem:
+                except WorkerCrashError as problem:
                     plan = job.variant()
                     ran = Ran(plan.name, job.seed, (), "failed", 0.0, {}, failure=str(problem), plan=plan)
                 except LOST:

@@ -22,9 +22,9 @@ from types import MappingProxyType
 from typing import Any
 
 from cluster.mutants import MUTANTS
-from cluster.words import counted
+from cluster.plurals import counted
 from fencepost.scenario import Scenario, load
-from fencepost.search import exploring, turns
+from fencepost.search import exploring, scenario_schedule
 from fencepost.search.fuzz import Job, Ran, work
 from fencepost.search.trials import repeats_for
 from fencepost.search.variants import SHORT_FROM
@@ -137,7 +137,7 @@ def scenarios_for(mutant: str) -> list[Scenario]:
     folder = Path(str(resources.files("workloads"))) / "scenarios"
     if mutant in SUITED:
         return [load(folder / f"{name}.yaml") for name in SUITED[mutant]]
-    return turns.shipped()
+    return scenario_schedule.shipped()
 
 
 def first_seed(mutant: str, number: int) -> int:

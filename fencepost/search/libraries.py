@@ -22,14 +22,14 @@ from pathlib import Path
 
 from checker.claims import resource
 from checker.verdict import Verdict
-from cluster.words import counted
+from cluster.plurals import counted
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.search.fuzz import Ran, Tally
 from fencepost.suites import workers
 from fencepost.suites.planning import Job
-from fencepost.suites.suite import Entry
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, KILL, LOSE_REPLY, PAUSE
 from nemesis.spec import FaultSpec
 

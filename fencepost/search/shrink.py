@@ -12,7 +12,7 @@ made explicit too: a list of steps instead of what a kind of workload draws. Now
 the passes go round until none helps: leave out parts of a list, in halves before one by one (Zeller, Hildebrandt:
 Simplifying and Isolating Failure-Inducing Input, 2002), boldly at first: only what the finding cites, only its key,
 only one step in so many. What a run costs is its operations, so whatever leaves out most of them comes first.
-`fencepost.search.candidates` has the candidates.
+`fencepost.search.shrink_candidates` has the candidates.
 
 Candidates are tried side by side where there are several workers, in the same order of preference.
 """
@@ -25,11 +25,11 @@ from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
 from itertools import islice
 
-from cluster.registry import UnknownName
-from cluster.words import counted
+from cluster.plurals import counted
+from cluster.registry import UnknownNameError
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.rules import complaints
-from fencepost.search.candidates import PASSES
+from fencepost.search.shrink_candidates import PASSES
 from fencepost.search.simulation import Simulated, simulate
 from nemesis.spec import FaultSpec
 from workloads.spec import Step as WorkloadStep
@@ -51,7 +51,7 @@ class Step:
     tried: int
 
 
-class NothingToShrink(Exception):
+class NothingToShrinkError(Exception):
     """The scenario violates nothing, and why that may be."""
 
 
@@ -133,20 +133,20 @@ class Shrinker:
         self._deadline = self.clock() + self.budget_s
 
     def shrink(self, scenario: Scenario) -> Simulated:
-        """Raises NothingToShrink."""
+        """Raises NothingToShrinkError."""
         plan = replace(scenario, place="sim", coverage={})
         # Where there are workers, this process only waits: so an interrupt ends it, and not the simulated run.
         first = simulate(plan) if self.pool is None else self.pool.submit(simulate, plan).result()
         if first.failure is not None:
-            raise NothingToShrink(f"the simulation failed: {first.failure}")
+            raise NothingToShrinkError(f"the simulation failed: {first.failure}")
         return self.reduce(first)
 
     def reduce(self, first: Simulated) -> Simulated:
-        """Begin with a run that was made. Raises NothingToShrink."""
+        """Begin with a run that was made. Raises NothingToShrinkError."""
         wanted = [claim for claim in first.violated if self.claim in (None, claim)]
         if not wanted:
             scenario = first.scenario
-            raise NothingToShrink(f"{unharmed(self.claim)} in {scenario.name}, seed {scenario.seed}")
+            raise NothingToShrinkError(f"{unharmed(self.claim)} in {scenario.name}, seed {scenario.seed}")
         self.claim = min(wanted, key=self.rank)
         self.first, self.best = first, self._told(first)
         self._take("faults made explicit", iter([replace(self.best.scenario, nemesis=first.resolved)]))
@@ -213,7 +213,7 @@ def unharmed(claim: str | None) -> str:
 def sound(scenario: Scenario) -> bool:
     try:
         return not any(True for _ in complaints(scenario))
-    except UnknownName:
+    except UnknownNameError:
         return False
 
 
@@ -236,4 +236,13 @@ def measures(run: Simulated) -> tuple[int, int, int]:
     return len(run.scenario.nemesis), operations(run), run.scenario.nodes
 
 
-__all__: Sequence[str] = ("Attempt", "NothingToShrink", "Shrinker", "Step", "attempt", "measures", "operations", "size")
+__all__: Sequence[str] = (
+    "Attempt",
+    "NothingToShrinkError",
+    "Shrinker",
+    "Step",
+    "attempt",
+    "measures",
+    "operations",
+    "size",
+)

@@ -16,11 +16,11 @@ import checker
 from checker.history import Event, paused_collector
 from cluster import places
 from cluster.places.sim import SimPlace
-from fencepost.runs import analysis, budgets, event_loop, evidence, phases
+from fencepost.run_folder import RunFolder
+from fencepost.runs import analysis, budgets, event_loop, node_evidence, phases
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import Scenario
-from fencepost.search.calls import call_edges
-from fencepost.store.run_folder import RunFolder
+from fencepost.search.client_coverage import call_edges
 from nemesis.spec import FaultSpec
 
 #: Of the folders in which runs are simulated, before the number of their process.
@@ -40,8 +40,8 @@ class Simulated:
     results: checker.Results | None
     resolved: tuple[FaultSpec, ...]
     failure: str | None = None
-    #: What nodes and clients have reached (`cluster.places.sim.edges`), where that was asked for; and what the run
-    #: cost, in steps of a core: counted, so the same on every machine.
+    #: What nodes and clients have reached (`cluster.places.sim.coverage_ids`), where that was asked for; and what the
+    #: run cost, in steps of a core: counted, so the same on every machine.
     edges: frozenset[int] = frozenset()
     effort: int = 1
 
@@ -70,11 +70,11 @@ def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
             place.note_edges()
         try:
             event_loop.run_until_interrupted(run.run, places.loop_factory(scenario.place))
-        except budgets.Failure as problem:
+        except budgets.PhaseError as problem:
             return Simulated(scenario, events, None, run.resolved, str(problem))
         except Exception as problem:
             return Simulated(scenario, events, None, run.resolved, f"{type(problem).__name__}: {problem}")
-        found = evidence.of(place, run.origin_ns)
+        found = node_evidence.of(place, run.origin_ns)
     options = analysis.options(scenario, run.service.system.tokens_span_keys, found)
     results = checker.check(events, analysis.claims(scenario, found), options)
     if not (note_edges and isinstance(place, SimPlace)):

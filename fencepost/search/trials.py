@@ -17,11 +17,11 @@ from pathlib import Path
 from rich.console import Console
 
 import checker
-from cluster.words import counted
+from cluster.plurals import counted
 from fencepost import scenario as scenarios
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
-from fencepost.search.shrink import Attempt, NothingToShrink, Shrinker, unharmed
+from fencepost.search.shrink import Attempt, NothingToShrinkError, Shrinker, unharmed
 from fencepost.search.simulation import Simulated
 
 #: How sure what is said of rates is.
@@ -63,7 +63,7 @@ class Trials:
     clock: Callable[[], float] = time.monotonic
 
     def shrink(self, shrinker: Shrinker, scenario: Scenario) -> Simulated:
-        """With `attempt` as the shrinker's `try_out`. Raises NothingToShrink, UserError, KeyboardInterrupt."""
+        """With `attempt` as the shrinker's `try_out`. Raises NothingToShrinkError, UserError, KeyboardInterrupt."""
         runs = self._sample(replace(scenario, coverage={}), least=1)
         violated = [claim for run in runs for claim in run.violated if shrinker.claim in (None, claim)]
         if not violated:
@@ -71,7 +71,7 @@ class Trials:
             why = f"; the harness failed: {failures[0]}" if failures else ""
             over = "; then the time was up" if len(runs) < SAMPLE else ""
             tried = f"{counted(len(runs), 'run')} of {scenario.name}"
-            raise NothingToShrink(f"{unharmed(shrinker.claim)} in {tried}{over}{why}")
+            raise NothingToShrinkError(f"{unharmed(shrinker.claim)} in {tried}{over}{why}")
         # The most frequent one where several have the same rank.
         shrinker.claim = claim = min((claim for claim, _ in Counter(violated).most_common()), key=shrinker.rank)
         failing = [run for run in runs if claim in run.violated]

@@ -8,8 +8,8 @@ leads, which lasts for milliseconds and is hardly ever met by a fault at a time.
 run the scenario as it is written.
 
 What a seed stands for never changes, so what came later has seeds of its own: those from `UNUSUAL_FROM` on also get
-things that are unusual (`fencepost.search.unusual`), and those from `SHORT_FROM` on stand for short variants
-(`fencepost.search.short`).
+things that are unusual (`fencepost.search.edge_cases`), and those from `SHORT_FROM` on stand for short variants
+(`fencepost.search.short_variants`).
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from cluster.quantities import parse_numbers
-from cluster.registry import UnknownName
+from cluster.registry import UnknownNameError
 from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
 from fencepost.scenario.rules import complaints
 from fencepost.scenario.values import SEED_MAX
-from fencepost.search import short
-from fencepost.search.unusual import unusual
+from fencepost.search import short_variants
+from fencepost.search.edge_cases import unusual
 from nemesis.kinds import CRASH_LOOP, KILL, MEMBERSHIP, PARTITION, PAUSE, RANDOM, TRANSFER
 from nemesis.spec import FaultSpec, Moment
 from workloads.spec import WorkloadSpec
@@ -54,7 +54,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
     plain = replace(scenario, place="sim", seed=seed, coverage={})
     draws = random.Random(f"{seed}/variant/{scenario.name}")
     if is_short(plain):
-        return short.short(scenario, seed, draws)
+        return short_variants.short(scenario, seed, draws)
     if seed == 0 or (seed < UNUSUAL_FROM and draws.random() < PLAIN_SHARE):
         return plain
     drawn = replace(
@@ -73,7 +73,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
 
 def is_short(plan: Scenario) -> bool:
     """Whether a variant is a short one."""
-    return SHORT_FROM <= plan.seed < SHORT_FROM + UNUSUAL_FROM and short.suits(plan)
+    return SHORT_FROM <= plan.seed < SHORT_FROM + UNUSUAL_FROM and short_variants.suits(plan)
 
 
 def all_seeds(first: int = 0) -> Iterator[int]:
@@ -96,7 +96,7 @@ def changed(scenario: Scenario, number: int) -> Scenario:
     same number everywhere."""
     draws = random.Random(f"{number}/changed/{scenario.name}/{scenario.seed}")
     if is_short(scenario):
-        return short.redrawn(replace(scenario, seed=SHORT_FROM + draws.randrange(UNUSUAL_FROM)), draws)
+        return short_variants.redrawn(replace(scenario, seed=SHORT_FROM + draws.randrange(UNUSUAL_FROM)), draws)
     seeded = replace(scenario, seed=draws.randrange(2**32))
     match draws.randrange(6):
         case 0:
@@ -161,7 +161,7 @@ def _at_a_transition(draws: random.Random) -> FaultSpec:
 def _sound(scenario: Scenario) -> bool:
     try:
         return not any(True for _ in complaints(scenario))
-    except UnknownName:
+    except UnknownNameError:
         return False
 
 

@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from fencepost.files import unwritable
-from fencepost.store.run_folder import RunFolder
+from fencepost.run_folder import RunFolder
 
 LOG_FORMAT = "%(asctime)s.%(msecs)03d %(levelname)-7s %(name)s: %(message)s"
 

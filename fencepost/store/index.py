@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from fencepost.files import document
-from fencepost.store.run_folder import RunFolder
+from fencepost.run_folder import RunFolder
 
 NAME = "index.sqlite"
 _RESULTS, _SCENARIO = RunFolder(Path()).results.name, RunFolder(Path()).scenario.name

@@ -16,11 +16,11 @@ from typing import Any
 
 from fencepost.exits import UserError
 from fencepost.files import document
+from fencepost.run_folder import RunFolder
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.store import folders
-from fencepost.store.run_folder import RunFolder
 from fencepost.suites.planning import Job
-from fencepost.suites.suite import Entry
 
 logger = logging.getLogger(__name__)
 

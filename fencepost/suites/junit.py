@@ -20,9 +20,10 @@ from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
 
 from fencepost import invocation
 from fencepost.files import write_text
+from fencepost.run_folder import RunFolder
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
-from fencepost.store.run_folder import RunFolder
-from fencepost.suites.suite import Entry, Summary
+from fencepost.suites.suite import Summary
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
     Status.VIOLATION: Failure,

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from fencepost.findings.finding import State
 from fencepost.runs.outcome import Status
-from fencepost.suites.night import Found
+from fencepost.suites.runner import Found
 from fencepost.suites.suite import Summary
 
 _SYMBOLS = {Status.PASSED: "✅", Status.VIOLATION: "❌", Status.NOT_RUN: "⏭️"}

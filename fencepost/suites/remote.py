@@ -21,15 +21,16 @@ from pathlib import Path
 
 from markupsafe import escape
 
+from fencepost.executors import Engine
 from fencepost.files import write_json
+from fencepost.run_folder import RunFolder
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.search.engines import Engine
 from fencepost.store import folders
-from fencepost.store.run_folder import RunFolder
 from fencepost.suites.planning import Job, Plan
-from fencepost.suites.suite import Entry, run_entry
+from fencepost.suites.suite import run_entry
 from fencepost.terminal import quoted
 
 #: What became of a run, and the files of its folder.

@@ -3,8 +3,6 @@
 A suite is made of scenario files: named on the command line, all those of a folder (sorted by name), or those that a
 suite file lists. A file that cannot be used, or is not there, is an entry of its own, and the others still run. An
 entry passes when its run ended as its scenario expects, so a scenario that expects a violation passes by showing it.
-
-An entry is plain data: it travels between processes, and a suite that was cut off is read again from its journal.
 """
 
 from __future__ import annotations
@@ -12,82 +10,27 @@ from __future__ import annotations
 import logging
 import random
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from checker.verdict import NEUTRAL, Verdict
 from fencepost.exits import Exit, UserError, worst
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Outcome, Status
 from fencepost.scenario import ScenarioError, shipped, suite_file
 from fencepost.scenario.suite_file import SuiteEntry
 
 logger = logging.getLogger(__name__)
 
-#: Each status as an exit code: what it would be if its run were the only one.
-EXITS = {
-    Status.PASSED: Exit.VALID,
-    Status.VIOLATION: Exit.VIOLATED,
-    Status.UNMET: Exit.UNKNOWN,
-    Status.UNKNOWN: Exit.UNKNOWN,
-    Status.COVERAGE: Exit.COVERAGE,
-    Status.HARNESS: Exit.HARNESS,
-    Status.BAD_FILE: Exit.BAD_INPUT,
-    Status.NOT_RUN: Exit.UNKNOWN,
-}
 
 _SUFFIXES = (".yaml", ".yml")
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
-    """One run of a suite, or why there was none.
-
-    `results` is the run's `results.json`. `disturbed` says whether a fault took effect, None where none was planned;
-    `planted`, that the scenario expects a violation. `known` is the name of a finding that is no news (see
-    `fencepost.findings`): then the violation doesn't count where only new ones do.
-    """
-
-    file: Path
-    name: str
-    status: Status
-    message: str = ""
-    results: Mapping[str, Any] | None = None
-    seconds: float = 0.0
-    disturbed: bool | None = None
-    planted: bool = False
-    known: str | None = None
-
-    @property
-    def exit(self) -> Exit:
-        return Exit.VALID if self.known is not None and self.status is Status.VIOLATION else EXITS[self.status]
-
-    @property
-    def run(self) -> Mapping[str, Any]:
-        """What the results say of the run itself: its seed and its folder."""
-        found = (self.results or {}).get("run")
-        return found if isinstance(found, Mapping) else {}
-
-    @property
-    def folder(self) -> Path | None:
-        folder = self.run.get("folder")
-        return Path(folder) if isinstance(folder, str) else None
-
-    def to_dict(self) -> dict[str, Any]:
-        return {
-            "file": str(self.file),
-            "scenario": self.name,
-            "status": str(self.status),
-            "message": self.message,
-            "seconds": round(self.seconds, 3),
-            "results": self.results,
-        }
-
-
-@dataclass(frozen=True, slots=True)
 class Summary:
-    """`distrust` says why its green would mean nothing (see `fencepost.suites.trust`)."""
+    """`distrust` says why its green would mean nothing (see `fencepost.suites.sanity_checks`)."""
 
     name: str
     entries: tuple[Entry, ...] = field(default=())

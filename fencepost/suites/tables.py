@@ -7,10 +7,11 @@ from rich.table import Table
 from rich.text import Text
 
 from fencepost.findings.finding import State
-from fencepost.printed.tables import row
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
-from fencepost.suites.night import Found
-from fencepost.suites.suite import Entry, Summary
+from fencepost.runs.tables import row
+from fencepost.suites.runner import Found
+from fencepost.suites.suite import Summary
 from fencepost.terminal import harmless
 
 _STATUS_STYLES = {

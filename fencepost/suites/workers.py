@@ -17,11 +17,12 @@ from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Protocol
 
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites.planning import Job
-from fencepost.suites.suite import Entry, run_entry
+from fencepost.suites.suite import run_entry
 
 Ended = Callable[[Job, Entry], None]
 

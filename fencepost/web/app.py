@@ -28,8 +28,8 @@ from fencepost.findings import accepted
 from fencepost.findings import folder as findings
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
+from fencepost.run_folder import RunFolder
 from fencepost.store.index import Run
-from fencepost.store.run_folder import RunFolder
 from fencepost.suites import comparison, journal
 from fencepost.terminal import quoted
 from fencepost.web.live import Progress, progress

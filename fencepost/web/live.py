@@ -6,9 +6,9 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
+from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
 from fencepost.store.index import Run
-from fencepost.store.run_folder import RunFolder
 
 #: Of a long history only the end is read, so many bytes: what is going on now.
 TAIL_MAX = 2_000_000

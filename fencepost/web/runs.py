@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from cluster.places.ownership import Harness
+from fencepost.run_folder import RunFolder
 from fencepost.store import index
 from fencepost.store.index import Run
-from fencepost.store.run_folder import RunFolder
 
 #: How old a list may be before it is made anew, beside the page that asks.
 FRESH_S = 1.0

@@ -21,7 +21,7 @@ from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.schedule import Planned
 from nemesis.shapes import majority, minority
-from nemesis.targets import LEADER_TARGETS, NoTarget, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
 #: That nothing comes through is waited for in full.
 CUT_TIMEOUT_S = 0.3
@@ -175,7 +175,7 @@ class ClientPartitions:
         candidates = [*await playing(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTarget as nobody:
+        except NoTargetError as nobody:
             raise Skipped(str(nobody)) from nobody
         targets = tuple(await self._reached([node for node in chosen if node in candidates], PASS_TIMEOUT_S))
         if not targets:

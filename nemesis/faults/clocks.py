@@ -17,14 +17,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cluster.concurrency import all_of
-from cluster.places.base import Clock, ClockSetting, Place, ProcessState, TurnsClocks
+from cluster.places.base import Clock, ClockSetting, Place, ProcessState, SupportsClockSkew
 from cluster.systems.base import Feature, NodeUnreachable, features
 from nemesis.faults.background import Background, rest
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLOCK
 from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
-from nemesis.targets import LEADER_TARGETS, NoTarget, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
 #: A node that is alive answers in milliseconds; on a loaded machine it takes longer.
 ASK_TIMEOUT_S = 1.0
@@ -129,7 +129,7 @@ class Clocks:
         candidates = [*await playing(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTarget as nobody:
+        except NoTargetError as nobody:
             raise Skipped(str(nobody)) from nobody
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
@@ -238,8 +238,8 @@ class Clocks:
         return "and it says what it would have said"
 
 
-def _abilities(place: Place) -> TurnsClocks:
-    assert isinstance(place, TurnsClocks), "a scenario that asks for this is refused at such a place"
+def _abilities(place: Place) -> SupportsClockSkew:
+    assert isinstance(place, SupportsClockSkew), "a scenario that asks for this is refused at such a place"
     return place
 
 

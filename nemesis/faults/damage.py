@@ -23,9 +23,10 @@ from dataclasses import replace
 from fnmatch import fnmatchcase
 
 from cluster.concurrency import all_of
-from cluster.places.base import HoldsData, Place, PlaceError, ProcessState
+from cluster.errors import PlaceError
+from cluster.places.base import Place, ProcessState, SupportsDataAccess
+from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
-from cluster.words import counted
 from nemesis.faults.processes import Holds, ProcessFaults
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_FLIP, DISK_RESTORE, DISK_TRUNCATE, DISK_WIPE
@@ -231,6 +232,6 @@ def _digest(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()[:DIGEST_DIGITS]
 
 
-def _abilities(place: Place) -> HoldsData:
-    assert isinstance(place, HoldsData), "a scenario that asks for this is refused at such a place"
+def _abilities(place: Place) -> SupportsDataAccess:
+    assert isinstance(place, SupportsDataAccess), "a scenario that asks for this is refused at such a place"
     return place

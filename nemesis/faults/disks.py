@@ -14,8 +14,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from cluster.concurrency import all_of
-from cluster.places.base import BreaksDisks, DiskMode, DiskReport, Place, ProcessState
-from cluster.words import counted
+from cluster.faulty.control import DiskMode
+from cluster.places.base import DiskReport, Place, ProcessState, SupportsDiskFaults
+from cluster.plurals import counted
 from nemesis.faults.processes import Holds, ProcessFaults
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL
@@ -176,6 +177,6 @@ class Disks(ProcessFaults):
         return f"undone, but a write still waited {WRITE_BUDGET_S:g} s later"
 
 
-def _abilities(place: Place) -> BreaksDisks:
-    assert isinstance(place, BreaksDisks), "a scenario that asks for this is refused at such a place"
+def _abilities(place: Place) -> SupportsDiskFaults:
+    assert isinstance(place, SupportsDiskFaults), "a scenario that asks for this is refused at such a place"
     return place

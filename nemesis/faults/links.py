@@ -18,11 +18,11 @@ import random
 from collections.abc import Callable, Collection, Sequence
 
 from cluster.places.base import Link, LinkCounts, Place, ShapesLinks, Shaping
-from cluster.words import counted
+from cluster.plurals import counted
 from nemesis import kinds
-from nemesis.faults.aim import links_of, take_aim
 from nemesis.faults.background import Background, rest
 from nemesis.faults.cuts import Cuts
+from nemesis.faults.link_selection import links_of, take_aim
 from nemesis.faults.probes import PASS_TIMEOUT_S, Probes, listing
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import RESET

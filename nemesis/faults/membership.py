@@ -17,15 +17,16 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cluster.concurrency import all_of
-from cluster.places.base import HoldsData, Place, PlaceError, ProcessState
+from cluster.errors import PlaceError
+from cluster.places.base import Place, ProcessState, SupportsDataAccess
+from cluster.plurals import counted
 from cluster.systems.base import ChangesMembers, Member, Outcome
-from cluster.words import counted
 from nemesis.faults.processes import Holds
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import MEMBERSHIP
 from nemesis.schedule import Planned
 from nemesis.shapes import majority
-from nemesis.targets import LEADER_BUDGET_S, LEADER_POLL_S, NoTarget, ask_all, choose
+from nemesis.targets import LEADER_BUDGET_S, LEADER_POLL_S, NoTargetError, ask_all, choose
 
 #: A change takes milliseconds; with a leader that is lost on the way, an election more. Other faults wait meanwhile.
 CHANGE_BUDGET_S = 2.5
@@ -87,7 +88,7 @@ class Memberships:
         candidates = [node for node in before.members if self._free(node, states[node])]
         try:
             chosen = choose(spec.target, self._nodes, candidates, before.leader, planned.draws())
-        except NoTarget as nobody:
+        except NoTargetError as nobody:
             raise Skipped(str(nobody)) from nobody
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
@@ -203,6 +204,6 @@ def _system(place: Place) -> ChangesMembers:
     return place.system
 
 
-def _data(place: Place) -> HoldsData:
-    assert isinstance(place, HoldsData), "a scenario that asks for this is refused at such a place"
+def _data(place: Place) -> SupportsDataAccess:
+    assert isinstance(place, SupportsDataAccess), "a scenario that asks for this is refused at such a place"
     return place

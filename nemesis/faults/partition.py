@@ -5,11 +5,11 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from cluster.places.base import Link, Place, SeesWaysAround
-from cluster.words import counted
-from nemesis.faults.aim import links_of, take_aim
+from cluster.places.base import DetectsProxyBypass, Link, Place
+from cluster.plurals import counted
 from nemesis.faults.background import Background, rest
 from nemesis.faults.cuts import Cuts
+from nemesis.faults.link_selection import links_of, take_aim
 from nemesis.faults.probes import Probes, listing
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import FLAPPING, PARTITION
@@ -54,7 +54,7 @@ class Partitions:
             raise Skipped(f"a probe still went through {listing(leaks)}")
         if (
             port is None
-            and isinstance(self._place, SeesWaysAround)
+            and isinstance(self._place, DetectsProxyBypass)
             and (around := await self._place.ways_around(links))
         ):
             raise Skipped(f"nodes are connected past {listing(around)}, where nothing can be cut")

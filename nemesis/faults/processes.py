@@ -15,13 +15,13 @@ from dataclasses import replace
 
 from cluster.concurrency import all_of
 from cluster.places.base import Place, ProcessState
+from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
-from cluster.words import counted
 from nemesis.faults.background import Background, rest
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
 from nemesis.schedule import Planned
-from nemesis.targets import LEADER_TARGETS, NoTarget, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
 #: A running node answers in milliseconds; that a paused one doesn't is waited for in full.
 SILENCE_TIMEOUT_S = 0.3
@@ -72,7 +72,7 @@ class ProcessFaults(ABC):
         candidates = [*await playing(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTarget as nobody:
+        except NoTargetError as nobody:
             raise Skipped(f"{nobody} ({self._tell(states)})") from nobody
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:

@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.places.base import Place
-from cluster.places.proxies.doors import Doors
+from cluster.places.proxies.client_proxies import ClientProxies
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import LOSE_REPLY
 from nemesis.schedule import Planned
-from nemesis.targets import LEADER_TARGETS, NoTarget, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
 #: Clients ask all the time, unless none is connected to the node.
 REPLY_BUDGET_S = 5.0
@@ -26,7 +26,7 @@ class LostReplies:
 
     kind = LOSE_REPLY
 
-    def __init__(self, place: Place, nodes: Sequence[str], doors: Doors | None) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], doors: ClientProxies | None) -> None:
         """`doors`: those that clients come in by; None where no scenario asks for the fault."""
         self._place = place
         self._doors = doors
@@ -39,7 +39,7 @@ class LostReplies:
         candidates = [*await playing(self._place, target, self._nodes)]
         try:
             targets = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTarget as nobody:
+        except NoTargetError as nobody:
             raise Skipped(str(nobody)) from nobody
         explicit = replace(planned.spec, target=targets)
         return Fault(planned.id, self.kind, targets, {}, explicit, f"{self.kind} of {','.join(targets)}")

@@ -12,13 +12,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.concurrency import all_of
-from cluster.places.base import Limits, Place, PlaceError, ProcessState, StarvesNodes, Usage
+from cluster.errors import PlaceError
+from cluster.places.base import Limits, Place, ProcessState, SupportsResourceLimits, Usage
 from nemesis.faults.processes import Holds
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import STARVE
 from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
-from nemesis.targets import LEADER_TARGETS, NoTarget, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
 #: Over how long CPU time is measured, before and since. Some periods of the quota, which is kept on average.
 BEFORE_S = 0.3
@@ -48,7 +49,7 @@ class Starvations:
         candidates = [*await playing(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTarget as nobody:
+        except NoTargetError as nobody:
             raise Skipped(str(nobody)) from nobody
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
@@ -150,6 +151,6 @@ def _limits(spec: FaultSpec) -> Limits:
     )
 
 
-def _abilities(place: Place) -> StarvesNodes:
-    assert isinstance(place, StarvesNodes), "a scenario that asks for this is refused at such a place"
+def _abilities(place: Place) -> SupportsResourceLimits:
+    assert isinstance(place, SupportsResourceLimits), "a scenario that asks for this is refused at such a place"
     return place

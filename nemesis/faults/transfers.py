@@ -12,13 +12,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster.places.base import Place, ProcessState
+from cluster.plurals import counted
 from cluster.systems.base import MovesLeadership
-from cluster.words import counted
 from nemesis.faults.background import Background, rest
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import TRANSFER
 from nemesis.schedule import Planned
-from nemesis.targets import Leader, NoTarget, ask_all, choose, find_leader
+from nemesis.targets import Leader, NoTargetError, ask_all, choose, find_leader
 
 #: Moving it takes two round trips; a leader gives it up after an election's time-out, and may be asked again.
 MOVE_BUDGET_S = 4.0
@@ -55,7 +55,7 @@ class Transfers:
         able = [node for node in voters if node != leader.node and states[node] is ProcessState.RUNNING]
         try:
             chosen = [node for node in choose(target, self._nodes, able, leader.node, draws) if node in able]
-        except NoTarget as nobody:
+        except NoTargetError as nobody:
             raise Skipped(str(nobody)) from nobody
         if not chosen:
             raise Skipped(f"{leader.node} leads, and none of {', '.join(target)} could do so")

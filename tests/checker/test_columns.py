@@ -20,7 +20,7 @@ from checker.columns import claims as column_claims
 from checker.columns import many_keys
 from checker.columns import reader as column_reader
 from checker.columns.reader import read_columns
-from checker.columns.table import Unsuited
+from checker.columns.table import UnsupportedHistoryError
 from checker.history import Event, History
 from tests.checker import generate, script
 from tests.checker.compare import history_of
@@ -64,7 +64,7 @@ def test_a_file_that_is_wrong_anywhere_is_left_to_the_plain_reader_by_several_pr
     for wrong in (0, len(events) // 2, len(events) - 1):
         changed = list(events)
         changed[wrong] = msgspec.structs.replace(changed[wrong], index=wrong + 1)
-        with pytest.raises(Unsuited):
+        with pytest.raises(UnsupportedHistoryError):
             read_columns(write(tmp_path / "history.jsonl", changed), jobs=3)
     assert read_columns(write(tmp_path / "history.jsonl", events), jobs=3).events == len(events)
 
@@ -226,7 +226,7 @@ ILL_FORMED = [
 def test_what_is_ill_formed_is_left_to_the_plain_reader(data: bytes, tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     path.write_bytes(data)
-    with pytest.raises(Unsuited):
+    with pytest.raises(UnsupportedHistoryError):
         read_columns(path)
     with pytest.raises(HistoryError):
         checker.check_file(path, engine=Engine.COLUMNS)

@@ -8,7 +8,7 @@ import pytest
 
 from cluster import places, registry, systems
 from cluster.places.local import LocalPlace
-from cluster.registry import UnknownName
+from cluster.registry import UnknownNameError
 from cluster.systems.lockd import Lockd
 from tests.cluster.standin import Standin
 
@@ -36,19 +36,19 @@ def test_a_module_of_the_users_own_is_found() -> None:
     ],
 )
 def test_what_cannot_be_found_is_said(name: str, says: str) -> None:
-    with pytest.raises(UnknownName, match=says):
+    with pytest.raises(UnknownNameError, match=says):
         systems.create(name)
 
 
 def test_a_mutant_that_there_is_not_is_said() -> None:
-    with pytest.raises(UnknownName, match="no mutant 'upside-down'"):
+    with pytest.raises(UnknownNameError, match="no mutant 'upside-down'"):
         systems.create("lockd", mutant="upside-down")
-    with pytest.raises(UnknownName, match="can't be made with mutant="):
+    with pytest.raises(UnknownNameError, match="can't be made with mutant="):
         systems.create("tests.cluster.standin:Standin", mutant="any")
 
 
 def test_what_is_no_place_is_refused() -> None:
-    with pytest.raises(UnknownName, match="is no place"):
+    with pytest.raises(UnknownNameError, match="is no place"):
         places.load("tests.cluster.standin:Standin")
 
 
@@ -80,7 +80,7 @@ def test_modules_are_found_where_they_are_looked_for_and_hide_nothing(tmp_path: 
 def test_a_module_that_needs_another_one_says_which(tmp_path: Path) -> None:
     (tmp_path / "registry_test_needy.py").write_text("import nowhere_to_be_found")
     registry.look_in(tmp_path)
-    with pytest.raises(UnknownName, match="module registry_test_needy needs nowhere_to_be_found"):
+    with pytest.raises(UnknownNameError, match="module registry_test_needy needs nowhere_to_be_found"):
         systems.create("registry_test_needy:Locks")
 
 

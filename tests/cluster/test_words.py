@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from cluster.words import counted
+from cluster.plurals import counted
 
 
 def test_one_thing_is_one() -> None:

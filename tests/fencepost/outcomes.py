@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from checker.verdict import ClaimResult, Finding, Results, Verdict
+from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Outcome
 from fencepost.scenario import Expectation, Scenario
-from fencepost.store.run_folder import RunFolder
 from workloads.spec import WorkloadSpec
 
 

@@ -8,7 +8,8 @@ import signal
 from collections.abc import Callable, Iterable
 from typing import NoReturn
 
-from cluster.places.base import Link, PlaceError
+from cluster.errors import PlaceError
+from cluster.places.base import Link
 from cluster.places.sim import SimPlace
 
 

@@ -20,7 +20,7 @@ from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import System
 from nemesis.faults.clocks import EXACT, ClockBound
-from nemesis.injector import FaultInjector, Patient
+from nemesis.injector import FaultInjector, SupportsLateEvidence
 from nemesis.kinds import Value
 from nemesis.ledger import Ledger
 from nemesis.nemesis import Nemesis
@@ -142,7 +142,7 @@ class Arena:
         injectors: Sequence[FaultInjector] = (),
         clock_bound: ClockBound = EXACT,
     ) -> Nemesis:
-        self._patient = any(isinstance(injector, Patient) and injector.patient for injector in injectors)
+        self._patient = any(isinstance(injector, SupportsLateEvidence) and injector.patient for injector in injectors)
         return (Nemesis if self._patient else Unhurried)(
             self.place,
             plan(specs, seed, LIMIT_NS),

@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from cluster.places.processes import vdso
 from fencepost.runs import budgets, service
-from nemesis import moments, nemesis, targets
+from nemesis import nemesis, targets, triggers
 from nemesis.faults import clients, clocks, damage, disks, links, membership, probes, transfers
 from tests.patience import PATIENCE_S
 
@@ -28,7 +28,7 @@ def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
         (nemesis, "STEP_BUDGET_S", PATIENCE_S),
         (nemesis, "HEAL_BUDGET_S", PATIENCE_S),
         (nemesis, "CONFIRM_BUDGET_S", PATIENCE_S),
-        (moments, "MOMENT_BUDGET_S", EVIDENCE_S),
+        (triggers, "MOMENT_BUDGET_S", EVIDENCE_S),
         (targets.find_leader, "__defaults__", (EVIDENCE_S,)),
         (probes.Probes.times, "__defaults__", (ANSWER_S, None)),
         (probes, "MEND_BUDGET_S", EVIDENCE_S),

@@ -4,7 +4,8 @@ import asyncio
 from types import SimpleNamespace
 from typing import Any
 
-from cluster.places.base import DiskMode, ProcessState
+from cluster.faulty.control import DiskMode
+from cluster.places.base import ProcessState
 from cluster.places.sim.loop import VirtualLoop
 from nemesis.faults.disks import Disks
 from nemesis.faults.processes import Holds

@@ -7,7 +7,8 @@ from typing import Any, cast
 
 import pytest
 
-from cluster.places.base import Limits, Link, Place, PlaceError, Shaping
+from cluster.errors import PlaceError
+from cluster.places.base import Limits, Link, Place, Shaping
 from nemesis.faults.clients import ClientPartitions
 from nemesis.faults.cuts import Cuts
 from nemesis.faults.links import Shapings

@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from cluster.places.base import PlaceError, ProcessState
+from cluster.errors import PlaceError
+from cluster.places.base import ProcessState
 from cluster.places.sim import SimPlace
 from cluster.places.sim.loop import VirtualLoop
 from cluster.readiness import await_ready

@@ -264,7 +264,7 @@ async def test_a_kill_waits_for_its_counter_and_still_lasts_as_long(
         seen.update(answer.counters["grants"] for answer in answers)
         return answers
 
-    monkeypatch.setattr("nemesis.moments.ask_all", noted)
+    monkeypatch.setattr("nemesis.triggers.ask_all", noted)
     arena.lead("n1", 1, **{name: {"counters": {"grants": 7}} for name in NODES})
     spec = fault("kill", ("n2",), lasts=600, when=Moment(counter="grants", grows=2))
     nemesis = arena.nemesis([spec])

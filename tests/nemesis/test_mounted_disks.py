@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.mounted import mount
+from cluster.places import mount
 from cluster.places.base import Capability, ProcessState, lacking, usable
 from cluster.readiness import await_ready
 from cluster.systems.base import Feature

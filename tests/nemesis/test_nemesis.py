@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.base import Link, PlaceError, ProcessState
+from cluster.errors import PlaceError
+from cluster.places.base import Link, ProcessState
 from cluster.places.local import LocalPlace
 from nemesis.injector import Fault
 from nemesis.schedule import Planned

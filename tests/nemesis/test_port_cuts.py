@@ -8,8 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from cluster.errors import PlaceError
 from cluster.places import node_names
-from cluster.places.base import Capability, Link, PlaceError, PortCut
+from cluster.places.base import Capability, Link, PortCut
 from nemesis.spec import validate
 from tests.cluster.twoports import TwoPorts
 from tests.nemesis.arena import LIMIT_NS, SHORT_S, Arena, fault, open_arena

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from cluster.places import node_names
 from nemesis.shapes import majority, minority
-from nemesis.targets import NoTarget, choose
+from nemesis.targets import NoTargetError, choose
 
 clusters = st.integers(1, 9).map(node_names)
 draws = st.integers(0, 2**32).map(random.Random)
@@ -45,7 +45,7 @@ def test_leader_and_follower(nodes: tuple[str, ...], draws: random.Random, data:
     ],
 )
 def test_nobody_to_hit(target: str, candidates: set[str], leader: str | None, says: str) -> None:
-    with pytest.raises(NoTarget, match=says):
+    with pytest.raises(NoTargetError, match=says):
         choose(target, ("n1", "n2"), candidates, leader, random.Random(1))
 
 

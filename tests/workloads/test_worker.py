@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from checker.history import Event
-from workloads.clients import Agenda
+from workloads.behaviours import Agenda
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 from workloads.worker import RELEASES_MAX, Worker

@@ -37,7 +37,7 @@ import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from cluster.places.agents.packet_filter import FILTERS, PROBE_PORTS, Blocked, Filter, Step, Thins
+from cluster.places.agents.packet_filter import FILTERS, PROBE_PORTS, Blocked, Filter, Step, SupportsPacketLoss
 from cluster.places.agents.probing import ProbePorts, pipe
 from cluster.places.base import LOOPBACK, Link, Shaping
 from cluster.places.proxies.port_links import PortLinks
@@ -165,9 +165,9 @@ class Agent:
             if blocked:
                 self._expiry = asyncio.get_running_loop().call_later(seconds, self._expire)
 
-    def _thinning(self) -> Thins:
+    def _thinning(self) -> SupportsPacketLoss:
         """The filter, if it can do that. Raises AgentError."""
-        if not isinstance(self._filter, Thins):
+        if not isinstance(self._filter, SupportsPacketLoss):
             used = "no packet filter" if self._filter is None else self._filter.name
             raise AgentError(f"a share of the packets can be lost by nft alone, and {used} is used here")
         return self._filter

@@ -17,10 +17,11 @@ from types import MappingProxyType
 from typing import Any
 
 from cluster.concurrency import all_of
+from cluster.errors import PlaceError
+from cluster.places.agents.cuts import Cuts
 from cluster.places.agents.packet_filter import Blocked
 from cluster.places.agents.probing import Streams, relay
-from cluster.places.base import LOOPBACK, Link, LinkCounts, PlaceError, PortCut, Shaping
-from cluster.places.networks.cuts import Cuts
+from cluster.places.base import LOOPBACK, Link, LinkCounts, PortCut, Shaping
 from cluster.systems.base import MAIN_PORT, Address
 
 #: Renewals come three times as often, so that one that is late does no harm.
@@ -44,7 +45,7 @@ class _Agent:
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # one change of its filter at a time
 
 
-class AgentUnreachable(PlaceError):
+class AgentUnreachableError(PlaceError):
     """It gave no answer; it may have done what it was asked for."""
 
 
@@ -207,7 +208,7 @@ class Agents:
                 finally:
                     writer.close()
         except OSError as problem:
-            raise AgentUnreachable(
+            raise AgentUnreachableError(
                 f"the agent of {name} can't be reached: {str(problem) or 'it gave no answer'}"
             ) from problem
 

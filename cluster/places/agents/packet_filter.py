@@ -110,7 +110,7 @@ class Filter(Protocol):
 
 
 @runtime_checkable
-class Thins(Protocol):
+class SupportsPacketLoss(Protocol):
     """A filter that takes `Blocked.thinned`."""
 
     def tell_lost(self) -> Step:

@@ -13,7 +13,7 @@ from typing import Any
 
 from docker.tls import TLSConfig
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 
 #: The context that is no file: the engine at the usual place.
 DEFAULT = "default"

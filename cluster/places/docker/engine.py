@@ -23,7 +23,7 @@ from docker.errors import APIError, DockerException, ImageNotFound, NotFound
 from docker.models.containers import Container
 from docker.models.networks import Network
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.docker import context
 from cluster.places.ownership import Harness
 

@@ -12,10 +12,11 @@ from docker.models.containers import Container
 from docker.models.networks import Network
 
 from cluster.concurrency import all_of
+from cluster.errors import PlaceError
 from cluster.places.agents.agent import AGENT_PORT, SECRET_VARIABLE
 from cluster.places.agents.clients import Agents
 from cluster.places.agents.packet_filter import NODE_PORT
-from cluster.places.base import LOOPBACK, PlaceError
+from cluster.places.base import LOOPBACK
 from cluster.places.docker.containers import Containers, fate
 from cluster.places.docker.engine import AGENT_ROLE
 from cluster.systems.base import Address

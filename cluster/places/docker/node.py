@@ -15,7 +15,8 @@ from docker.errors import APIError
 from docker.models.containers import Container
 from docker.types import Mount
 
-from cluster.places.base import ClockSetting, Limits, PlaceError, ProcessState, Usage
+from cluster.errors import PlaceError
+from cluster.places.base import ClockSetting, Limits, ProcessState, Usage
 from cluster.places.docker.containers import (
     NODE_MEMORY_BYTES,
     NODE_PROCESSES_MAX,

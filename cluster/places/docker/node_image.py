@@ -12,8 +12,8 @@ import docker
 import requests
 from docker.errors import DockerException
 
-from cluster.image import build
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
+from cluster.places.docker import build
 from cluster.places.docker.engine import explained, has_image, words
 from cluster.systems.base import System, image, packages
 from cluster.systems.server import Server

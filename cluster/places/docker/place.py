@@ -30,9 +30,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 
 from cluster.concurrency import all_of
-from cluster.image import build
-from cluster.mounted import mount
-from cluster.mounted.mount import Mount
+from cluster.errors import PlaceError
+from cluster.faulty.control import DiskMode
+from cluster.places import mount
 from cluster.places.agents.clients import Agents
 from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.base import (
@@ -40,26 +40,25 @@ from cluster.places.base import (
     Capability,
     Clock,
     ClockSetting,
-    DiskMode,
     DiskReport,
     Limits,
-    PlaceError,
     ProcessState,
     Usage,
     mounts_disks,
     usable,
 )
+from cluster.places.docker import build, node_image
 from cluster.places.docker import engine as docker_engine
 from cluster.places.docker import networks as docker_networks
-from cluster.places.docker import node_image
 from cluster.places.docker.containers import Containers
 from cluster.places.docker.engine import Engine
 from cluster.places.docker.node import HOME, DockerNode
 from cluster.places.links import Linked
+from cluster.places.mount import Mount
 from cluster.places.processes import data_folder, vdso
-from cluster.places.processes.controls import DISK_NAME, Controls
+from cluster.places.processes.control_files import DISK_NAME, Controls
 from cluster.places.processes.reaper import Reaper
-from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, Python, System, other_ports
+from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports
 
 SETTLE_BUDGET_S = 20.0
 
@@ -110,7 +109,7 @@ class DockerPlace(Linked):
         self._agents = Agents()
         self._controls = Controls()
         self._engine: Engine | None = None
-        self._reaper = Reaper(self.run, self._folder)
+        self._reaper = Reaper("cluster.places.docker.reaper", self.run, str(self._folder))
         self._nodes: dict[str, DockerNode] = {}
         self._mounts: dict[str, Mount] = {}
         self._direct = False
@@ -188,7 +187,7 @@ class DockerPlace(Linked):
                 None if mounts else controls.disk,
                 hostile=Capability.CORRUPT_LINKS in self._equipment,
                 advertise=network.inner,
-                python=Python(["python3", "-m"]),
+                python=PythonLauncher(["python3", "-m"]),
                 ports={
                     port: Port(Address("0.0.0.0", address.port), peers[port], address)
                     for port, address in network.ports.items()

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from cluster.places.base import Capability, PlaceError
-from cluster.places.networks import rights
+from cluster.errors import PlaceError
+from cluster.places.base import Capability
+from cluster.places.networks import privileges
 from cluster.places.networks.base import Network
 from cluster.places.networks.namespaced import HostNetwork
 from cluster.places.networks.proxied import ProxiedNetwork
@@ -40,8 +41,8 @@ def choose(wanted: str | None = None) -> Choice:
     """None: namespaces, where this process may make them. Raises PlaceError when it can't have what is wanted."""
     if wanted == PROXIES:
         return Choice(PROXIES)
-    why = rights.unsupported()
-    if why is None and not rights.held():
+    why = privileges.unsupported()
+    if why is None and not privileges.held():
         why = "this process has no right to make them; root has, and `fencepost run`"
     if why is None:
         return Choice(NAMESPACES)

@@ -11,8 +11,9 @@ from __future__ import annotations
 import socket
 from collections.abc import Awaitable, Callable, Mapping
 
+from cluster.errors import PlaceError
 from cluster.places.agents.packet_filter import PROBE_PORTS, Step
-from cluster.places.base import Link, LinkCounts, PlaceError, Shaping
+from cluster.places.base import Link, LinkCounts, Shaping
 from cluster.places.networks.hosts import Host, Hosts
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import Address

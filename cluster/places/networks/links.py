@@ -8,11 +8,12 @@ from contextlib import AbstractAsyncContextManager
 from functools import partial
 
 from cluster.concurrency import all_of, to_its_end
+from cluster.errors import PlaceError
 from cluster.places.agents.agent import AgentError, run_step
+from cluster.places.agents.cuts import Cuts
 from cluster.places.agents.packet_filter import Blocked, Nft, Step
 from cluster.places.agents.probing import ProbePorts, relay
-from cluster.places.base import Link, LinkCounts, PlaceError, PortCut, Shaping
-from cluster.places.networks.cuts import Cuts
+from cluster.places.base import Link, LinkCounts, PortCut, Shaping
 from cluster.places.networks.frames import FrameLinks
 from cluster.places.networks.hosts import GATEWAY, Host, Hosts
 from cluster.places.networks.packets import PacketLinks

@@ -7,11 +7,12 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 
+from cluster.errors import PlaceError
 from cluster.places.agents.packet_filter import NODE_PORT
-from cluster.places.base import Capability, Link, PlaceError, Process
+from cluster.places.base import Capability, Link, Process
+from cluster.places.networks.egress import Outside
 from cluster.places.networks.hosts import HostError, Hosts
 from cluster.places.networks.links import HostLinks
-from cluster.places.networks.outside import Outside
 from cluster.places.networks.process import TalkingProcess
 from cluster.systems.base import MAIN_PORT, Address, Port
 

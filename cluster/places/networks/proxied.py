@@ -16,7 +16,8 @@ from typing import Any, ParamSpec, TypeVar
 
 import psutil
 
-from cluster.places.base import LOOPBACK, Capability, Link, LinkCounts, PlaceError, PortCut, Process, Shaping
+from cluster.errors import PlaceError
+from cluster.places.base import LOOPBACK, Capability, Link, LinkCounts, PortCut, Process, Shaping
 from cluster.places.networks.process import TalkingProcess, talking_process
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.places.proxies.port_links import PortLinks

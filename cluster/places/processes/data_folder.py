@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 
 #: What data may come to in one message, as base64. A node of a run has a few megabytes.
 ENCODED_BYTES_MAX = 256 * 1024 * 1024

@@ -16,7 +16,7 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 
 #: Starting an interpreter; on a loaded machine that takes longer.
 TRIAL_BUDGET_S = 20.0

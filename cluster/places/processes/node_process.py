@@ -18,7 +18,8 @@ from typing import Any, TypeVar
 import psutil
 
 from cluster.concurrency import to_its_end
-from cluster.places.base import ClockSetting, Limits, PlaceError, Process, ProcessState, Usage
+from cluster.errors import PlaceError
+from cluster.places.base import ClockSetting, Limits, Process, ProcessState, Usage
 from cluster.places.processes.cpu_quota import CpuQuota, cpu_time_ns
 from cluster.places.processes.faketime import FaketimeClock
 from cluster.places.processes.node_log import NodeLog

@@ -6,9 +6,7 @@ end when the harness is gone; the reaper then kills every node that it was told 
 told of a node after the node was started; for what was started in between, and for processes that nodes started
 themselves, it also looks for the run's mark in the environment of every process.
 
-For containers it does the same by the engine: what the run has there is removed, once the logs are saved.
-
-Run as `python -m cluster.places.processes.reaper MARK [RUN FOLDER]`; says "ready" on stdout, then reads lines "PID
+Run as `python -m cluster.places.processes.reaper MARK`; says "ready" on stdout, then reads lines "PID
 START". A last line "done" says that the harness has ended its nodes itself.
 """
 
@@ -35,7 +33,6 @@ MARK_VARIABLE = "FENCEPOST_PLACE"
 #: A process that was just forked bears its parent's environment until it has executed its program.
 SWEEPS_AFTER_CRASH = 3
 SWEEP_INTERVAL_S = 0.2
-ENGINE_SWEEP_INTERVAL_S = 3.0
 
 #: Starting an interpreter takes 0.1 s here; on a loaded machine more.
 START_BUDGET_S = 20.0
@@ -47,15 +44,15 @@ _DONE = "done"
 class Reaper:
     """The harness' side: starts the reaper's process and tells it what to kill."""
 
-    def __init__(self, containers_of: str | None = None, folder: Path | None = None) -> None:
-        """`containers_of` names a run in Docker, whose logs go to its `folder`."""
+    def __init__(self, module: str = "cluster.places.processes.reaper", *arguments: str) -> None:
+        """`module` is the program to run. It gets the mark, then `arguments`."""
         self.mark = uuid.uuid4().hex
-        self._containers = [] if containers_of is None else [containers_of, str(folder)]
+        self._command = [module, self.mark, *arguments]
         self._process: subprocess.Popen[bytes] | None = None
 
     async def start(self) -> None:
         """Returns when the reaper is watching. Raises OSError when it can't be started."""
-        argv = [sys.executable, "-P", "-m", "cluster.places.processes.reaper", self.mark, *self._containers]
+        argv = [sys.executable, "-P", "-m", *self._command]
         root = str(Path(__file__).parents[3])  # where `cluster` is imported from, installed or not
         path = os.pathsep.join(filter(None, [root, os.environ.get("PYTHONPATH")]))
         self._process = subprocess.Popen(  # noqa: ASYNC220 (a fork; asyncio's own pipes would be closed with the loop)
@@ -128,22 +125,8 @@ def _kill(process: psutil.Process) -> None:
         process.kill()
 
 
-def _remove_containers(run: str, folder: Path) -> None:
-    """Again for a while: the engine may still be making one that the harness had asked for."""
-    from cluster.places.base import PlaceError
-    from cluster.places.docker import engine
-
-    client = engine.connect()
-    for sweep in range(SWEEPS_AFTER_CRASH):
-        if sweep > 0:
-            time.sleep(ENGINE_SWEEP_INTERVAL_S)
-        with contextlib.suppress(PlaceError):  # `fencepost heal` finds what stays
-            for left in engine.resources(client, run):
-                engine.collect_logs(left, folder)
-            engine.remove(client, run)
-
-
-def main(mark: str, *containers: str) -> None:
+def reap(mark: str) -> bool:
+    """Wait for the harness to end, then kill its processes. Return whether it had cleaned up itself."""
     # Whoever signals the harness' whole group, terminal or user must not take the reaper with it.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
@@ -163,9 +146,8 @@ def main(mark: str, *containers: str) -> None:
         if sweep > 0:
             time.sleep(SWEEP_INTERVAL_S)
         kill_marked(MARK_VARIABLE, mark)
-    if containers and not done:
-        _remove_containers(containers[0], Path(containers[1]))
+    return done
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    reap(sys.argv[1])

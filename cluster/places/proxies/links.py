@@ -15,7 +15,7 @@ from functools import partial
 
 from cluster.places.base import Link, LinkCounts, Shaping
 from cluster.places.proxies.shaping import PLAIN
-from cluster.places.proxies.streams import Entrance, Gate
+from cluster.places.proxies.streams import Gate, ProxyListener
 from cluster.systems.base import Address
 
 
@@ -36,11 +36,13 @@ class Links:
         pairs = [Link(source, target) for source in targets for target in targets if source != target]
         self._gates = {link: Gate(_draws(link), framed) for link in pairs}
         self._doors = {
-            node: Entrance(target, Gate(_draws(node)), Gate(_draws(node))) for node, target in targets.items() if doors
+            node: ProxyListener(target, Gate(_draws(node)), Gate(_draws(node)))
+            for node, target in targets.items()
+            if doors
         }
         self._door_addresses: dict[str, Address] = {}
         self._entrances = {
-            link: Entrance(
+            link: ProxyListener(
                 targets[link.target],
                 self._gates[link],
                 self._gates[link.reverse],
@@ -63,7 +65,7 @@ class Links:
         for node, target in self._targets.items():
             there = Link(name, node)
             self._gates[there], self._gates[there.reverse] = Gate(_draws(there)), Gate(_draws(there.reverse))
-            self._entrances[there] = Entrance(target, self._gates[there], self._gates[there.reverse])
+            self._entrances[there] = ProxyListener(target, self._gates[there], self._gates[there.reverse])
             self._addresses[there] = await self._entrances[there].open()
 
     def door(self, node: str) -> Address | None:
@@ -128,7 +130,7 @@ class Links:
         """An address that leads to the link's target, or to `via`, through this link alone; gone when the context
         ends."""
         target = via or self._targets[link.target]
-        entrance = Entrance(target, self._gates[link], Gate(random.Random(0)))
+        entrance = ProxyListener(target, self._gates[link], Gate(random.Random(0)))
         try:
             yield await entrance.open()
         finally:

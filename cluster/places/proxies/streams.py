@@ -276,7 +276,7 @@ class _End(asyncio.Protocol):
 class _Connection:
     """A connection of one node to another: the end that the node opened (front), and the one that the proxy dialled."""
 
-    def __init__(self, entrance: Entrance) -> None:
+    def __init__(self, entrance: ProxyListener) -> None:
         self._entrance = entrance
         self.front = _End(self, entrance.there)
         self._back = _End(self, entrance.back)
@@ -344,7 +344,7 @@ class _Connection:
         self._entrance.connections.discard(self)
 
 
-class Entrance:
+class ProxyListener:
     """A listener that leads to a node through two gates. `make` makes its sockets, where they aren't to be of this
     thread's network."""
 

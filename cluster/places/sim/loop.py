@@ -38,7 +38,7 @@ AT_ONCE_MAX = 1_000_000
 Connector = Callable[[str, int, asyncio.Protocol], Awaitable[asyncio.Transport]]
 
 
-class Stuck(RuntimeError):
+class DeadlockError(RuntimeError):
     """Somebody waits, and nothing is left that could ever happen."""
 
 
@@ -156,12 +156,12 @@ class VirtualLoop(asyncio.AbstractEventLoop):
                 if self._failure is not None:
                     raise self._failure
                 if not events:
-                    raise Stuck("nothing is left to happen, and somebody still waits")
+                    raise DeadlockError("nothing is left to happen, and somebody still waits")
                 when, _, callback, args = heappop(events)
                 if when > self.now:
                     self.now, at_once = when, 0
                 elif (at_once := at_once + 1) > AT_ONCE_MAX:
-                    raise Stuck(f"time stands still at {self.now} ns: {callback} is called again and again")
+                    raise DeadlockError(f"time stands still at {self.now} ns: {callback} is called again and again")
                 callback(*args)
         finally:
             self._running = False

@@ -9,8 +9,8 @@ Rules.
 3. What arrives at a node that is dead is lost; whether it is paused is the node's own matter.
 4. A connection of a client is a stream in both directions, made by a handshake that a dead node refuses and a paused
    one's kernel completes. A client whose connection ends hears of it a latency later, and so does the node.
-5. Where a run wants that (`cluster.places.oddities`), copies of messages come late, on no connection of this time: to
-   whoever bears the receiver's name by then.
+5. Where a run wants that (`cluster.places.simulation_options`), copies of messages come late, on no connection of this
+   time: to whoever bears the receiver's name by then.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ from cluster.node.protocol import LockRequest, Ping, StatusRequest, ToClient, To
 from cluster.node.wire import frame
 from cluster.places.base import LinkCounts, Shaping
 from cluster.places.proxies.shaping import RETRANSMISSION_S, RETRANSMISSION_S_MAX
-from cluster.places.sim.draws import Quick
+from cluster.places.sim.coverage import idle
 from cluster.places.sim.loop import VirtualLoop
-from cluster.places.sim.reached import idle
+from cluster.places.sim.random_streams import SplitMix64
 
 Ts = TypeVarTuple("Ts")
 
@@ -293,7 +293,7 @@ class Connection(asyncio.Transport):
         node: Receiver,
         gateway: Gateway,
         protocol: asyncio.Protocol,
-        draws: Quick,
+        draws: SplitMix64,
     ) -> None:
         super().__init__()
         self.number = 0
@@ -378,7 +378,7 @@ class Connection(asyncio.Transport):
 
 
 async def connect(
-    loop: VirtualLoop, node: Receiver, gateway: Gateway, protocol: asyncio.Protocol, draws: Quick
+    loop: VirtualLoop, node: Receiver, gateway: Gateway, protocol: asyncio.Protocol, draws: SplitMix64
 ) -> Connection:
     """Raises ConnectionRefusedError when nobody listens there."""
     answered: asyncio.Future[Connection] = loop.create_future()

@@ -15,6 +15,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from cluster.faulty.control import FORGETFUL, DiskMode
 from cluster.node.core import Applied, Core
 from cluster.node.members import Members
 from cluster.node.messages import Batch
@@ -23,15 +24,15 @@ from cluster.node.protocol import LockRequest, Ping, Pong, StatusReply, StatusRe
 from cluster.node.raft import Role, Timing
 from cluster.node.requests import Proposed
 from cluster.node.storage import LOG_NAME, DamageError, Storage, StorageError
-from cluster.places.base import FORGETFUL, Clock, ClockSetting, DiskMode, DiskReport, Limits, ProcessState, Usage
-from cluster.places.oddities import USUAL, Oddities
+from cluster.places.base import Clock, ClockSetting, DiskReport, Limits, ProcessState, Usage
 from cluster.places.sim.clocks import START_MAX_NS, SimClock
+from cluster.places.sim.coverage import Reached, idle, state
 from cluster.places.sim.disk import SimDisk
-from cluster.places.sim.draws import stream
 from cluster.places.sim.elections import Elections
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, Connection, Latency, SimLink
-from cluster.places.sim.reached import Reached, idle, state
+from cluster.places.sim.random_streams import stream
+from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.systems.base import Member, NodeStatus
 
 #: What is called with the core, the reading of its clock, and what comes with it.
@@ -65,7 +66,7 @@ class SimNode:
         fsync: Latency,
         snapshot_every: int,
         elections: Elections,
-        odd: Oddities = USUAL,
+        odd: SimulationOptions = USUAL,
     ) -> None:
         self.id, self.life = id, 0
         self.links: dict[str, SimLink] = {}
@@ -501,12 +502,12 @@ class SimNode:
         return f"{self.id} is {self.state}; its log ends:\n{tail}"
 
 
-def _timing(odd: Oddities) -> Timing:
+def _timing(odd: SimulationOptions) -> Timing:
     """A leader speaks several times before it is given up."""
     return Timing() if odd.election_ms is None else Timing(odd.election_ms * MS // 6, odd.election_ms * MS)
 
 
-def _sizes(odd: Oddities) -> Sizes:
+def _sizes(odd: SimulationOptions) -> Sizes:
     return Sizes(odd.append_entries or USUAL_SIZES.append_entries, odd.chunk_bytes or USUAL_SIZES.chunk_bytes)
 
 

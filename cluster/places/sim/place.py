@@ -14,6 +14,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from cluster.errors import PlaceError
+from cluster.faulty.control import DiskMode
 from cluster.node.core import Applied, Core
 from cluster.node.defaults import SNAPSHOT_EVERY
 from cluster.node.members import Members
@@ -23,24 +25,22 @@ from cluster.places.base import (
     Capability,
     Clock,
     ClockSetting,
-    DiskMode,
     DiskReport,
     Limits,
     Link,
     LinkCounts,
-    PlaceError,
     ProcessState,
     Shaping,
     Usage,
 )
-from cluster.places.oddities import USUAL
-from cluster.places.sim.draws import Quick, stream
+from cluster.places.sim.coverage import Reached
 from cluster.places.sim.elections import Elections
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, PLAIN, US, Connection, Copies, Gateway, Latency, SimLink, connect
 from cluster.places.sim.node import SimNode
-from cluster.places.sim.reached import Reached
+from cluster.places.sim.random_streams import SplitMix64, stream
 from cluster.places.sim.tables import differences
+from cluster.places.simulation_options import USUAL
 from cluster.systems.base import Address, NodeStatus, System, TakesSnapshots
 
 #: Clients and whoever watches connect to different ports: faults of clients spare the latter.
@@ -143,7 +143,7 @@ class SimPlace:
         node = self._node(host)
         self._connections += 1
         index = self.nodes.index(host)
-        draws = Quick(self._seed, index, port, self._loop.now)
+        draws = SplitMix64(self._seed, index, port, self._loop.now)
         gateway = self._gateways[host] if port == CLIENT_PORT else Gateway()
         return await connect(self._loop, node, gateway, protocol, draws)
 
@@ -295,7 +295,7 @@ class SimPlace:
         self._reached = Reached()
 
     def edges(self) -> frozenset[int]:
-        """What the nodes' cores have reached (`cluster.places.sim.reached`)."""
+        """What the nodes' cores have reached (`cluster.places.sim.coverage`)."""
         return frozenset(() if self._reached is None else self._reached.edges())
 
     def steps(self) -> int:

@@ -32,17 +32,19 @@ import traceback
 from pathlib import Path
 from typing import Any
 
-from cluster.mounted import mount
-from cluster.mounted.mount import Mount
+from cluster.errors import PlaceError
+from cluster.faulty.control import DiskMode
+from cluster.places import mount
 from cluster.places.agents.agent import Agent, AgentError, run_steps
 from cluster.places.agents.packet_filter import filters
-from cluster.places.base import LOOPBACK, Clock, ClockSetting, DiskMode, Limits, PlaceError
+from cluster.places.base import LOOPBACK, Clock, ClockSetting, Limits
+from cluster.places.host_script import RUN_VARIABLE
+from cluster.places.mount import Mount
 from cluster.places.processes import data_folder
-from cluster.places.processes.controls import CLOCK_NAME, DISK_NAME, Controls
+from cluster.places.processes.control_files import CLOCK_NAME, DISK_NAME, Controls
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.places.ssh.agent_config import AgentConfig
-from cluster.places.ssh.script import RUN_VARIABLE
 from cluster.systems.base import Launch
 
 #: A harness asks several times a minute, also while its connection is being made again. One that is silent for so long

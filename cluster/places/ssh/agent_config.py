@@ -10,9 +10,8 @@ from dataclasses import dataclass
 class AgentConfig:
     """`home` is the node's folder, `user` the number of whom the node runs as, `listen` where it is going to listen.
     `filters` are names of packet filters that may be used; none: no cuts. `controls`: names of the files by which the
-    node's faults are told (`cluster.places.processes.controls`). `probes`: the first port that probes come from, and
-    the one behind the last. `mounts`: a file system makes the node's disk fail,
-    not the node itself."""
+    node's faults are told (`cluster.places.processes.control_files`). `probes`: the first port that probes come from,
+    and the one behind the last. `mounts`: a file system makes the node's disk fail, not the node itself."""
 
     secret: str
     run: str

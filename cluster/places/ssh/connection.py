@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 import paramiko
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.ssh import keys
 from cluster.places.ssh.hosts import Host
 from cluster.places.ssh.quoting import for_any_shell
@@ -48,7 +48,7 @@ logger = logging.getLogger(__name__)
 logging.getLogger("paramiko").setLevel(logging.CRITICAL)
 
 
-class ConnectionLost(PlaceError):
+class ConnectionLostError(PlaceError):
     """In the middle of something; whoever did it knows whether it may be done again."""
 
 
@@ -81,7 +81,7 @@ class Connection:
         words = ["sudo", "-n", *command] if sudo else list(command)
         try:
             return self._run(words, stdin, budget_s)
-        except ConnectionLost:
+        except ConnectionLostError:
             if not again:
                 raise
             return self._run(words, stdin, budget_s)
@@ -228,7 +228,7 @@ class Connection:
                 self._feed(channel, stdin)
                 return self._finish(channel, command, budget_s, deadline)
         except (paramiko.SSHException, EOFError, OSError) as problem:
-            raise ConnectionLost(
+            raise ConnectionLostError(
                 f"the SSH connection to {self.host} was lost in the middle of {command[0]}: {_words(problem)}"
             ) from problem
 

@@ -11,7 +11,8 @@ import threading
 
 import paramiko
 
-from cluster.places.base import LOOPBACK, PlaceError
+from cluster.errors import PlaceError
+from cluster.places.base import LOOPBACK
 from cluster.places.ssh.connection import Connection
 from cluster.systems.base import Address
 

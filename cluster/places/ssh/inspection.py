@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
+from cluster.errors import PlaceError
 from cluster.image import wheel
-from cluster.places.base import PlaceError
 from cluster.places.processes import vdso
 from cluster.places.ssh.host_info import HostInfo
 from cluster.places.ssh.hosts import Host

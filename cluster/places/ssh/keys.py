@@ -13,7 +13,7 @@ import paramiko
 from cryptography.exceptions import UnsupportedAlgorithm
 from paramiko.pkey import UnknownKeyType
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.ssh import known_hosts
 from cluster.places.ssh.hosts import Host
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from cluster.concurrency import all_of
-from cluster.places.agents.clients import Agents, AgentUnreachable
+from cluster.places.agents.clients import Agents, AgentUnreachableError
 from cluster.places.processes.data_folder import ENCODED_BYTES_MAX
 from cluster.systems.base import MAIN_PORT
 
@@ -44,7 +44,7 @@ class HostAgents(Agents):
         while True:
             try:
                 return await super()._ask(name, request)
-            except AgentUnreachable:
+            except AgentUnreachableError:
                 if clock() > deadline:
                     raise
                 await asyncio.sleep(AGAIN_POLL_S)

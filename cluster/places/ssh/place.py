@@ -25,18 +25,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from cluster.concurrency import all_of
+from cluster.errors import PlaceError
+from cluster.faulty.control import DiskMode
 from cluster.image import wheel
-from cluster.mounted import mount
+from cluster.places import mount
 from cluster.places.agents.packet_filter import FILTERS, PROBE_PORTS, probe_ports
 from cluster.places.base import (
     SHAPING,
     Capability,
     Clock,
     ClockSetting,
-    DiskMode,
     DiskReport,
     Limits,
-    PlaceError,
     ProcessState,
     Usage,
     mounts_disks,
@@ -44,13 +44,13 @@ from cluster.places.base import (
 )
 from cluster.places.links import Linked
 from cluster.places.ownership import Harness
-from cluster.places.processes import controls, data_folder
+from cluster.places.processes import control_files, data_folder
 from cluster.places.ssh import resources
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.hosts import Host
 from cluster.places.ssh.links import HostAgents
 from cluster.places.ssh.resources import RunResources
-from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, Python, System, other_ports, packages
+from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports, packages
 
 if TYPE_CHECKING:
     from cluster.places.ssh.connection import Connection
@@ -221,7 +221,7 @@ class SshPlace(Linked):
             node.look.uid,
             (_any_address(host), host.node_port),
             self._filters if self._equipment & FOR_ROOT else (),
-            controls.names(self._equipment),
+            control_files.names(self._equipment),
             (self._probes.start, self._probes.stop),
             mounts_disks(self._equipment, self.system),
         )
@@ -250,7 +250,7 @@ class SshPlace(Linked):
         shapes = bool(self._equipment & SHAPING)
         framed = Capability.SHAPE_FRAMES in self._equipment
         peers = await self._agents.proxy_links(node.name, framed=framed) if shapes else self._agents.direct(node.name)
-        clock, disk = controls.paths(controls.names(self._equipment), home)
+        clock, disk = control_files.paths(control_files.names(self._equipment), home)
         return NodeView(
             node.name,
             Address(everywhere, host.node_port),
@@ -260,7 +260,7 @@ class SshPlace(Linked):
             None if mounts_disks(self._equipment, self.system) else disk,
             hostile=Capability.CORRUPT_LINKS in self._equipment,
             advertise=self._inner(node.name),
-            python=Python([host.python, "-P", "-m"], {"PYTHONPATH": node.modules}),
+            python=PythonLauncher([host.python, "-P", "-m"], {"PYTHONPATH": node.modules}),
             ports={
                 name: Port(Address(everywhere, address.port), peers[name], address)
                 for name, address in self._inner_ports(node.name).items()

@@ -10,8 +10,8 @@ from dataclasses import asdict
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from cluster.places.base import PlaceError
-from cluster.places.ssh import script
+from cluster.errors import PlaceError
+from cluster.places import host_script
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_info import HostInfo
@@ -25,7 +25,7 @@ AGENT_BUDGET_S = 30.0
 END_BUDGET_S = 30.0
 PACK_BUDGET_S = 60.0
 
-_SCRIPT = Path(script.__file__)
+_SCRIPT = Path(host_script.__file__)
 
 #: Runs the script where stdin has more than that: after its length. Some shells take no argument that is so long.
 _FIRST_PART = "import sys; stdin = sys.stdin.buffer; exec(stdin.read(int(stdin.readline())))"
@@ -101,12 +101,12 @@ class Remote:
 
     def start_agent(self, config: AgentConfig, modules: str, *, root: bool) -> int:
         """`modules`: where Python finds them. Returns on which port of the host's loopback it listens."""
-        variables = [f"PYTHONPATH={modules}", f"{script.RUN_VARIABLE}={config.run}"]
+        variables = [f"PYTHONPATH={modules}", f"{host_script.RUN_VARIABLE}={config.run}"]
         command = ["env", *variables, self.host.python, "-P", "-m", "cluster.places.ssh.agent"]
         system = self._systemd == "system"
         if self._systemd:
             user = [] if root or not self.sudo else [f"--uid={config.user}"]
-            command = [*script.unit_command(config.run, self._systemd), *user, *command]
+            command = [*host_script.unit_command(config.run, self._systemd), *user, *command]
         said = self.connection.output(
             command,
             stdin=json.dumps(asdict(config)).encode() + b"\n",

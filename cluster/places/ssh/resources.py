@@ -16,7 +16,7 @@ from dataclasses import asdict, dataclass, fields
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.ownership import Harness
 from cluster.places.ssh.hosts import Host
 

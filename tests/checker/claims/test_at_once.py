@@ -8,7 +8,7 @@ import checker
 from checker import Options, Promises
 from checker.lock.any_order import in_any_order
 from checker.lock.holds import NEVER, Hold
-from checker.lock.rooms import ALONE, Permits, ReadersAndWriters
+from checker.lock.sharing_policies import ALONE, Permits, ReadersAndWriters
 from tests.checker import script
 from tests.checker.at_once import permits, possible, readers_and_writers
 

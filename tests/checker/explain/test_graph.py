@@ -23,7 +23,7 @@ from checker.lock import sweep
 from checker.operations import Operation
 from checker.verifier import counting, cycles
 from checker.verifier.clock import Clock, leases
-from checker.verifier.cycles import NEVER, Key, Point, Step, Time, Wrong
+from checker.verifier.cycles import NEVER, InvalidEdgeError, Key, Point, Step, Time
 from tests.checker import exhaustive, script
 from tests.checker.compare import history_of, timed_history_of
 from tests.checker.scripts import SCRIPTS
@@ -122,7 +122,7 @@ def _all_true(operations: Sequence[Operation], key: Key, times: Sequence[int] = 
             return False
         try:
             key.check(step)
-        except Wrong:
+        except InvalidEdgeError:
             return False
         graph.add_edge(step.before, step.after, step=step)
         return True
@@ -181,7 +181,7 @@ TWO = "1 acquire a\n1 ok 1\n1 release a 1\n1 ok\n2 acquire a\n2 ok 2\n3 inspect 
 )
 def test_a_broken_cycle_is_refused(steps: list[Step], words: str) -> None:
     (operations,) = History.of(script.events(TWO)).by_key.values()
-    with pytest.raises(Wrong, match=re.escape(words)):
+    with pytest.raises(InvalidEdgeError, match=re.escape(words)):
         cycles.verify(operations, [1, 2], steps, lambda: counting.count({"": counting.Lock(operations)})[""])
 
 

@@ -19,7 +19,7 @@ from checker.lock import sweep
 from checker.operations import Operation
 from checker.verifier import cycles, joint_cycles
 from checker.verifier.counting import Lock, count
-from checker.verifier.cycles import NEVER, Point, Reach, Step, Wrong
+from checker.verifier.cycles import NEVER, InvalidEdgeError, Point, Reach, Step
 from tests.checker import exhaustive, generate, script
 from tests.checker.compare import history_of
 from tests.checker.together import TOGETHER
@@ -111,7 +111,7 @@ def _all_true(keys: Mapping[str, Sequence[Operation]]) -> nx.DiGraph[Point]:
             return False
         try:
             joint.check(step)
-        except Wrong:
+        except InvalidEdgeError:
             return False
         graph.add_edge(step.before, step.after, step=step)
         return True
@@ -153,12 +153,12 @@ TWO = "1 acquire a\n1 ok 2\n2 acquire b\n2 ok 3\n3 inspect b\n3 ok 3\n4 acquire 
 )
 def test_an_edge_that_does_not_hold_is_refused(step: Step, words: str) -> None:
     keys = History.of(script.events(TWO)).by_key
-    with pytest.raises(Wrong, match=re.escape(words)):
+    with pytest.raises(InvalidEdgeError, match=re.escape(words)):
         verify(keys, [step])
-    with pytest.raises(Wrong, match="it ends at end 0, not at invoke 0"):
+    with pytest.raises(InvalidEdgeError, match="it ends at end 0, not at invoke 0"):
         verify(keys, [Step(("invoke", 0), ("end", 0), "order")])
     assert cycles.EDGES_MAX < 1000
-    with pytest.raises(Wrong, match="a cycle has 1 to"):
+    with pytest.raises(InvalidEdgeError, match="a cycle has 1 to"):
         verify(keys, [step] * 1000)
 
 

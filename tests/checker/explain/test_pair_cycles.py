@@ -10,7 +10,7 @@ from checker import History, Options
 from checker.verifier import cycles, joint_cycles
 from checker.verifier.clock import Clock, leases
 from checker.verifier.counting import Lock
-from checker.verifier.cycles import Step, Time, Wrong
+from checker.verifier.cycles import InvalidEdgeError, Step, Time
 from tests.checker import script
 from tests.checker.compare import history_of, timed_history_of
 
@@ -80,5 +80,5 @@ def test_a_lease_holds_as_long_as_nothing_can_have_ended_it(text: str, clock_err
     if holds:
         verify(history, "a", cycle, clock_error)
     else:
-        with pytest.raises(Wrong, match="enter 1 need not come before invoke 0 by the rule 'lease'"):
+        with pytest.raises(InvalidEdgeError, match="enter 1 need not come before invoke 0 by the rule 'lease'"):
             verify(history, "a", cycle, clock_error)

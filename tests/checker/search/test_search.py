@@ -159,7 +159,7 @@ class Greedy(Model):
         yield bytes(1 << 40)
 
 
-class Wrong(Model):
+class InvalidEdgeError(Model):
     functions = frozenset({"other"})
 
 

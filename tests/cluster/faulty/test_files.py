@@ -11,13 +11,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.faulty.control import ControlFile, Order, Report
+from cluster.faulty.control import ControlFile, DiskMode, Order, Report
 from cluster.faulty.files import FaultyFiles
 from cluster.node.commands import Noop
 from cluster.node.messages import Batch, HardState
 from cluster.node.raftlog import Entry
 from cluster.node.storage import Storage
-from cluster.places.base import DiskMode
 from tests.patience import PATIENCE_S
 
 

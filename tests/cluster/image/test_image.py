@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.image import build, content
+from cluster.errors import PlaceError
+from cluster.image import content
 from cluster.image.content import Content, Target
-from cluster.places.base import PlaceError
+from cluster.places.docker import build
 from cluster.places.docker.engine import RUN_LABEL
 from tests.docker_engine import engine
 

@@ -10,7 +10,8 @@ from pathlib import Path
 import psutil
 import pytest
 
-from cluster.libraries import adapter, environment
+from cluster import venvs
+from cluster.libraries import adapter
 from cluster.libraries.clients import LibraryClient, LibraryClients, Server
 from cluster.places.base import ProcessState
 from cluster.systems.base import Address, NodeUnreachable
@@ -22,16 +23,16 @@ SERVERS = {"client-0": Server("n2", {"n1": Address("127.0.0.1", 1), "n2": Addres
 
 @pytest.fixture(scope="module")
 def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return environment.prepare([], print, tmp_path_factory.mktemp("cache"))
+    return venvs.prepare([], print, tmp_path_factory.mktemp("cache"))
 
 
 def test_a_version_that_there_is_not_is_told_in_a_line(tmp_path: Path) -> None:
     """With the pip that all share, and a folder of its own for what it begins."""
-    pip = environment.prepare(environment.PIP, print).parents[1]
+    pip = venvs.prepare(venvs.PIP, print).parents[1]
     (tmp_path / "libraries").mkdir()
     (tmp_path / "libraries" / pip.name).symlink_to(pip)
-    with pytest.raises(environment.EnvironmentProblem) as caught:
-        environment.prepare(["redis==3.9"], print, tmp_path)
+    with pytest.raises(venvs.InstallError) as caught:
+        venvs.prepare(["redis==3.9"], print, tmp_path)
     told = str(caught.value).splitlines()
     assert told[1:] == ["  ERROR: No matching distribution found for redis==3.9"]
 

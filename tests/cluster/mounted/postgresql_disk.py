@@ -11,9 +11,10 @@ import stat
 import sys
 from pathlib import Path
 
-from cluster.places.base import Capability, DiskMode
+from cluster.faulty.control import DiskMode
+from cluster.places.base import Capability
 from cluster.places.local import LocalPlace
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.networks.choice import NAMESPACES
 from cluster.readiness import await_ready
 from cluster.systems.postgresql import PostgreSQL
@@ -68,5 +69,5 @@ async def main(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    rights.take()
+    privileges.take()
     asyncio.run(main(Path(sys.argv[1])))

@@ -16,13 +16,11 @@ from pathlib import Path
 import psutil
 import pytest
 
-from cluster.faulty.control import ControlFile, Order
-from cluster.mounted import mount
-from cluster.mounted.mount import Mount
-from cluster.places import leftovers
-from cluster.places.base import DiskMode, PlaceError
+from cluster.errors import PlaceError
+from cluster.faulty.control import ControlFile, DiskMode, Order
+from cluster.places import host_script, leftovers, mount
+from cluster.places.mount import Mount
 from cluster.places.ownership import Harness
-from cluster.places.ssh import script
 from tests.needed import needs, needs_program
 from tests.patience import PATIENCE_S, eventually
 from tests.ports import free_ports
@@ -74,7 +72,9 @@ async def test_it_is_found_and_undone_below_a_folder_of_any_name(tmp_path: Path)
     try:
         assert [one.point for one in mount.mounts() if one.run == run] == [disk.data]
         assert (disk.data / "old").read_text() == "was there"
-        assert any(str(disk.data) == point for point, _, _ in script.mounts()), "hosts are cleared by the same list"
+        assert any(str(disk.data) == point for point, _, _ in host_script.mounts()), (
+            "hosts are cleared by the same list"
+        )
     finally:
         await disk.mount.end()
     assert [one for one in mount.mounts() if one.run == run] == []
@@ -243,7 +243,7 @@ async def test_what_can_not_be_mounted_says_so(tmp_path: Path) -> None:
 HARNESS = """
 import asyncio, sys
 from pathlib import Path
-from cluster.mounted.mount import Mount
+from cluster.places.mount import Mount
 async def main():
     home = Path(sys.argv[1]) / "nodes" / "n1"
     mount = Mount(home / "data", home / "disk")

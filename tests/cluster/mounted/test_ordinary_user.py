@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cluster.mounted import mount
+from cluster.places import mount
 from cluster.systems.postgresql import PostgreSQL
 from cluster.systems.server import missing
 from tests import ordinary_user

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.node.clock import RECORD_BYTES, ClockFileError, ControlledClock, FileClock, Setting
+from cluster.node.clock import RECORD_BYTES, ClockFileError, ClockState, ControlledClock, FileClock
 from tests.patience import PATIENCE_S
 
 S = 1_000_000_000
@@ -104,7 +104,7 @@ def test_a_torn_record_leaves_the_clock_as_it_was(tmp_path: Path) -> None:
     real, _, clock = pair(tmp_path)
     assert clock() == real.now
     with (tmp_path / "clock").open("r+b") as file:
-        file.write(Setting(0, 5, 1.0).pack()[:12])
+        file.write(ClockState(0, 5, 1.0).pack()[:12])
     real.now += S
     assert clock() == real.now
 
@@ -131,13 +131,13 @@ def test_a_record_is_decoded_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     """A reading is asked for at every step of a node, and compares bytes in memory."""
     real, controlled, clock = pair(tmp_path)
     decoded: list[bytes] = []
-    unpack = Setting.unpack
+    unpack = ClockState.unpack
 
-    def count(record: bytes) -> Setting | None:
+    def count(record: bytes) -> ClockState | None:
         decoded.append(record)
         return unpack(record)
 
-    monkeypatch.setattr(Setting, "unpack", count)
+    monkeypatch.setattr(ClockState, "unpack", count)
     for rate in (1.0, 1.5):
         controlled.turn(0, rate)
         for _ in range(100):

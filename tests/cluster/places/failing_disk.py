@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from cluster.places.base import BreaksDisks, DiskMode, Place, ProcessState
+from cluster.faulty.control import DiskMode
+from cluster.places.base import Place, ProcessState, SupportsDiskFaults
 from cluster.readiness import await_ready
 from tests.patience import PATIENCE_S, eventually
 
@@ -13,7 +14,7 @@ from tests.patience import PATIENCE_S, eventually
 async def fails_on_demand(place: Place, written: Callable[[], int]) -> None:
     """Of a place that runs one `tests.cluster.writer.Writer`, n1; `written` looks behind the file system at how many
     lines there are."""
-    assert isinstance(place, BreaksDisks)
+    assert isinstance(place, SupportsDiskFaults)
 
     async def writes() -> None:
         before = written()

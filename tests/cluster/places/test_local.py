@@ -16,10 +16,11 @@ from typing import cast
 import psutil
 import pytest
 
+from cluster.errors import PlaceError
 from cluster.places import node_names
-from cluster.places.base import Link, PlaceError, ProcessState
+from cluster.places.base import Link, ProcessState
 from cluster.places.local import LocalPlace
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.networks.choice import NAMESPACES, PROXIES
 from cluster.places.networks.proxied import ProxiedNetwork
 from cluster.places.processes.node_log import NodeLog
@@ -41,7 +42,9 @@ async def until_answers(place: LocalPlace, node: str) -> int:
 
 NETWORKS = [
     PROXIES,
-    pytest.param(NAMESPACES, marks=pytest.mark.skipif(not rights.held(), reason="needs root; runs have it without")),
+    pytest.param(
+        NAMESPACES, marks=pytest.mark.skipif(not privileges.held(), reason="needs root; runs have it without")
+    ),
 ]
 
 

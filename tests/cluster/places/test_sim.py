@@ -22,8 +22,8 @@ from cluster.places.base import ClockSetting, Link, ProcessState, Shaping
 from cluster.places.sim import SimPlace
 from cluster.places.sim.clocks import SimClock
 from cluster.places.sim.disk import SimDisk
-from cluster.places.sim.draws import Quick
-from cluster.places.sim.loop import Stuck, VirtualLoop
+from cluster.places.sim.loop import DeadlockError, VirtualLoop
+from cluster.places.sim.random_streams import SplitMix64
 from cluster.readiness import await_ready
 from cluster.systems.lockd import Lockd
 from tests.fencepost import histories
@@ -198,7 +198,7 @@ def test_waiting_for_what_can_never_happen_is_told() -> None:
         await asyncio.get_running_loop().create_future()
 
     loop = VirtualLoop()
-    with pytest.raises(Stuck, match="nothing is left to happen"):
+    with pytest.raises(DeadlockError, match="nothing is left to happen"):
         loop.run_until_complete(body())
 
 
@@ -287,13 +287,13 @@ def test_a_monotonic_clock_stands_still_and_keeps_what_it_is_ahead() -> None:
 
 
 def test_a_stream_is_named_by_what_it_is_for() -> None:
-    first = [Quick(1, 2, 3).between(0, 99) for _ in range(3)]
+    first = [SplitMix64(1, 2, 3).between(0, 99) for _ in range(3)]
     assert len(set(first)) == 1
-    draws = Quick(1, 2, 3)
+    draws = SplitMix64(1, 2, 3)
     numbers = [draws.between(0, 99) for _ in range(2_000)]
     assert numbers[0] == first[0]
     assert set(numbers) == set(range(100))
-    other = Quick(1, 2, 4)
+    other = SplitMix64(1, 2, 4)
     assert [other.between(0, 99) for _ in range(20)] != numbers[:20]
 
 

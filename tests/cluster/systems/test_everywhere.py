@@ -12,12 +12,13 @@ from pathlib import Path
 import pytest
 
 from cluster import systems
+from cluster.errors import PlaceError
 from cluster.places import node_names
-from cluster.places.base import Capability, Link, Place, PlaceError
+from cluster.places.base import Capability, Link, Place
 from cluster.places.docker.place import DockerPlace
 from cluster.places.existing import ExistingPlace
 from cluster.places.local import LocalPlace
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.ssh.place import SshPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import client_nodes, node_counts, packages
@@ -61,7 +62,7 @@ def cells() -> Iterator[object]:
                 marks.append(needs(missing(systems.create(name))))
                 if node_counts(systems.create(name)).default > 1:
                     lacking = "needs root, or a user namespace of one's own"
-                    marks.append(pytest.mark.skipif(not rights.held(), reason=lacking))
+                    marks.append(pytest.mark.skipif(not privileges.held(), reason=lacking))
             yield pytest.param(where, name, marks=marks, id=f"{name}-{where}")
 
 

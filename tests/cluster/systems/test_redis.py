@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import Address, NodeUnreachable

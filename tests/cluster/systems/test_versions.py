@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster import systems
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
 from cluster.systems import versions

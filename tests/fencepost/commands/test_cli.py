@@ -14,9 +14,9 @@ from unittest import mock
 import pytest
 from rich.console import Console
 
+from fencepost.run_folder import RunFolder
 from fencepost.runs import analysis, runner
 from fencepost.store import folders
-from fencepost.store.run_folder import RunFolder
 from tests.fencepost.synthetic import chaos
 from tests.fencepost.typed import ROOT, TINY, fencepost, written
 from tests.patience import PATIENCE_S

@@ -10,15 +10,15 @@ from pathlib import Path
 import pytest
 
 from cluster.libraries import adapter
-from cluster.registry import UnknownName
+from cluster.registry import UnknownNameError
 from fencepost import scenario
 from fencepost.commands.field import told
 from fencepost.exits import UserError
-from fencepost.field import facts, page, seen
+from fencepost.field import facts, observations, page
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.suite_file import SuiteEntry, load
 from fencepost.store import index
-from fencepost.suites import releases
+from fencepost.suites import latest_releases
 from tests.docs.markdown import DOCS
 
 STORIES = facts.read()
@@ -57,7 +57,7 @@ def test_a_class_that_has_moved_is_found_by_its_old_name_unless_the_file_is_ones
     found = adapters.find(name, tmp_path / "copied.yaml")
     assert (found.name, found.class_name) == (name, class_name)
     (tmp_path / f"{module}.py").write_text((adapters.SHIPPED / f"{module}.py").read_text())
-    with pytest.raises(UnknownName, match=f"has no class {class_name}"):
+    with pytest.raises(UnknownNameError, match=f"has no class {class_name}"):
         adapters.find(name, tmp_path / "copied.yaml")
 
 
@@ -105,20 +105,20 @@ def test_runs_of_the_newest_versions_are_counted(tmp_path: Path) -> None:
     recorded(tmp_path, "2026-01-01T00-00-00Z", "0.4.0", shown=True)
     recorded(tmp_path, "2026-01-02T00-00-00Z", "0.4.1", shown=False)
     recorded(tmp_path, "2026-01-03T00-00-00Z", "0.4.1", shown=True)
-    found = seen.of(facts.FIELD / "sherlock-expire-none.yaml", tmp_path, index.runs(tmp_path, keep=False))
-    assert found == seen.Seen(2, 1, 0.5, {"sherlock": "0.4.1", "redis": "8.2.1"}, "redis 7.0.15")
+    found = observations.of(facts.FIELD / "sherlock-expire-none.yaml", tmp_path, index.runs(tmp_path, keep=False))
+    assert found == observations.Seen(2, 1, 0.5, {"sherlock": "0.4.1", "redis": "8.2.1"}, "redis 7.0.15")
     (story,) = (one for one in STORIES if one.name == "sherlock-expire-none")
     text = page.page([story], {story.name: found})
     assert "| sherlock 0.4.1, redis 8.2.1 |" in text
     assert "| 1 of 2, after 0.5 s; control not run |" in text
-    never = seen.Seen(2, 0, None, found.packages, found.server)
+    never = observations.Seen(2, 0, None, found.packages, found.server)
     assert story.promise not in page.page([story], {story.name: never}), "a promise that no run has broken"
 
 
 def test_the_newest_release_takes_the_place_of_the_pinned_one(monkeypatch: pytest.MonkeyPatch) -> None:
     newest = {"sherlock": "0.5.0", "redis": "8.2.1"}
-    monkeypatch.setattr(releases.environment, "newest", lambda name, _: newest[name])
+    monkeypatch.setattr(latest_releases.environment, "newest", lambda name, _: newest[name])
     names = ("sherlock-renew", "redis-release-retry", "redis-release-outage", "etcd-lock")
     entries = [SuiteEntry(facts.FIELD / f"{name}.yaml") for name in names]
-    found = [one.version for one in releases.with_newest(entries, print)]
+    found = [one.version for one in latest_releases.with_newest(entries, print)]
     assert found == ["sherlock==0.5.0 redis==8.2.1", None, "redis==8.2.1", None]

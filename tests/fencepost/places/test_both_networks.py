@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import workloads
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.networks.choice import NAMES
 from fencepost import scenario
 from tests.needed import needs
@@ -30,7 +30,7 @@ def ends(files: list[Path], network: str, jobs: int, store: Path) -> dict[str, t
 
 @pytest.mark.slow
 @pytest.mark.timeout(2 * 3600)
-@needs(rights.unsupported())
+@needs(privileges.unsupported())
 def test_every_shipped_scenario_ends_alike_on_both_networks(tmp_path: Path) -> None:
     longest_first = sorted(SCENARIOS.glob("*.yaml"), key=lambda file: -scenario.load(file).time_limit_ns)
     ended = {}

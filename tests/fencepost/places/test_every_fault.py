@@ -24,10 +24,10 @@ from cluster.places.processes import vdso
 from cluster.readiness import await_ready
 from cluster.systems.base import LockClient
 from cluster.systems.lockd import Lockd
+from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.phases import Run
 from fencepost.scenario import Scenario, fault_plan, load
-from fencepost.store.run_folder import RunFolder
 from nemesis.faults.clients import ClientPauses
 from nemesis.kinds import KINDS, RANDOM, needs
 from nemesis.ledger import unfinished

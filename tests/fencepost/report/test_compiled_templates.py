@@ -4,7 +4,7 @@ import sys
 
 import jinja2
 
-from fencepost.report.compiled import Compiled
+from fencepost.report.template_cache import Compiled
 
 
 def page(template, folder):

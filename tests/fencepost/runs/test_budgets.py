@@ -9,7 +9,7 @@ import pytest
 
 from checker.history import read_events
 from fencepost.commands.app import make_console
-from fencepost.runs import budgets, losses, runner
+from fencepost.runs import budgets, place_health, runner
 from fencepost.runs.outcome import Outcome, Status
 from fencepost.suites.suite import describe
 from nemesis import nemesis
@@ -46,7 +46,7 @@ def run(folder: Path, place: str, code: int = 255) -> Outcome:
         ("NeverHeals", f"could not be healed: not within {nemesis.HEAL_BUDGET_S:g} s"),
         ("FailsTwice", "no room for nodes; no room for logs either"),
         ("LosesItsEngine", "the engine was stopped"),
-        ("LosesTouch", f"sim did not say within {losses.ANSWER_BUDGET_S:g} s what it still has"),
+        ("LosesTouch", f"sim did not say within {place_health.ANSWER_BUDGET_S:g} s what it still has"),
     ],
 )
 def test_each_step_has_a_budget_and_a_message(tmp_path: Path, place: str, words: str) -> None:

@@ -14,8 +14,8 @@ from rich.text import Text
 
 from checker.verdict import Verdict
 from fencepost import report
-from fencepost.printed import tables, verdicts
-from fencepost.runs import analysis
+from fencepost.console import verdicts
+from fencepost.runs import analysis, tables
 from tests.fencepost.outcomes import outcome, results
 from tests.fencepost.synthetic import chaos
 from tests.patience import PATIENCE_S

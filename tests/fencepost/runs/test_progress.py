@@ -6,8 +6,8 @@ import pytest
 from rich.console import Console
 
 from checker.history import Event
-from fencepost.printed import progress as module
-from fencepost.printed.progress import Progress, shown
+from fencepost.console import progress as module
+from fencepost.console.progress import Progress, shown
 from tests.fencepost.synthetic import MS, Script, chaos
 
 

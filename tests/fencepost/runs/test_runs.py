@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from fencepost.exits import Exit
-from fencepost.runs import evidence
+from fencepost.runs import node_evidence
 from fencepost.scenario import load
 from tests.fencepost.started import SHORT, finish, history_has, nodes_of, start
 from tests.patience import STRETCHES, until
@@ -91,7 +91,7 @@ def test_a_run_leaves_a_verdict_and_a_whole_folder(tmp_path: Path) -> None:
     entries = document["claims"]["agreement"]["numbers"]
     assert (entries["nodes"], entries["violations"]) == (3, 0)
     assert entries["entries"] > 10
-    found = evidence.read(folder)
+    found = node_evidence.read(folder)
     assert found is not None
     assert (found.whole, bool(found.proposals)) == (True, True)
     assert all(one.at is not None for applied in found.applied.values() for one in applied)

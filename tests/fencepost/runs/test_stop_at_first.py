@@ -12,7 +12,7 @@ import pytest
 
 from checker.live.online import Alarm, Monitor
 from fencepost import cli, commands
-from fencepost.runs import watching
+from fencepost.runs import live_check
 from tests.checker import script
 from tests.patience import PATIENCE_S
 
@@ -90,7 +90,7 @@ def test_elsewhere_a_process_of_its_own_watches(tmp_path: Path) -> None:
             found.append(alarm)
             heard.set()
 
-        watcher = watching.SubprocessMonitor(path, note, clock_error=0.01, tokens_span_keys=True)
+        watcher = live_check.SubprocessMonitor(path, note, clock_error=0.01, tokens_span_keys=True)
         try:
             with path.open("ab", buffering=0) as file:
                 for event in events:
@@ -107,11 +107,11 @@ def test_elsewhere_a_process_of_its_own_watches(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("text", ["", "1 acquire a\n1 ok 1\n2 acquire a\n2 fail held"])
 def test_one_that_finds_nothing_ends_with_the_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> None:
-    monkeypatch.setattr(watching, "END_BUDGET_S", PATIENCE_S)  # here it has to start within that, too
+    monkeypatch.setattr(live_check, "END_BUDGET_S", PATIENCE_S)  # here it has to start within that, too
     path = tmp_path / "history.jsonl"
 
     async def run() -> None:
-        watcher = watching.SubprocessMonitor(
+        watcher = live_check.SubprocessMonitor(
             path, lambda alarm: pytest.fail(alarm.words()), clock_error=0, tokens_span_keys=False
         )
         for event in script.events(text) if text else ():

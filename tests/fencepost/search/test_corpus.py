@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import islice
 
-from cluster.places.sim.edges import Family, edges, family_of
+from cluster.places.sim.coverage_ids import Family, edges, family_of
 from fencepost.scenario import load
 from fencepost.search import corpus, fuzz
 from fencepost.search.simulation import simulate
@@ -22,7 +22,7 @@ def ran(name, facts, effort=1, verdict="valid", family=Family.CALL, **changes):
 
 
 def distilled(*runs):
-    distillery = corpus.Distillery()
+    distillery = corpus.CorpusMinimizer()
     for one in runs:
         distillery.add(one)
     return [plan.name for plan in distillery.plans()]

@@ -18,6 +18,7 @@ from rich.console import Console
 
 from checker.history import Event
 from checker.verdict import CitedOperation, Finding, Verdict
+from fencepost import executors
 from fencepost import scenario as scenarios
 from fencepost.commands import fuzz as fuzz_command
 from fencepost.commands import shrink as shrink_command
@@ -26,9 +27,9 @@ from fencepost.report import sequence, story
 from fencepost.runs import quorum, runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.rules import complaints
-from fencepost.search import candidates as simpler
-from fencepost.search import engines, fuzz, shrink
+from fencepost.search import fuzz, shrink
 from fencepost.search import kill_matrix as matrix
+from fencepost.search import shrink_candidates as simpler
 from fencepost.search.fuzz import Job, Ran, Tally
 from fencepost.search.simulation import Simulated, simulate
 from fencepost.search.variants import changed, seeds_of, variant
@@ -138,7 +139,7 @@ def test_time_for_no_run_at_all_gives_no_verdict() -> None:
 
 
 class Engine:
-    """A `fencepost.search.engines.Engine` with that pool."""
+    """A `fencepost.executors.Engine` with that pool."""
 
     def __init__(self, pool: Executor) -> None:
         self._pool = pool
@@ -155,7 +156,7 @@ def test_shrinking_that_is_interrupted_writes_the_smallest_failure_that_it_has(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str], calls: int, code: Exit
 ) -> None:
     """The first call is the run to begin with; without it nothing is known to fail."""
-    monkeypatch.setattr(engines, "named", lambda *_: Engine(Here(calls=calls)))
+    monkeypatch.setattr(executors, "named", lambda *_: Engine(Here(calls=calls)))
     monkeypatch.setattr(logging, "disable", lambda _: None)
     plan, out = tmp_path / "plan.yaml", tmp_path / "small.yaml"
     plan.write_text(scenarios.dump(shipped("every-node-grants", time_limit_ns=4 * 10**9, coverage={})))
@@ -174,7 +175,7 @@ def test_shrinking_whose_worker_dies_writes_the_smallest_failure_that_it_has(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     calls = itertools.count()
-    monkeypatch.setattr(engines, "named", lambda *_: Engine(Here(breaks=lambda: next(calls) == 4)))
+    monkeypatch.setattr(executors, "named", lambda *_: Engine(Here(breaks=lambda: next(calls) == 4)))
     monkeypatch.setattr(logging, "disable", lambda _: None)
     plan, out = tmp_path / "plan.yaml", tmp_path / "small.yaml"
     plan.write_text(scenarios.dump(shipped("every-node-grants", time_limit_ns=4 * 10**9, coverage={})))
@@ -437,7 +438,7 @@ def test_what_explain_tells_first_stays_violated() -> None:
 @pytest.mark.parametrize(("claim", "says"), [(None, "no claim is violated"), ("fencing", "fencing is not violated")])
 def test_what_violates_nothing_cannot_be_shrunk(claim: str | None, says: str) -> None:
     plan = shipped("mutex-kills", time_limit_ns=2 * 10**9, nemesis=(), place="sim")
-    with pytest.raises(shrink.NothingToShrink, match=says):
+    with pytest.raises(shrink.NothingToShrinkError, match=says):
         shrink.Shrinker(claim, lambda _: None, 5.0).shrink(plan)
 
 

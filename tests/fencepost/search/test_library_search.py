@@ -9,13 +9,13 @@ import pytest
 
 from bench import libraries as bench
 from fencepost.field.facts import FIELD
+from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import load
 from fencepost.scenario.rules import complaints
 from fencepost.search import libraries
 from fencepost.search.fuzz import Ran
 from fencepost.suites.planning import Job
-from fencepost.suites.suite import Entry
 
 ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
 

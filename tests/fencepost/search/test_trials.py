@@ -13,7 +13,7 @@ from fencepost.commands import shrink as shrink_command
 from fencepost.exits import Exit, Finished
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
-from fencepost.search.shrink import NothingToShrink, Shrinker
+from fencepost.search.shrink import NothingToShrinkError, Shrinker
 from fencepost.search.simulation import Simulated, simulate
 from fencepost.search.trials import SAMPLE, Trials, rate_at_least, repeats_for
 from tests.fencepost.started import finish, start
@@ -69,7 +69,7 @@ def test_every_trial_is_a_run_in_the_store(tmp_path: Path) -> None:
 
 
 def test_what_never_fails_cannot_be_shrunk(tmp_path: Path) -> None:
-    with pytest.raises(NothingToShrink, match="no claim is violated in 5 runs of released-twice"):
+    with pytest.raises(NothingToShrinkError, match="no claim is violated in 5 runs of released-twice"):
         shrunk(tmp_path, "no-pre-vote", [])
 
 
@@ -92,7 +92,7 @@ def test_no_run_begins_when_the_time_is_up(monkeypatch: pytest.MonkeyPatch, tmp_
         best = trials.shrink(shrinker, plan)
         assert trials.rate(best.scenario) == "not measured: the time was up"
     else:
-        with pytest.raises(NothingToShrink, match="in 3 runs of released-twice; then the time was up"):
+        with pytest.raises(NothingToShrinkError, match="in 3 runs of released-twice; then the time was up"):
             trials.shrink(shrinker, plan)
     assert len(begun) == 3
 

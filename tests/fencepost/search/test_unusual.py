@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.oddities import Oddities
+from cluster.places.simulation_options import SimulationOptions
 from cluster.systems.base import Outcome
 from fencepost import scenario as scenarios
 from fencepost.runs import runner
-from fencepost.runs.sharing import Sharing
+from fencepost.runs.shared_connections import Sharing
 from fencepost.scenario.rules import complaints
-from fencepost.search import unusual as things
+from fencepost.search import edge_cases as things
 from fencepost.search.simulation import simulate
 from fencepost.search.variants import UNUSUAL_FROM, all_seeds, variant
-from workloads.names import ALIKE
+from workloads.key_names import ALIKE
 
 FOLDER = Path(__file__).parents[3] / "workloads" / "scenarios"
 
@@ -69,7 +69,7 @@ def test_what_is_unusual_shows_a_fault_that_needs_it_and_none_of_the_true_node(m
 
 def test_late_copies_small_chunks_and_short_elections_are_simulated():
     plan = shipped("mutex-kills", time_limit_ns=8 * 10**9, nemesis=())
-    odd = Oddities(late=0.2, election_ms=100, chunk_bytes=20, append_entries=1)
+    odd = SimulationOptions(late=0.2, election_ms=100, chunk_bytes=20, append_entries=1)
     usual, other = simulate(plan), simulate(replace(plan, simulation=odd, snapshot_every=5))
     assert (usual.violated, other.violated) == ((), ())
     assert usual.events != other.events

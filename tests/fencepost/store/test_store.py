@@ -14,12 +14,12 @@ from rich.console import Console
 
 from fencepost.exits import Exit, UserError
 from fencepost.files import write_text
+from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.outcome import Outcome
 from fencepost.runs.versions import versions
 from fencepost.scenario import Scenario
 from fencepost.store import folders
-from fencepost.store.run_folder import RunFolder
 from tests.fencepost.outcomes import results, scenario
 
 #: A file that can be opened and not written, as on a full disk.

@@ -13,13 +13,13 @@ from rich.console import Console
 
 from checker.verdict import Verdict
 from fencepost.exits import Exit, UserError, worst
-from fencepost.printed import tables
+from fencepost.runs import tables
 from fencepost.runs.outcome import Outcome, Status
 from fencepost.runs.repetition import Repetition
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.yaml_file import Problem
-from fencepost.suites import junit, night, suite, trust
+from fencepost.suites import junit, runner, sanity_checks, suite
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
 from tests.fencepost.outcomes import outcome, results
@@ -66,7 +66,7 @@ def test_a_violation_that_is_gone_in_a_newer_release_is_good_news() -> None:
     newer = SuiteEntry(Path("a.yaml"), version="sherlock==0.5.0")
     gone, _ = suite.run_entry(newer, lambda _: UNMET)
     assert (gone.status, gone.message) == (Status.PASSED, "mended in sherlock==0.5.0: every claim held")
-    assert not list(trust.doubts([gone]))
+    assert not list(sanity_checks.doubts([gone]))
     broken, _ = suite.run_entry(newer, lambda _: VIOLATED)
     assert broken.status is Status.VIOLATION
     assert broken.message.startswith("with sherlock==0.5.0: violated: fencing")
@@ -256,12 +256,12 @@ def test_a_repetition_counts_violations_and_claims() -> None:
 
 def test_a_green_that_means_nothing_is_red() -> None:
     passed, missed = suite.Entry(Path("a.yaml"), "a", Status.PASSED), suite.Entry(Path("b.yaml"), "b", Status.UNMET)
-    assert list(trust.doubts([passed])) == []
-    assert list(trust.doubts([replace(passed, status=Status.HARNESS)])) == ["no run came to a verdict"]
+    assert list(sanity_checks.doubts([passed])) == []
+    assert list(sanity_checks.doubts([replace(passed, status=Status.HARNESS)])) == ["no run came to a verdict"]
     skipped, disturbed = replace(passed, disturbed=False), replace(passed, disturbed=True)
-    assert list(trust.doubts([skipped, skipped])) == ["no fault took effect in 2 runs that planned some"]
-    assert list(trust.doubts([skipped, disturbed])) == []
-    assert list(trust.doubts([passed, replace(missed, planted=True)])) == ["a planted bug was not found: b"]
+    assert list(sanity_checks.doubts([skipped, skipped])) == ["no fault took effect in 2 runs that planned some"]
+    assert list(sanity_checks.doubts([skipped, disturbed])) == []
+    assert list(sanity_checks.doubts([passed, replace(missed, planted=True)])) == ["a planted bug was not found: b"]
     assert suite.Summary("night", (passed,), ("no fault took effect",)).exit is Exit.UNKNOWN
 
 
@@ -305,7 +305,7 @@ def test_a_suite_that_was_killed_goes_on(tmp_path: Path) -> None:
     resumed = Journal.resume(tmp_path, "night")
     assert (resumed.seed, resumed.budget_s, [done.at_s for done in resumed.done]) == (7, 60.0, [12.5])
     assert resumed.done[0].entry.folder == run, "where the store is now"
-    entries = night.run(Plan(planned, seed=7), resumed, tmp_path, Console(quiet=True))
+    entries = runner.run(Plan(planned, seed=7), resumed, tmp_path, Console(quiet=True))
     assert [(entry.name, entry.status) for entry in entries] == [
         ("a", Status.PASSED),
         ("b", Status.BAD_FILE),

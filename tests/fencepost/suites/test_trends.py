@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from fencepost.maintenance import collection
+from fencepost.maintenance import retention
 from fencepost.store.index import Run
 from fencepost.suites import comparison
 from fencepost.suites.comparison import Change, Rate, Row
@@ -53,7 +53,7 @@ def test_what_is_old_and_shows_nothing_may_go():
     runs = [run(day) for day in range(19, 0, -1)]
     runs[10] = run(9, verdict="invalid", code=1)
     runs.append(run(1, scenario="other"))
-    gone = collection.superfluous(runs, 5, timedelta(days=8), NOW)
+    gone = retention.superfluous(runs, 5, timedelta(days=8), NOW)
     assert [one.time[8:10] for one in gone] == ["11", "10", "08", "07", "06", "05", "04", "03", "02", "01"]
 
 
@@ -61,5 +61,5 @@ def test_deleting_says_what_it_gave_back(tmp_path):
     one = run(1)
     (tmp_path / one.folder).mkdir(parents=True)
     (tmp_path / one.folder / "history.jsonl").write_text("x" * 1000)
-    assert collection.remove(tmp_path, [one]) == 1000
+    assert retention.remove(tmp_path, [one]) == 1000
     assert not (tmp_path / one.folder).exists()

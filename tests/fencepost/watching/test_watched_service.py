@@ -22,7 +22,7 @@ import psutil
 import pytest
 
 from checker import recordings
-from cluster.libraries import environment
+from cluster import venvs
 from tests.needed import needs_program
 from tests.patience import PATIENCE_S, until
 from tests.ports import free_ports
@@ -35,7 +35,7 @@ pytestmark = needs_program("redis-server")
 
 @pytest.fixture(scope="module")
 def python() -> Path:
-    return environment.prepare(["redis==8.2.1", "gunicorn==23.0.0"], print)
+    return venvs.prepare(["redis==8.2.1", "gunicorn==23.0.0"], print)
 
 
 @contextlib.contextmanager

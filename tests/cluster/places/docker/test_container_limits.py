@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 from docker.errors import APIError
 
-from cluster.places.base import Limits, PlaceError
+from cluster.errors import PlaceError
+from cluster.places.base import Limits
 from cluster.places.docker.containers import granted, limits
 from cluster.places.docker.node import DockerNode
 

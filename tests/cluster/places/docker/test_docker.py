@@ -15,10 +15,12 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from cluster.errors import PlaceError
+from cluster.faulty.control import DiskMode
 from cluster.node.client import Client
 from cluster.places.agents import clients as agent_links
 from cluster.places.agents.packet_filter import NODE_PORT
-from cluster.places.base import Capability, Clock, ClockSetting, DiskMode, Limits, Link, PlaceError, ProcessState
+from cluster.places.base import Capability, Clock, ClockSetting, Limits, Link, ProcessState
 from cluster.places.docker.engine import AGENT_ROLE, HARNESS_LABEL, NODE_ROLE, resources
 from cluster.places.docker.place import DockerPlace
 from cluster.places.ownership import Harness

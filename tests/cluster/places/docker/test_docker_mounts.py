@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.mounted import mount
+from cluster.places import mount
 from cluster.places.base import Capability
 from cluster.places.docker.place import DockerPlace
 from tests.cluster.places.failing_disk import fails_on_demand

@@ -8,7 +8,8 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 import pytest_asyncio
 
-from cluster.places.base import Link, PlaceError, PortCut
+from cluster.errors import PlaceError
+from cluster.places.base import Link, PortCut
 from cluster.places.docker.place import DockerPlace
 from cluster.readiness import await_ready
 from tests.cluster.twoports import TwoPorts

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.docker import context, engine
 from tests.needed import needs_program
 

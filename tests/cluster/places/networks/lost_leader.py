@@ -17,7 +17,7 @@ from cluster import systems
 from cluster.places import node_names
 from cluster.places.base import Link
 from cluster.places.local import LocalPlace
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.networks.choice import NAMESPACES
 from cluster.readiness import await_ready
 from cluster.systems.base import NodeUnreachable
@@ -90,8 +90,8 @@ async def main(name: str, count: int, folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    if not rights.held():
-        assert rights.unsupported() is None, rights.unsupported()
-        rights.take()
+    if not privileges.held():
+        assert privileges.unsupported() is None, privileges.unsupported()
+        privileges.take()
     assert os.geteuid() != 0, "to be run as an ordinary user"
     asyncio.run(main(sys.argv[1], int(sys.argv[2]), Path(sys.argv[3])))

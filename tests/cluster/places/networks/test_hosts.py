@@ -14,8 +14,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from cluster.places.base import Link, PlaceError, PortCut
-from cluster.places.networks import rights
+from cluster.errors import PlaceError
+from cluster.places.base import Link, PortCut
+from cluster.places.networks import privileges
 from cluster.places.networks.hosts import GATEWAY, HostError, Hosts
 from cluster.places.networks.links import HostLinks
 from cluster.systems.base import MAIN_PORT, Address
@@ -38,7 +39,7 @@ NAMES = ("n1", "n2", "n3")
 SILENCE_S = 0.3
 
 needs_rights = pytest.mark.skipif(
-    not rights.held(), reason="needs root, or a user namespace; the last test sees that an ordinary user has one"
+    not privileges.held(), reason="needs root, or a user namespace; the last test sees that an ordinary user has one"
 )
 
 
@@ -173,7 +174,7 @@ def test_a_killed_testbed_leaves_nothing(home: Path) -> None:
     program = f"""
 import asyncio, os
 from pathlib import Path
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.networks.hosts import Hosts
 
 async def main():
@@ -184,9 +185,9 @@ async def main():
     print("up", flush=True)
     await asyncio.Event().wait()
 
-if not rights.held():
-    assert rights.unsupported() is None, rights.unsupported()
-    rights.take()
+if not privileges.held():
+    assert privileges.unsupported() is None, privileges.unsupported()
+    privileges.take()
 assert os.geteuid() != 0
 asyncio.run(main())
 """

@@ -12,14 +12,14 @@ from pathlib import Path
 import pytest
 
 from cluster.places.base import Link, LinkCounts, Shaping
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.networks.hosts import Hosts
 from cluster.places.networks.links import HostLinks
 from cluster.places.networks.process import TalkingProcess
 from cluster.systems.base import MAIN_PORT, Address
 from tests.patience import PATIENCE_S
 
-pytestmark = pytest.mark.skipif(not rights.held(), reason="needs root, or a user namespace of one's own")
+pytestmark = pytest.mark.skipif(not privileges.held(), reason="needs root, or a user namespace of one's own")
 
 THERE = Link("a", "b")
 

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.base import Capability, Clock, ClockSetting, PlaceError
+from cluster.errors import PlaceError
+from cluster.places.base import Capability, Clock, ClockSetting
 from cluster.places.local import LocalPlace
 from cluster.places.processes import faketime, vdso
 from cluster.places.processes.faketime import FaketimeClock

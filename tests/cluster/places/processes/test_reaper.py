@@ -13,7 +13,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from cluster.places.networks import rights
+from cluster.places.networks import privileges
 from cluster.places.networks.choice import NAMESPACES, PROXIES
 from tests.patience import PATIENCE_S, until
 
@@ -55,7 +55,7 @@ NETWORKS = pytest.mark.parametrize(
     [
         PROXIES,
         pytest.param(
-            NAMESPACES, marks=pytest.mark.skipif(not rights.held(), reason="needs root; runs have it without")
+            NAMESPACES, marks=pytest.mark.skipif(not privileges.held(), reason="needs root; runs have it without")
         ),
     ],
 )

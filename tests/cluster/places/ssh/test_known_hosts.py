@@ -12,7 +12,7 @@ from pathlib import Path
 import paramiko
 import pytest
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.ssh import keys, known_hosts
 from cluster.places.ssh.hosts import Host
 from tests.needed import needs_program

@@ -17,8 +17,9 @@ from typing import Any
 import psutil
 import pytest
 
+from cluster.places import host_script
 from cluster.places.base import ProcessState
-from cluster.places.ssh import agent, script
+from cluster.places.ssh import agent
 from cluster.places.ssh.agent import HostAgent
 from cluster.places.ssh.agent_config import AgentConfig
 from tests.patience import PATIENCE_S, eventually
@@ -57,7 +58,7 @@ async def port(config: AgentConfig) -> AsyncIterator[int]:
 
 
 def node(run: str) -> list[psutil.Process]:
-    return [psutil.Process(pid) for pid in script.processes().get(run, [])]
+    return [psutil.Process(pid) for pid in host_script.processes().get(run, [])]
 
 
 async def the_node() -> psutil.Process:
@@ -107,13 +108,13 @@ async def test_who_is_forgotten_ends_its_node(config: AgentConfig, monkeypatch: 
 def started(config: AgentConfig) -> Iterator[tuple[subprocess.Popen[str], int]]:
     """An agent as a connection starts it: who starts it ends, and it goes on."""
     command = [sys.executable, "-P", "-m", "cluster.places.ssh.agent"]
-    env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[4]), script.RUN_VARIABLE: RUN}
+    env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[4]), host_script.RUN_VARIABLE: RUN}
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=env)
     stdout, _ = process.communicate(json.dumps(asdict(config)) + "\n", timeout=PATIENCE_S)
     try:
         yield process, int(json.loads(stdout)["ok"])
     finally:
-        script.end(RUN)
+        host_script.end(RUN)
 
 
 async def test_it_goes_on_in_the_background_and_the_script_ends_it_with_its_node(
@@ -124,7 +125,7 @@ async def test_it_goes_on_in_the_background_and_the_script_ends_it_with_its_node
     # Without an environment, as programs are that write over theirs.
     await ask(port, "start", argv=["env", "-i", *NODE], env={})
     await eventually(lambda: len(node(RUN)) == 2, "agent and node are found")
-    assert script.end(RUN) == []
+    assert host_script.end(RUN) == []
     assert node(RUN) == []
     assert "not filtering" in (Path(config.home) / "agent.log").read_text()
 

@@ -7,8 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.mounted import mount
-from cluster.places.base import Capability, PlaceError
+from cluster.errors import PlaceError
+from cluster.places import mount
+from cluster.places.base import Capability
 from cluster.places.ssh.place import SshPlace
 from tests import ssh_hosts
 from tests.cluster.places.failing_disk import fails_on_demand

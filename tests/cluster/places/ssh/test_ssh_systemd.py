@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.base import Capability, PlaceError
+from cluster.errors import PlaceError
+from cluster.places.base import Capability
 from cluster.places.ssh import resources
 from cluster.places.ssh.hosts import Host
 from cluster.places.ssh.place import SshPlace

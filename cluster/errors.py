@@ -1,0 +1,5 @@
+"""Errors shared by places, systems and images."""
+
+
+class PlaceError(Exception):
+    """The harness could not run or control a node, for example for lack of a port, a program or a privilege."""

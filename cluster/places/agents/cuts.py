@@ -1,0 +1,94 @@
+"""What is cut between hosts, and what the packet filter of each has to block for that."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable, Mapping
+
+from cluster.errors import PlaceError
+from cluster.places.agents.packet_filter import WHOLE, Blocked
+from cluster.places.base import Link, PortCut
+from cluster.systems.base import MAIN_PORT, Address
+
+
+class Cuts:
+    """Of one run. Where something is replaced, PlaceError is raised for what there isn't."""
+
+    def __init__(self) -> None:
+        self._ports: dict[str, Mapping[str, Address]] = {}
+        self._links: frozenset[Link] = frozenset()
+        self._port_cuts: frozenset[PortCut] = frozenset()
+        self._clients: dict[str, frozenset[str]] = {}
+        self._losses: dict[Link, float] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._links or self._port_cuts or self._clients or self._losses)
+
+    @property
+    def names(self) -> Collection[str]:
+        return self._ports.keys()
+
+    def add(self, name: str, ports: Mapping[str, Address]) -> None:
+        """A host: where its node listens, by the names of its system, MAIN_PORT among them."""
+        self._ports[name] = ports
+
+    def address(self, name: str) -> str:
+        return self._ports[name][MAIN_PORT].host
+
+    def set_links(self, links: Iterable[Link]) -> None:
+        """Cut exactly these links, whatever the port."""
+        cuts = frozenset(links)
+        self.check(cuts)
+        self._links = cuts
+
+    def set_ports(self, cuts: Iterable[PortCut]) -> None:
+        """Cut exactly these beside the whole links."""
+        wanted = frozenset(cuts)
+        self.check(cut.link for cut in wanted)
+        for cut in wanted:
+            if cut.port not in self._ports[cut.link.target]:
+                raise PlaceError(f"there is no port {cut.port} at {cut.link.target}")
+        self._port_cuts = wanted
+
+    def set_clients(self, clients: Mapping[str, Collection[str]]) -> None:
+        """Cut exactly these nodes off from clients, in both directions: to each node, the addresses of its clients."""
+        if strangers := clients.keys() - self._ports.keys():
+            raise PlaceError(f"there is no node {', '.join(sorted(strangers))}")
+        self._clients = {node: frozenset(addresses) for node, addresses in clients.items()}
+
+    def set_losses(self, losses: Mapping[Link, float]) -> None:
+        """Lose such shares of the packets, on exactly these links."""
+        self.check(losses)
+        self._losses = dict(losses)
+
+    def check(self, links: Iterable[Link]) -> None:
+        """Whether there are such links."""
+        for link in links:
+            if link.source == link.target or not {link.source, link.target} <= self._ports.keys():
+                raise PlaceError(f"there is no link {link.source}->{link.target}")
+
+    def blocked_at(self, name: str) -> Blocked:
+        silent = {link.source for link in self._links if link.target == name}
+        lost = {source for source in silent if Link(name, source) in self._links}
+        lost_at: set[tuple[str, int]] = set()
+        mute_at: set[tuple[str, int]] = set()
+        for link, port in self._port_cuts:
+            if link.target == name:
+                both = link.reverse in self._links or PortCut(link.reverse, port) in self._port_cuts
+                # The other's and ours: connections lead to either.
+                for node in link:
+                    if port in self._ports[node]:
+                        where = self.address(link.source), self._ports[node][port].port
+                        (lost_at if both else mute_at).add(where)
+        return Blocked(
+            frozenset(map(self.address, lost)),
+            frozenset(map(self.address, silent - lost)),
+            self._clients.get(name, frozenset()),
+            frozenset(lost_at),
+            frozenset(mute_at),
+            frozenset(
+                (self.address(link.source), math.ceil(share * WHOLE))
+                for link, share in self._losses.items()
+                if link.target == name
+            ),
+        )

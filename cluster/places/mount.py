@@ -1,0 +1,203 @@
+"""The testbed's side: mounts over nodes' data folders, and how to be rid of them.
+
+The files themselves are in the folder `behind`, beside the mount point; when all is over they take its place.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import ctypes.util
+import importlib.util
+import os
+import shutil
+import signal
+import stat
+import subprocess
+import urllib.parse
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from cluster.errors import PlaceError
+from cluster.places import host_script
+from cluster.places.networks import privileges as namespaces
+from cluster.places.networks.process import TalkingProcess, talking_process
+from cluster.places.ownership import Harness, environment
+from cluster.systems.base import python_here
+
+FUSE_TYPE = "fuse.fencepost"
+BEHIND = "behind"
+
+#: Starting an interpreter takes 0.1 s here; on a loaded machine more.
+START_BUDGET_S = 20.0
+STEP_BUDGET_S = 5.0
+
+#: The capability to mount, as a bit of those in `/proc/self/status`.
+SYS_ADMIN = 1 << 21
+
+
+def installed() -> bool:
+    """Whether there is the library that file systems are written with."""
+    return importlib.util.find_spec("mfusepy") is not None
+
+
+def unsupported(*, hosts: bool = False) -> str | None:
+    """Why there can be no such mounts here, and what would help; None if there can. `hosts`: those that are seen on
+    hosts by namespaces alone are enough."""
+    if not installed():
+        return "the library for FUSE is missing: pip install 'fencepost[fuse]'"
+    if not (ctypes.util.find_library("fuse3") or ctypes.util.find_library("fuse")):
+        return "libfuse is missing: apt-get install fuse3"
+    if not os.access("/dev/fuse", os.R_OK | os.W_OK):
+        return "/dev/fuse can't be opened: modprobe fuse, and access to /dev/fuse"
+    rights = _rights()
+    if rights["CapEff"] & SYS_ADMIN:
+        return None
+    if hosts and namespaces.unsupported() is None:
+        return None
+    if (helper := shutil.which("fusermount3")) is None:
+        return "there is no fusermount3: apt-get install fuse3"
+    if not os.stat(helper).st_mode & stat.S_ISUID or rights["NoNewPrivs"] or not rights["CapBnd"] & SYS_ADMIN:
+        return f"this user may not mount: {helper} needs root's rights (chmod u+s), and a container SYS_ADMIN"
+    return None
+
+
+def _rights() -> dict[str, int]:
+    """Of this process, as the kernel tells them."""
+    lines = (line.partition(":") for line in Path("/proc/self/status").read_text().splitlines())
+    return {name: int(value, 16) for name, _, value in lines if name in {"CapEff", "CapBnd", "NoNewPrivs"}}
+
+
+class Mount:
+    """Over one node's data folder, for one user alone, whom root is not excepted from. `start` starts its process, and
+    gets `options`: that user, a group. Raises PlaceError."""
+
+    def __init__(
+        self,
+        data: Path,
+        control: Path,
+        *,
+        start: Callable[..., Awaitable[TalkingProcess]] = talking_process,
+        **options: Any,
+    ) -> None:
+        self._data = data
+        self._control = control
+        self._start = start
+        self._options = options
+        self._process: TalkingProcess | None = None
+        self._log = data.parent / "mount.log"
+        self._lock = asyncio.Lock()
+
+    async def start(self, run: Path) -> None:
+        """`run` is the run's folder. What is in the data folder now is in the mounted one."""
+        behind = self._data.parent / BEHIND
+        self._data.rename(behind)
+        self._data.mkdir()
+        if "user" in self._options:
+            os.chown(self._data, self._options["user"], self._options["group"])
+        name = urllib.parse.quote(str(Harness.this()), safe="")
+        python = python_here()
+        with self._log.open("ab") as log:
+            self._process = await self._start(
+                *(*python.command, "cluster.mounted", str(self._control), str(behind), str(self._data), name),
+                stderr=log,
+                env={**os.environ, **python.env, **environment(run)},
+                start_new_session=True,
+                **self._options,
+            )
+        line = await self._line(START_BUDGET_S)
+        if line != "ready":
+            await self.end()
+            said = self._log.read_text(errors="replace").strip().splitlines() or ["no word from FUSE"]
+            # What FUSE itself complains of comes before a number for it.
+            why = next((line for line in said if line.startswith("fuse")), said[-1])
+            raise PlaceError(f"{self._data} could not be mounted: {why}")
+
+    async def lose(self) -> int:
+        """Undo what was written and not synced; how many bytes that was."""
+        async with self._lock:
+            if self._process is None:
+                raise PlaceError(f"{self._data} is not mounted")
+            try:
+                self._process.writer.write(b"lose\n")
+                await self._process.writer.drain()
+            except OSError as problem:
+                raise PlaceError(f"the file system at {self._data} has ended: {problem}") from problem
+            word, _, count = (await self._line(STEP_BUDGET_S)).partition(" ")
+            if word != "lost":
+                raise PlaceError(f"the file system at {self._data} gave no answer")
+            return int(count)
+
+    async def _line(self, budget_s: float) -> str:
+        assert self._process is not None
+        try:
+            async with asyncio.timeout(budget_s):
+                return (await self._process.reader.readline()).decode().strip()
+        except OSError:  # a time-out among them
+            return ""
+
+    async def end(self) -> None:
+        """Unmount, and put the files where they were. Idempotent."""
+        if self._process is None:
+            return
+        process, self._process = self._process, None
+        process.writer.close()
+        try:
+            async with asyncio.timeout(STEP_BUDGET_S):
+                await process.wait()
+        except TimeoutError:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process.pid, signal.SIGKILL)
+            await process.wait()
+        await asyncio.to_thread(restore, self._data)
+
+
+def restore(data: Path) -> None:
+    """Unmount what is mounted there, if anything is, and put the files back. Raises PlaceError."""
+    behind = data.parent / BEHIND
+    if data in {mounted.point for mounted in mounts()}:
+        unmount(data)
+        if data in {mounted.point for mounted in mounts()}:
+            raise PlaceError(f"{data} could not be unmounted: fusermount3 -uz {data}, or umount -l as root")
+    try:
+        # Replaces the empty mount point in one step. So nobody who is killed in between leaves no folder at all, and of
+        # several who put the files back at once one does.
+        behind.rename(data)
+    except FileNotFoundError:
+        return  # they are there
+    except OSError as problem:
+        raise PlaceError(f"the files of {data} are in {behind}: they could not be put back ({problem})") from problem
+
+
+def unmount(point: Path) -> None:
+    """Also when it is in use, or its file system is dead."""
+    commands = [["fusermount3", "-u", "-z", str(point)], ["umount", "-l", str(point)]]
+    for command in commands:
+        if shutil.which(command[0]) and subprocess.run(command, capture_output=True, check=False).returncode == 0:
+            return
+
+
+@dataclass(frozen=True, slots=True)
+class Mounted:
+    point: Path
+    harness: Harness | None
+
+    @property
+    def run(self) -> Path:
+        """The run's folder."""
+        return self.point.parents[2]
+
+
+def mounts() -> list[Mounted]:
+    """Those of all runs on this machine."""
+    try:
+        listed = host_script.mounts()
+    except OSError:  # not Linux, where there is no such thing
+        return []
+    return [
+        Mounted(Path(point), Harness.parse(urllib.parse.unquote(source)))
+        for point, kind, source in listed
+        if kind == FUSE_TYPE
+    ]

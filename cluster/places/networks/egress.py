@@ -1,0 +1,77 @@
+"""Ways from hosts to servers outside: to those that somebody names, under the addresses that they have there.
+
+A host's network leads nowhere (`hosts`). So each host has the servers' addresses as its own, and we listen there, and
+lead on from the machine's network what connects: by sockets of a thread that has stayed in it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+import random
+import socket
+from collections.abc import Collection, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+from cluster.errors import PlaceError
+from cluster.places.agents.agent import AgentError, run_step
+from cluster.places.agents.packet_filter import Step
+from cluster.places.networks.hosts import NETWORK, PREFIX, Host
+from cluster.places.proxies.streams import Gate, ProxyListener
+from cluster.systems.base import Address
+
+_OURS = ipaddress.ip_network((NETWORK.format(0, 0), PREFIX))
+
+
+class Outside:
+    """Made in the machine's network, before there are hosts. Raises PlaceError."""
+
+    def __init__(self, servers: Collection[Address]) -> None:
+        self._found = {server: _look_up(server) for server in servers}
+        self._home = ThreadPoolExecutor(1, thread_name_prefix="outside")
+        if servers:
+            self._home.submit(int).result()  # which starts the thread, here
+        self._ways: list[ProxyListener] = []
+
+    @property
+    def names(self) -> Mapping[str, str]:
+        """The servers that are known by name, and their addresses."""
+        return {server.host: found.host for server, found in self._found.items() if server.host != found.host}
+
+    async def lead_from(self, host: Host) -> None:
+        """Have the host reach the servers."""
+        for server, found in self._found.items():
+            address = ipaddress.ip_address(found.host)
+            family = socket.AF_INET6 if address.version == 6 else socket.AF_INET
+            try:
+                if not address.is_loopback:
+                    own = ("ip", "addr", "replace", f"{address}/{address.max_prefixlen}", "dev", "lo")
+                    await run_step(Step(("nsenter", f"--net={host.network}", *own)))
+                listener = await host.socket(family, socket.SOCK_STREAM)
+                listener.bind((found.host, found.port))
+                whole = Gate(random.Random(0)), Gate(random.Random(0))
+                way = ProxyListener(found, *whole, partial(self._socket, family))
+                await way.open(listener)
+            except (AgentError, OSError) as problem:
+                raise PlaceError(f"{host.name} can't have a way to {server}: {problem}") from problem
+            self._ways.append(way)
+
+    async def _socket(self, family: int) -> socket.socket:
+        return await asyncio.get_running_loop().run_in_executor(self._home, socket.socket, family, socket.SOCK_STREAM)
+
+    def close(self) -> None:
+        for way in self._ways:
+            way.close()
+        self._home.shutdown(wait=False)
+
+
+def _look_up(server: Address) -> Address:
+    try:
+        ways = socket.getaddrinfo(server.host, server.port, type=socket.SOCK_STREAM)
+        found = min(ways, key=lambda way: way[0] is not socket.AF_INET)[4][0]
+    except OSError as problem:
+        raise PlaceError(f"{server.host} is not known: {problem}") from problem
+    if ipaddress.ip_address(found) in _OURS:
+        raise PlaceError(f"{server} is outside, and {_OURS} are the addresses of the run's own hosts")
+    return Address(str(found), server.port)

@@ -1,0 +1,144 @@
+"""`fencepost.run`: a scenario from Python, with all that the command line says of it.
+
+It is the command line that runs, in a process of its own. So the caller may have threads, event loops and signal
+handlers as it likes, and a run that hangs or crashes takes nobody with it.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from checker import Finding, Results, Verdict
+from fencepost.exits import Exit, UserError
+from fencepost.invocation import CALLED, NAME
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    """What a run came to.
+
+    `results` is the checker's word on each claim. `passed`: the run ended as its scenario says that it must. `failure`
+    says what the harness failed at; then `results` are about what was recorded until then. `exit_code` is that of the
+    command line.
+    """
+
+    verdict: Verdict
+    results: Results
+    passed: bool
+    failure: str | None
+    exit_code: int
+    seed: int
+    folder: Path
+
+    @property
+    def findings(self) -> Sequence[Finding]:
+        """The violations, of all claims."""
+        claims = self.results.claims.values()
+        return [one for claim in claims for one in claim.findings if one.verdict is Verdict.INVALID]
+
+    @property
+    def report(self) -> Path:
+        """The page to open in a browser."""
+        return self.folder / "report.html"
+
+    @property
+    def history(self) -> Path:
+        return self.folder / "history.jsonl"
+
+    def explain(self, width: int = 100) -> str:
+        """The violation that says most, told step by step, and how to see more; or what is missing."""
+        return "\n".join(self._told(width))
+
+    def _told(self, width: int) -> Iterator[str]:
+        from checker import read
+        from fencepost import invocation
+        from fencepost.report import plain, story
+        from fencepost.run_folder import RunFolder
+        from fencepost.scenario.reader import clock_error_of
+
+        if self.failure is not None:
+            yield f"the harness failed: {self.failure}"
+        found = story.chosen(self.results.to_dict())
+        if found is not None:
+            clock_error = clock_error_of(RunFolder(self.folder))
+            yield from plain.lines(story.tell(*found, read(self.history).events, clock_error), width)
+        for name, claim in self.results.claims.items():
+            if claim.verdict is Verdict.UNKNOWN:
+                yield f"{name} is unknown: {claim.findings[0].message if claim.findings else 'evidence is missing'}"
+        yield f"seed {self.seed}; to see it: {invocation.command(['open', str(self.folder)])}"
+        yield f"again: {invocation.command(['repro', str(self.folder / 'repro.yaml')])}"
+
+
+def run(
+    scenario: str | os.PathLike[str],
+    *,
+    seed: int | None = None,
+    nodes: int | None = None,
+    time_limit: str | None = None,
+    place: str | None = None,
+    store: str | os.PathLike[str] = "store",
+    stop_at_first: bool = False,
+) -> Result:
+    """Run a scenario file, as `fencepost run` does, and wait for its verdict.
+
+    What is given counts instead of what the file says; `time_limit` is a duration such as "30s". The run's folder goes
+    into `store`. Ctrl-C ends the load; once all is healed, KeyboardInterrupt is raised. Raises UserError for a file
+    that is no scenario, and for what this machine lacks.
+    """
+    options = {"--seed": seed, "--nodes": nodes, "--time-limit": time_limit, "--place": place, "--store": store}
+    words = [f"{name}={value}" for name, value in options.items() if value is not None]
+    words += ["--stop-at-first"] * stop_at_first
+    return called(["run", "--json", *words, "--", os.fspath(scenario)])
+
+
+def called(words: Sequence[str], variables: Mapping[str, str] | None = None) -> Result:
+    """What a command says that runs one scenario, with these variables in its environment. Raises UserError."""
+    said, complaints, code = _call(words, variables or {})
+    try:
+        document = json.loads(said)
+        about = document["run"]
+    except (ValueError, KeyError):  # there was no run
+        raise UserError(complaints.strip() or f"{NAME} ended with {code}") from None
+    return Result(
+        Verdict(document["verdict"]),
+        msgspec.convert(document, Results),
+        about["expected"],
+        about["failure"],
+        Exit(about["exit_code"]),
+        about["seed"],
+        Path(about["folder"]),
+    )
+
+
+def _call(words: Sequence[str], variables: Mapping[str, str]) -> tuple[str, str, int]:
+    """What the command line says on either stream, and its exit code."""
+    theirs, ours = os.pipe()
+    # Our end is closed with this process, in whatever way it ends, and the run ends with it.
+    with open(theirs, "rb") as lifeline, open(ours, "wb"):
+        process = subprocess.Popen(
+            [sys.executable, "-P", "-m", NAME, *words],
+            env={**os.environ, **variables, CALLED: "1"},
+            stdin=lifeline,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            errors="replace",
+            start_new_session=True,  # so that Ctrl-C comes once
+        )
+        with process:
+            try:
+                said, complaints = process.communicate()
+            except BaseException:
+                process.send_signal(signal.SIGINT)
+                process.communicate()
+                raise
+    return said, complaints, process.returncode

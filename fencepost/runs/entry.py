@@ -1,0 +1,68 @@
+"""The result of one run as plain data, which can be sent between processes and stored in a journal."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from fencepost.exits import Exit
+from fencepost.runs.outcome import Status
+
+#: Each status as an exit code: what it would be if its run were the only one.
+EXITS = {
+    Status.PASSED: Exit.VALID,
+    Status.VIOLATION: Exit.VIOLATED,
+    Status.UNMET: Exit.UNKNOWN,
+    Status.UNKNOWN: Exit.UNKNOWN,
+    Status.COVERAGE: Exit.COVERAGE,
+    Status.HARNESS: Exit.HARNESS,
+    Status.BAD_FILE: Exit.BAD_INPUT,
+    Status.NOT_RUN: Exit.UNKNOWN,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One run of a suite, or why there was none.
+
+    `results` is the run's `results.json`. `disturbed` says whether a fault took effect, None where none was planned;
+    `planted`, that the scenario expects a violation. `known` is the name of a finding that is no news (see
+    `fencepost.findings`): then the violation doesn't count where only new ones do.
+    """
+
+    file: Path
+    name: str
+    status: Status
+    message: str = ""
+    results: Mapping[str, Any] | None = None
+    seconds: float = 0.0
+    disturbed: bool | None = None
+    planted: bool = False
+    known: str | None = None
+
+    @property
+    def exit(self) -> Exit:
+        return Exit.VALID if self.known is not None and self.status is Status.VIOLATION else EXITS[self.status]
+
+    @property
+    def run(self) -> Mapping[str, Any]:
+        """What the results say of the run itself: its seed and its folder."""
+        found = (self.results or {}).get("run")
+        return found if isinstance(found, Mapping) else {}
+
+    @property
+    def folder(self) -> Path | None:
+        folder = self.run.get("folder")
+        return Path(folder) if isinstance(folder, str) else None
+
+    def to_dict(self) -> dict[str, Any]:
+        return {
+            "file": str(self.file),
+            "scenario": self.name,
+            "status": str(self.status),
+            "message": self.message,
+            "seconds": round(self.seconds, 3),
+            "results": self.results,
+        }

@@ -1,0 +1,34 @@
+"""Tells clients that do what a list says when the moment of a step has come."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+
+from checker.history import NEMESIS, Event
+from cluster.errors import PlaceError
+from cluster.places.base import Place
+from cluster.trigger import Moment
+from nemesis.injector import Skipped
+from nemesis.triggers import moment
+from workloads.spec import Step
+from workloads.steps import MOMENT
+
+
+async def give(
+    place: Place, steps: Sequence[Step], record: Callable[..., Event], tell: Callable[[Event], None]
+) -> None:
+    """Until the moments of all steps have come, or won't."""
+
+    async def wait(position: int, step: Step, wanted: Moment) -> None:
+        await asyncio.sleep(step.at_ns / 1e9)
+        try:
+            said = {"seen": await moment(place, place.nodes, wanted)}
+            await asyncio.sleep(wanted.after_ns / 1e9)
+        except (Skipped, PlaceError) as reason:
+            said = {"missed": str(reason)}
+        tell(record(NEMESIS, "info", MOMENT, value={"step": position, **said}))
+
+    await asyncio.gather(
+        *(wait(position, step, step.when) for position, step in enumerate(steps) if step.when is not None)
+    )

@@ -1,0 +1,42 @@
+"""The newest release of each library, in place of the one that its scenario names."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+
+from cluster import requirements, venvs
+from cluster.registry import UnknownNameError
+from cluster.venvs import InstallError
+from fencepost.exits import UserError
+from fencepost.scenario import ScenarioError, adapters
+from fencepost.scenario.suite_file import SuiteEntry
+
+
+def with_newest(entries: Sequence[SuiteEntry], say: Callable[[str], object]) -> list[SuiteEntry]:
+    """The entries, with a `version` where there is a newer one. What else a library is installed with stays as it is.
+    Raises UserError where nobody can tell."""
+    known: dict[str, str] = {}
+    return [_newest(one, known, say) for one in entries]
+
+
+def _newest(one: SuiteEntry, known: dict[str, str], say: Callable[[str], object]) -> SuiteEntry:
+    try:
+        scenario = one.load()
+        library, packages = adapters.of(scenario), adapters.packages(scenario)
+    except (ScenarioError, UnknownNameError):
+        return one  # its run says what is wrong
+    if library is None or not packages or requirements.is_folder(library.packages[0]):
+        return one
+    name = requirements.project(library.packages[0])
+    pinned = next(package for package in packages if requirements.bare(package) == requirements.bare(name))
+    if name not in known:
+        try:
+            known[name] = venvs.newest(name, say)
+        except InstallError as problem:
+            raise UserError(f"--newest: {problem}") from None
+        say(f"newest      {name} {known[name]}")
+    newest = f"{name}=={known[name]}"
+    if newest == pinned:
+        return one
+    return replace(one, version=" ".join(newest if package == pinned else package for package in packages))

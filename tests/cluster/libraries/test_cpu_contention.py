@@ -1,0 +1,45 @@
+"""When a machine counts as too busy for the clients of a library."""
+
+import asyncio
+import os
+import time
+from pathlib import Path
+
+import pytest
+
+from cluster.libraries import cpu_contention
+from tests.patience import PATIENCE_S
+
+
+def told(*looks: dict[int, float]) -> list[float]:
+    waits = cpu_contention.Waits()
+    return [waits.busy_s(place * cpu_contention.LOOK_S, look) for place, look in enumerate(looks)]
+
+
+def test_short_waits_add_up_within_a_second_only() -> None:
+    assert not any(told(*({1: 0.1 * place, 2: 0.1 * place} for place in range(40))))
+    assert told(*({1: 0.2 * place} for place in range(5))) == pytest.approx([0, 0, 0, 0.85, 0])
+
+
+def test_a_long_wait_is_told_whole_and_once() -> None:
+    assert told(*[{1: 0.0}] * 20, {1: 4.0}, {1: 4.0})[-3:] == [0, 4.25, 0]
+
+
+def test_what_a_client_waited_while_it_started_does_not_count() -> None:
+    assert not any(told({}, {1: 9.0}, {1: 9.0}, {}))
+
+
+@pytest.mark.skipif(not Path("/proc/self/schedstat").exists(), reason="this kernel counts no waits")
+def test_the_kernel_tells_of_processes_that_are_there() -> None:
+    assert os.getpid() in cpu_contention.waited([1 << 30, os.getpid()])
+
+
+async def test_a_testbed_that_stood_still_says_so() -> None:
+    said: asyncio.Queue[float] = asyncio.Queue()
+    watch = asyncio.create_task(cpu_contention.watch(list, said.put_nowait))
+    await asyncio.sleep(0)
+    time.sleep(0.8)  # noqa: ASYNC251
+    try:
+        assert await asyncio.wait_for(said.get(), PATIENCE_S) >= 0.8
+    finally:
+        watch.cancel()
