@@ -17,9 +17,13 @@ from pathlib import Path
 
 import msgspec
 
-from checker import Finding, Results, Verdict
+from checker import Finding, Results, Verdict, read
+from fencepost import invocation
 from fencepost.exits import Exit, UserError
 from fencepost.invocation import CALLED, NAME
+from fencepost.report import plain, story
+from fencepost.run_folder import RunFolder
+from fencepost.scenario.reader import clock_error_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +63,6 @@ class Result:
         return "\n".join(self._told(width))
 
     def _told(self, width: int) -> Iterator[str]:
-        from checker import read
-        from fencepost import invocation
-        from fencepost.report import plain, story
-        from fencepost.run_folder import RunFolder
-        from fencepost.scenario.reader import clock_error_of
-
         if self.failure is not None:
             yield f"the harness failed: {self.failure}"
         found = story.chosen(self.results.to_dict())

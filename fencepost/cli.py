@@ -1,24 +1,26 @@
 """The console script `fencepost`, from its start to its exit code, which is always one of `fencepost.exits`.
 
-Loading takes most of the time of a short command, so everything is loaded as late as it can be. Until the commands are
-there is nothing to heal: Ctrl-C ends the process at once, and without a traceback from the middle of an import.
+The commands are imported after `start.ours_first`. Until then there is nothing to heal, so Ctrl-C ends the process
+at once, without a traceback.
 """
 
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import signal
 import sys
+import tempfile
+import threading
+import traceback
+import warnings
+from collections.abc import Callable
+from typing import NoReturn
 
-from fencepost import start
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from typing import NoReturn
-
-    from fencepost.exits import Exit
+from fencepost import defaults, start
+from fencepost.exits import Exit, Finished, UserError
+from fencepost.terminal import harmless
 
 #: What the interpreter may take to end once all is done and said.
 END_S_MAX = 10.0
@@ -30,16 +32,12 @@ def main() -> NoReturn:
     quiet = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if quiet:
         signal.signal(signal.SIGINT, _leave)
-    start.spare_the_collector()
     start.ours_first()
     start.write_anything()
     try:
-        import warnings
-
         from fencepost import commands
 
-        if sys.argv[1:2] != ["check"]:  # which has to start quickly, and does so itself where it uses what logs
-            start.silence_the_log()
+        start.silence_the_log()
         warnings.formatwarning = _warning
         if quiet:
             signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -58,20 +56,16 @@ def main() -> NoReturn:
 
 def _warning(message: Warning | str, *_: object, **__: object) -> str:
     """Without the line of our source that gave it."""
-    from fencepost.terminal import harmless
-
     return harmless(f"fencepost: warning: {message}") + "\n"
 
 
 def _leave(number: int, frame: object) -> NoReturn:  # noqa: ARG001
     os.write(2, b"fencepost: interrupted\n")
-    os._exit(255)  # Exit.HARNESS, which may not be loaded yet
+    os._exit(Exit.HARNESS)
 
 
 def _end_in_time(code: int) -> None:
     """Python waits at its end for every thread, and one of a library under test may never end."""
-    import threading
-
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, lambda *_: os._exit(code))
     with contextlib.suppress(OSError, ValueError):  # nobody reads it, or it is closed
@@ -82,8 +76,6 @@ def _end_in_time(code: int) -> None:
 
 
 def _exit_code(app: Callable[[], object]) -> int:
-    from fencepost.exits import Exit, Finished
-
     try:
         app()
     except Finished as finished:
@@ -109,14 +101,11 @@ def _explain(problem: Exception) -> int:
     """Whose fault it is, and what to say."""
     from checker import HistoryError, OptionsError
     from cluster.errors import PlaceError
-    from fencepost.exits import Exit, UserError
     from fencepost.scenario.yaml_file import ScenarioError
 
     match problem:
         case ScenarioError():
             # Each line begins with the file and the place in it, as those of a compiler do.
-            from fencepost.terminal import harmless
-
             print(harmless(str(problem)), file=sys.stderr)
             return _as_json(str(problem), Exit.BAD_INPUT)
         case UserError() | HistoryError() | OptionsError():
@@ -132,8 +121,6 @@ def _explain(problem: Exception) -> int:
 
 
 def _complain(message: str, code: Exit) -> Exit:
-    from fencepost.terminal import harmless
-
     with contextlib.suppress(BrokenPipeError):  # as after `2>&1 | head`
         print(harmless(f"fencepost: {message}"), file=sys.stderr)
         _as_json(message, code)
@@ -142,20 +129,13 @@ def _complain(message: str, code: Exit) -> Exit:
 
 def _as_json(message: str, code: int) -> int:
     """Who reads JSON on standard output gets a document also where nothing came of the command."""
-    from fencepost import defaults
-
     if "--json" in sys.argv or defaults.asks_for_json(sys.argv[1:]):
-        import json
-
         print(json.dumps({"error": message, "exit_code": int(code)}, indent=2))
     return code
 
 
 def _unexpected(problem: Exception) -> str:
     """One line for the user; the traceback goes to a file."""
-    import tempfile
-    import traceback
-
     text = "".join(traceback.format_exception(problem))
     says = start.intruder() or f"the harness failed: {type(problem).__name__}: {problem}"
     try:

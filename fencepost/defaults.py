@@ -7,7 +7,9 @@ of one command before what is said of all.
 
 from __future__ import annotations
 
+import difflib
 import os
+import tomllib
 import warnings
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
@@ -35,11 +37,10 @@ def warn_of_typos(names: Collection[str], all_names: Callable[[], Collection[str
     """At the top of the file: what is nearly one of a command's `names`, and no other command's. To know those takes
     longer than a short command does, so it is asked last."""
     for name in _file():
-        if (option := name.replace("_", "-")) not in names:
-            import difflib
-
-            if (close := difflib.get_close_matches(option, names, 1, 0.65)) and option not in all_names():
-                warnings.warn(f"{FILE}: nothing is called {name}; did you mean {close[0]}?", stacklevel=1)
+        option = name.replace("_", "-")
+        close = difflib.get_close_matches(option, names, 1, 0.65)
+        if close and option not in names and option not in all_names():
+            warnings.warn(f"{FILE}: nothing is called {name}; did you mean {close[0]}?", stacklevel=1)
 
 
 def asks_for_json(words: Sequence[str]) -> bool:
@@ -62,8 +63,6 @@ def _value(command: str, option: str, said: dict[str, Any]) -> Any:
 def _file() -> dict[str, Any]:
     if not FILE.exists():
         return {}
-    import tomllib
-
     try:
         return tomllib.loads(FILE.read_text(encoding="utf-8-sig"))
     except (OSError, ValueError) as problem:

@@ -6,6 +6,7 @@ import contextlib
 import errno
 import json
 import os
+import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -32,8 +33,6 @@ def write_text(path: Path, text: str) -> None:
         with path.open("w", encoding="utf-8", errors="backslashreplace") as file:
             file.write(text)
         return
-    import tempfile  # which commands that only read need not wait for
-
     handle, temporary = tempfile.mkstemp(prefix=f".{path.name}-", dir=path.parent)
     try:
         # A key can hold half of a surrogate pair, which has no UTF-8.

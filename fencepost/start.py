@@ -7,15 +7,12 @@ that name into the very folder of ours, nothing helps but an environment of its 
 
 from __future__ import annotations
 
-import atexit
-import gc
 import io
+import logging
 import os
 import sys
-
-TYPE_CHECKING = False
-if TYPE_CHECKING:
-    from typing import NoReturn
+from importlib import metadata
+from typing import NoReturn
 
 OURS = ("checker", "cluster", "nemesis", "workloads")
 HOME = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
@@ -36,13 +33,6 @@ def _has_one_of_ours(folder: str) -> bool:
     )
 
 
-def spare_the_collector() -> None:
-    """What a program has loaded is no garbage. Python would look through all of it again and again while it loads, and
-    twice more at the end, which takes a fifth of a short command's time."""
-    gc.set_threshold(50_000, *gc.get_threshold()[1:])
-    atexit.register(gc.freeze)
-
-
 def write_anything() -> None:
     """A terminal or a pipe that knows few letters gets the others as escapes, such as \\xfc: no run ends for that."""
     for stream in (sys.stdout, sys.stderr):
@@ -52,15 +42,11 @@ def write_anything() -> None:
 
 def silence_the_log() -> None:
     """Python prints warnings that nobody has asked for, and those of a run belong into its folder."""
-    import logging
-
     logging.getLogger().addHandler(logging.NullHandler())
 
 
 def intruder() -> str | None:
     """What to tell somebody whose environment has another package in the place of one of ours."""
-    from importlib import metadata
-
     for name, owners in metadata.packages_distributions().items():
         strangers = sorted({owner for owner in owners if owner != "fencepost"})
         if name in OURS and strangers:
@@ -73,7 +59,6 @@ def intruder() -> str | None:
 
 def lockd() -> NoReturn:
     """The console script `lockd`."""
-    spare_the_collector()
     ours_first()
     write_anything()
     try:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 
+from checker.explain import pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
 from checker.history import History, Operation
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -66,9 +67,6 @@ def finding(kind: str, first: Operation, second: Operation, narrator: Narrator) 
             f"asked only at {invoked_s(second):.3f} s and got token {second.token}",
         )
     tokens = [first.token, second.token]
-    # Most histories fit, and need not wait for this to load.
-    from checker.explain import pair_graph
-
     cycle = pair_graph.twins(first, second) if kind == "duplicate" else pair_graph.out_of_order(first, second)
     data = {"kind": kind, "tokens": tokens, "cycle": cycle}
     operations = list(zip((first, second), roles, strict=True))

@@ -26,6 +26,7 @@ from typing import Any
 
 from checker.claims import linearizable
 from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS, broken_assumption
+from checker.explain import graph, pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
 from checker.lock.joint import Refused, Undecided, decide_timed
@@ -116,8 +117,6 @@ def _together(history: History, refused: Refused, timed: Timed, narrator: Narrat
         times = [event.time for event in history.events]
         data["split"] = refused.split.to_dict(lambda moment: timed.clock.placed(moment, times))
     else:
-        from checker.explain import graph  # it takes long to load, and most histories fit
-
         cycle = graph.cycle_of(refused.reason, [operation for operation, _ in cited], timed)
         data["cycle"] = [edge.to_dict() for edge in cycle]
     verdict = Verdict.UNKNOWN if excused else Verdict.INVALID
@@ -229,8 +228,6 @@ def _early(
     verdict = Verdict.UNKNOWN if excused else Verdict.INVALID
     data: dict[str, Any] = {"kind": ASSUMPTION_BROKEN if excused else "early", "tokens": [grant.token]}
     if not excused:
-        from checker.explain import pair_graph  # it takes long to load, and most histories fit
-
         data["cycle"] = pair_graph.too_early(grant, observation, shown_before)
     return narrator.finding(CLAIM, verdict, headline, roles, key=grant.key, data=data)
 

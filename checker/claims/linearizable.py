@@ -11,10 +11,12 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import msgspec
 
+from checker.explain import joint_graph
+from checker.explain.graph import Edge, cycle_of
 from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
 from checker.history import OPEN, History, Operation
 from checker.lock import dense
@@ -22,9 +24,6 @@ from checker.lock import joint as together
 from checker.lock.facts import Duplicate
 from checker.lock.sweep import Later, Reach, Refusal, decide
 from checker.verdict import ClaimResult, Finding, Verdict
-
-if TYPE_CHECKING:
-    from checker.explain.graph import Edge
 
 CLAIM = "linearizable"
 
@@ -142,8 +141,6 @@ def finding(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Findin
 
 def joint_cycle(joint: together.Refused, decided: Keys) -> list[Edge]:
     """Why the operations of several keys can't all be true, as a cycle; empty where there is none."""
-    from checker.explain import joint_graph
-
     reason = joint.reason
     if isinstance(reason, together.Shortage):
         return joint_graph.missing(reason, decided)
@@ -164,9 +161,6 @@ def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
 
 def _cycle(reason: Duplicate | Refusal) -> list[dict[str, Any]]:
     """The contradiction edge by edge; empty where one has to count acquires of unknown outcome."""
-    # Most histories fit, and need not wait for this to load.
-    from checker.explain.graph import cycle_of
-
     return [edge.to_dict() for edge in cycle_of(reason, [operation for operation, _ in cited(reason)])]
 
 

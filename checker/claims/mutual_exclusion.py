@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
+from checker.explain import pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
 from checker.lock.any_order import in_any_order
@@ -186,8 +187,6 @@ def finding(
         **({"endless": True} if terms.endless else {}),
     }
     if broken is None and tokens and not clash.waited_for and (first.token or 0) < (second.token or 0):
-        from checker.explain import pair_graph  # it takes long to load, and most histories fit
-
         data["cycle"] = pair_graph.too_early(first, second)
     verdict = Verdict.UNKNOWN if broken else Verdict.INVALID
     return narrator.finding(claim, verdict, headline, roles, key=first.key, data=data)

@@ -9,12 +9,10 @@ from __future__ import annotations
 import re
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from fractions import Fraction
+from typing import Any
 
 from checker.events import HistoryError
-
-if TYPE_CHECKING:
-    from fractions import Fraction
 
 
 class Keyword(str):
@@ -179,8 +177,6 @@ def _unescaped(match: re.Match[str]) -> str:
 
 
 def _ratio(token: str) -> Fraction:
-    from fractions import Fraction  # few histories have one, and all would wait for it
-
     return Fraction(token)
 
 

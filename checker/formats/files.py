@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import bz2
 import codecs
+import gzip
 import lzma
 import os
 import shutil
 import sys
+import tempfile
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
@@ -15,11 +17,10 @@ from pathlib import Path
 from typing import IO, Any
 
 from checker.events import HistoryError
+from checker.formats import code_pages
 
 
 def _gzip(file: IO[bytes]) -> Any:
-    import gzip
-
     return gzip.GzipFile(fileobj=file)
 
 
@@ -99,8 +100,6 @@ def _mended(file: Path, name: str) -> bytes | None:
     try:
         codecs.getincrementaldecoder("utf-8")().decode(data)  # its writer may have been killed within a letter
     except UnicodeDecodeError:
-        from checker.formats import code_pages
-
         if (text := code_pages.decoded(data, name)) is not None:
             data = text.encode()
     return None if data == found else data
@@ -113,8 +112,6 @@ def _out_of_its_cell(line: bytes) -> bytes:
 
 @contextmanager
 def _copied(write: Callable[[IO[bytes]], object], name: str) -> Iterator[Path]:
-    import tempfile  # which takes longer to load than a short history to check
-
     with tempfile.TemporaryFile(prefix="fencepost-") as copy:
         try:
             write(copy)

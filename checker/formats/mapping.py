@@ -15,6 +15,7 @@ from typing import Any
 from checker.events import NEMESIS, Event, HistoryError
 from checker.formats.records import Record, is_client
 from checker.operations import OPERATIONS
+from checker.search.models import advice
 
 #: Other names for our operations, as they are found in the wild.
 SYNONYMS: Mapping[str, str] = {
@@ -145,8 +146,6 @@ def _demand_lock(records: Sequence[Record], names: Names) -> None:
 
 
 def _advice(functions: Collection[str]) -> str:
-    from checker.search.models import advice  # which takes longer to load than most histories to read
-
     return advice(functions)
 
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import io
 import pickle
+import sys
 import types
 from collections import deque
 from collections.abc import Hashable
@@ -53,8 +54,6 @@ class _Pickler(pickle.Pickler):
 
 
 def _hollow(code: int, module: str) -> types.FunctionType:
-    import sys
-
     cells = tuple(types.CellType() for _ in _codes[code].co_freevars)
     return types.FunctionType(_codes[code], vars(sys.modules[module]), closure=cells)
 

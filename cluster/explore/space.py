@@ -20,7 +20,6 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from cluster.explore.invariants import Ledger, Violation, logs_match
 from cluster.explore.nodes import Nodes, Step
 from cluster.node.core import Core
-from cluster.node.defaults import SNAPSHOT_EVERY
 from cluster.node.messages import VoteRequest
 from cluster.node.protocol import (
     Ack,
@@ -35,6 +34,7 @@ from cluster.node.protocol import (
     ReleaseToken,
     Unknown,
 )
+from cluster.node.snapshots import SNAPSHOT_EVERY
 
 KEY = "k"
 LEASE_MS = 1_000

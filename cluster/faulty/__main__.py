@@ -10,8 +10,9 @@ import typer
 from cluster.faulty.control import ControlFile
 from cluster.faulty.files import FaultyFiles
 from cluster.mutants import MUTANTS, names
-from cluster.node.cli import EXIT_USAGE, main
+from cluster.node.cli import main
 from cluster.node.core import Core
+from cluster.node.exits import EXIT_USAGE
 from cluster.node.files import Files
 from cluster.node.serve import add_serve
 from cluster.node.storage import Storage
@@ -44,5 +45,5 @@ class OnFaultyDisk(storage_type):  # type: ignore[misc, valid-type]  # a variabl
 
 commands = typer.Typer(help="A lockd node on a disk that fails on demand.", add_completion=False)
 commands.callback()(lambda: None)
-add_serve(commands, lambda: (core_type, OnFaultyDisk))
+add_serve(commands, core_type, OnFaultyDisk)
 main(commands)

@@ -7,7 +7,8 @@ import sys
 import typer
 
 from cluster.mutants import MUTANTS, names
-from cluster.node.cli import EXIT_USAGE, main
+from cluster.node.cli import main
+from cluster.node.exits import EXIT_USAGE
 from cluster.node.serve import add_serve
 
 if len(sys.argv) < 2 or sys.argv[1] not in MUTANTS:
@@ -17,5 +18,5 @@ if len(sys.argv) < 2 or sys.argv[1] not in MUTANTS:
 mutant = MUTANTS[sys.argv.pop(1)]
 commands = typer.Typer(help=f"A mutant of lockd: {mutant.description}.", add_completion=False)
 commands.callback()(lambda: None)
-add_serve(commands, lambda: (mutant.core_type, mutant.storage_type))
+add_serve(commands, mutant.core_type, mutant.storage_type)
 main(commands)

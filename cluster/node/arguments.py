@@ -1,4 +1,4 @@
-"""What subcommands of `lockd` are given, and how it is read. Loading this takes next to no time."""
+"""What subcommands of `lockd` are given, and how it is read."""
 
 from __future__ import annotations
 
@@ -9,6 +9,9 @@ from typing import Annotated
 import typer
 
 from cluster.node.address import split_address
+from cluster.node.protocol import NODE_ID
+from cluster.node.secure import SECRET_BYTES_MIN
+from cluster.quantities import parse_duration_ns
 
 
 def address(text: str) -> tuple[str, int]:
@@ -19,8 +22,6 @@ def address(text: str) -> tuple[str, int]:
 
 
 def milliseconds(text: str) -> int:
-    from cluster.quantities import parse_duration_ns
-
     try:
         return round(parse_duration_ns(text) / 1e6)
     except ValueError as problem:
@@ -28,8 +29,6 @@ def milliseconds(text: str) -> int:
 
 
 def node_id(text: str) -> str:
-    from cluster.node.protocol import NODE_ID
-
     if NODE_ID.fullmatch(text) is None:
         raise typer.BadParameter(f"{text!r} is no node name: 1 to 32 letters, digits, '.', '_' or '-'")
     return text
@@ -57,8 +56,6 @@ Timeout = Annotated[str, typer.Option(metavar="DURATION", help="How long to wait
 
 def secret_in(file: Path | None) -> bytes | None:
     """The secret of the cluster; None when none is given."""
-    from cluster.node.secure import SECRET_BYTES_MIN
-
     text = os.environ.get("LOCKD_SECRET", "")
     if file is not None:
         try:

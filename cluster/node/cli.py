@@ -6,14 +6,19 @@ Exit codes: 0 done · 1 refused (held, not held, no leader) · 2 unknown: it may
 
 from __future__ import annotations
 
+import asyncio
 import json
 import sys
+import traceback
+from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, NoReturn, TypeVar
+from typing import Annotated, Any, NoReturn, TypeVar
 
 import typer
 
-from cluster.command_line import Program
+from cluster.command_line import program
+from cluster.node import dump
+from cluster.node.address import join_address
 from cluster.node.arguments import (
     Json,
     Node,
@@ -25,27 +30,18 @@ from cluster.node.arguments import (
     peer_addresses,
     secret_in,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from cluster.node.client import Client, Reply
+from cluster.node.client import Client, Reply, connect
+from cluster.node.exits import EXIT_FAILED, EXIT_REFUSED, EXIT_UNKNOWN, EXIT_USAGE, fail, report_json
+from cluster.node.serve import add_serve
+from cluster.node.storage import StorageError
 
 T = TypeVar("T")
 
-EXIT_REFUSED, EXIT_UNKNOWN, EXIT_USAGE, EXIT_FAILED = 1, 2, 254, 255
 
 EPILOG = "Exit codes: 0 done · 1 refused · 2 unknown · 254 bad arguments · 255 the node can't be reached, or failed."
 
-app = Program(
-    "lockd",
-    "A replicated lock service with leases and fencing tokens.",
-    modules={
-        "cluster.node.serve": ("serve",),
-        "cluster.node.cli": ("acquire", "release", "inspect", "status", "transfer", "members", "log", "snapshot"),
-    },
-    epilog=EPILOG,
-)
+app = program("lockd", "A replicated lock service with leases and fencing tokens.", EPILOG)
+add_serve(app)
 
 
 @app.command()
@@ -98,12 +94,7 @@ def status(
     node: Node = "127.0.0.1:7420", timeout: Timeout = "5s", secret_file: SecretFile = None, as_json: Json = False
 ) -> None:
     """Print what a node knows of itself."""
-    from cluster.node import blocking_status
-
-    try:
-        found = blocking_status.status(*address(node), milliseconds(timeout) / 1000, secret_in(secret_file))
-    except OSError as error:
-        _no_answer(node, error)
+    found = _ask(node, timeout, secret_file, lambda client: client.status())
     if as_json:
         print(json.dumps(found))
     else:
@@ -119,9 +110,6 @@ def _dump_app(of: str, text: str) -> None:
 
     @dumps.command("dump", help=text)
     def dump_one(data: Annotated[Path, typer.Argument(metavar="DIR", help="The node's data folder.")]) -> None:
-        from cluster.node import dump
-        from cluster.node.storage import StorageError
-
         lines = dump.log_lines if of == "log" else dump.snapshot_lines
         try:
             for line in lines(dump.read(data)):
@@ -159,8 +147,6 @@ def add_member(
     as_json: Json = False,
 ) -> None:
     """Add a node, started with --join; done when it has caught up and votes."""
-    from cluster.node.address import join_address
-
     [(name, (host, port))] = peer_addresses([member]).items()
     reply = _ask(node, timeout, secret_file, lambda client: client.add_member(name, join_address(host, port)))
     _print_reply(reply, as_json, f"{name} votes")
@@ -193,10 +179,6 @@ def transfer(
 
 
 def _ask(node: str, timeout: str, secret_file: Path | None, call: Callable[[Client], Awaitable[T]]) -> T:
-    import asyncio
-
-    from cluster.node.client import connect
-
     host, port = address(node)
     timeout_s = milliseconds(timeout) / 1000
     secret = secret_in(secret_file)
@@ -236,30 +218,16 @@ def _print_reply(reply: Reply, as_json: bool, done: str, **fields: Any) -> None:
     raise typer.Exit({"ok": 0, "fail": EXIT_REFUSED, "info": EXIT_UNKNOWN}[reply.type])
 
 
-def fail(message: str) -> NoReturn:
-    print(f"lockd: {message}", file=sys.stderr)
-    raise typer.Exit(_as_json(message, EXIT_FAILED))
-
-
-def _as_json(message: str, code: int) -> int:
-    """Who reads JSON on standard output gets an object also where no node answered."""
-    if "--json" in sys.argv:
-        print(json.dumps({"error": message, "exit_code": code}))
-    return code
-
-
 def main(commands: typer.Typer = app) -> NoReturn:
     """Run the console script; a mistake in the arguments exits with 254, and a failure of ours with 255."""
-    command = commands.command_line() if isinstance(commands, Program) else typer.main.get_command(commands)
+    command = typer.main.get_command(commands)
     try:
         sys.exit(command.main(standalone_mode=False))
     except typer.Abort:
         sys.exit(130)
     except Exception as error:
         if not hasattr(error, "exit_code") or not hasattr(error, "show"):
-            import traceback
-
             traceback.print_exc()
-            sys.exit(_as_json(repr(error), EXIT_FAILED))
+            sys.exit(report_json(repr(error), EXIT_FAILED))
         error.show()
-        sys.exit(_as_json(str(error), EXIT_USAGE))
+        sys.exit(report_json(str(error), EXIT_USAGE))

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.node.address import join_address
-from cluster.node.defaults import SNAPSHOT_EVERY
 from cluster.node.members import Members
+from cluster.node.snapshots import SNAPSHOT_EVERY
 
 
 @dataclass(frozen=True, slots=True)

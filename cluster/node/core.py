@@ -19,7 +19,6 @@ from typing import Any, ClassVar
 import msgspec
 
 from cluster.node.commands import Command, Expire, Expired, Grant, Granted, Release, Released, Result
-from cluster.node.defaults import SNAPSHOT_EVERY
 from cluster.node.leases import Leases
 from cluster.node.locks import LockTable
 from cluster.node.members import Members
@@ -47,7 +46,7 @@ from cluster.node.raft import LEADER, Persistent, Raft, Timing
 from cluster.node.raftlog import Entry
 from cluster.node.requests import Proposed, RequestHandler
 from cluster.node.sessions import Client, Sessions
-from cluster.node.snapshots import pack_state, unpack_owners, unpack_state
+from cluster.node.snapshots import SNAPSHOT_EVERY, pack_state, unpack_owners, unpack_state
 
 COUNTERS_OF_THE_LOG = ("grants", "releases", "expiries")
 

@@ -2,30 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from cluster.node.address import is_loopback
 from cluster.node.arguments import SecretFile, address, node_id, peer_addresses, secret_in
-from cluster.node.cli import app, fail
-from cluster.node.defaults import SNAPSHOT_EVERY
-
-if TYPE_CHECKING:
-    from cluster.node.config import Config
-    from cluster.node.core import Core
-    from cluster.node.server import Server
-    from cluster.node.storage import Storage
-
-#: The parts that a node is built from.
-Parts = tuple[type["Core"], type["Storage"]]
+from cluster.node.clock import ClockFileError, FileClock
+from cluster.node.config import Config
+from cluster.node.core import Core
+from cluster.node.exits import fail
+from cluster.node.server import NodeFailedError, Server
+from cluster.node.snapshots import SNAPSHOT_EVERY
+from cluster.node.storage import Storage, StorageError
 
 
-def add_serve(to: typer.Typer, parts: Callable[[], Parts]) -> None:
+def add_serve(to: typer.Typer, core_type: type[Core] = Core, storage_type: type[Storage] = Storage) -> None:
     """Add the command that runs a node, built from these."""
 
     @to.command()
@@ -66,14 +64,6 @@ def add_serve(to: typer.Typer, parts: Callable[[], Parts]) -> None:
         log_level: Annotated[str, typer.Option(help="debug, info, warning or error.")] = "info",
     ) -> None:
         """Run a node in the foreground, until SIGTERM."""
-        import asyncio
-        import logging
-
-        from cluster.node.clock import ClockFileError, FileClock
-        from cluster.node.config import Config
-        from cluster.node.server import NodeFailedError
-        from cluster.node.storage import StorageError
-
         level = logging.getLevelNamesMapping().get(log_level.upper())
         if level is None:
             raise typer.BadParameter(f"{log_level!r} is no log level; use debug, info, warning or error")
@@ -110,7 +100,7 @@ def add_serve(to: typer.Typer, parts: Callable[[], Parts]) -> None:
         )
         try:
             clock = time.monotonic_ns if clock_file is None else FileClock(clock_file)
-            server = _server(config, parts(), clock)
+            server = _server(config, core_type, storage_type, clock)
             asyncio.run(server.run())
         except (StorageError, NodeFailedError, ClockFileError) as error:
             fail(str(error))
@@ -118,21 +108,8 @@ def add_serve(to: typer.Typer, parts: Callable[[], Parts]) -> None:
             fail(f"cannot listen on {listen}: {error.strerror or error}; is another node running there?")
 
 
-def _server(config: Config, parts: Parts, clock: Callable[[], int]) -> Server:
-    from cluster.node.server import Server
-
-    core_type, storage_type = parts
+def _server(config: Config, core_type: type[Core], storage_type: type[Storage], clock: Callable[[], int]) -> Server:
     try:
         return Server(config, core_type=core_type, storage_type=storage_type, clock=clock)
     except OSError as error:
         fail(f"cannot write to {config.applied}: {error.strerror or error}")
-
-
-def _sound() -> Parts:
-    from cluster.node.core import Core
-    from cluster.node.storage import Storage
-
-    return Core, Storage
-
-
-add_serve(app, _sound)

@@ -12,6 +12,9 @@ from cluster.node.origins import Owned, Owners
 #: The largest snapshot that is accepted from a leader: some millions of locks.
 SNAPSHOT_BYTES_MAX = 1 << 28
 
+#: Default number of entries between snapshots: about a second of replay at a restart.
+SNAPSHOT_EVERY = 10_000
+
 
 class LockState(Message, frozen=True):
     """Everything that the lock state machine knows. The token counter is part of it: it is never derived."""

@@ -2,13 +2,28 @@
 
 from __future__ import annotations
 
+import asyncio
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
 import typer
+from rich.text import Text
 
-from fencepost.commands.app import StoreOption, app, make_console
+from checker import PromiseError
+from checker.promises import OF_SEVERAL
+from cluster.registry import UnknownNameError, look_in
+from cluster.requirements import INSTALLED
+from cluster.venvs import InstallError
+from fencepost.commands.app import StoreOption, make_console
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.libraries import session, skeleton
+from fencepost.libraries.trial import CLIENTS, Mark, Trial
+from fencepost.scenario import adapters
+from fencepost.store import folders
+from fencepost.terminal import harmless
+
+app = typer.Typer()
 
 KINDS = ("library", "system", "scenario")
 
@@ -23,8 +38,6 @@ def new(
 
     They run as they are: a client library or a lock service in a calm scenario.
     """
-    from fencepost.libraries import skeleton
-
     if kind not in KINDS:
         raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
     write = {"library": skeleton.library, "system": skeleton.system, "scenario": skeleton.scenario}[kind]
@@ -50,22 +63,6 @@ def try_adapter(
 
     Exits with 1 when something is wrong: with the lock, or with the way it was connected.
     """
-    import asyncio
-    from dataclasses import replace
-
-    from rich.text import Text
-
-    from checker import PromiseError
-    from checker.promises import OF_SEVERAL
-    from cluster.registry import UnknownNameError, look_in
-    from cluster.requirements import INSTALLED
-    from cluster.venvs import InstallError
-    from fencepost.libraries import session
-    from fencepost.libraries.trial import CLIENTS, Mark, Trial
-    from fencepost.scenario import adapters
-    from fencepost.store import folders
-    from fencepost.terminal import harmless
-
     console = make_console(False)
     look_in(Path.cwd())
     try:

@@ -1,25 +1,24 @@
-"""The command line `fencepost` before its commands: what they share, and what they are added to.
+"""The `fencepost` application, and the options and helpers that its commands share.
 
-typer reads commands from signatures. They end by raising `Finished`, so that whatever else comes out of typer (its own
-code for wrong arguments is 2, which here means "unknown") can be told apart by `fencepost.cli`. What a command needs is
-loaded by itself: loading all of it takes longer than most commands do.
+A command ends by raising `Finished`, so that `fencepost.cli` can tell its exit code from typer's own: typer exits with
+2 for wrong arguments, which here means "unknown".
 """
 
 from __future__ import annotations
 
 import json
+import logging
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
+from rich.console import Console
 
-from cluster.command_line import Program
+from cluster.command_line import program
+from fencepost.commands.catalog import LazyGroup
 from fencepost.exits import UserError
-
-if TYPE_CHECKING:
-    from rich.console import Console
 
 EPILOG = (
     "Exit codes: 0 valid · 1 a claim was violated · 2 unknown · 3 coverage too low · 254 bad arguments or a bad file · "
@@ -29,41 +28,8 @@ EPILOG = (
 #: Columns of what is printed into a file or a pipe.
 LOG_WIDTH = 120
 
-#: The module of each command, in the order in which the help lists them.
-MODULES = {
-    "adapters": ("new", "try"),
-    "run": ("run", "repro", "runs"),
-    "validate": ("validate",),
-    "shipped": ("scenarios", "docs"),
-    "suite": ("suite",),
-    "field": ("field",),
-    "explain": ("explain", "open"),
-    "histories": ("check", "verify", "export", "lint"),
-    "fuzz": ("fuzz",),
-    "shrink": ("shrink",),
-    "mutants": ("mutants",),
-    "explore": ("explore",),
-    "trends": ("diff", "gc"),
-    "audit": ("audit",),
-    "serve": ("serve",),
-    "maintenance": ("heal", "clean", "doctor", "image"),
-}
 
-
-def _defaults(command: str, options: dict[str, str]) -> dict[str, Any]:
-    from fencepost import defaults
-
-    defaults.warn_of_typos([command, *options], app.names)
-    return defaults.of(command, options)
-
-
-app = Program(
-    "fencepost",
-    "A chaos testbed and linearizability checker for lock services.",
-    defaults=_defaults,
-    modules={f"fencepost.commands.{module}": names for module, names in MODULES.items()},
-    epilog=EPILOG,
-)
+app = program("fencepost", "A chaos testbed and linearizability checker for distributed locks.", EPILOG, LazyGroup)
 
 StoreOption = Annotated[Path, typer.Option("--store", metavar="DIR", help="Where the folders of runs go.")]
 HostsOption = Annotated[
@@ -88,11 +54,7 @@ JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON documen
 
 def make_console(as_json: bool, *, quiet: bool = False, verbose: bool = False) -> Console:
     """What a command shows beside its result; with `verbose`, its log comes on stderr as well."""
-    from rich.console import Console
-
     if verbose:
-        import logging
-
         handler = logging.StreamHandler()
         handler.setFormatter(logging.Formatter("%(levelname)-7s %(name)s: %(message)s"))
         logging.getLogger().addHandler(handler)

@@ -4,17 +4,26 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
+import jinja2
 import typer
 from typer.core import TyperGroup
 
-from fencepost.commands.app import EPILOG, app, make_console
+from fencepost.audit import evidence
+from fencepost.audit.report import Audit, Subject
+from fencepost.commands.app import EPILOG, make_console
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.files import write_json, write_text
+from fencepost.store import index
+from fencepost.store.index import Run
+from fencepost.suites import comparison, runner, sanity_checks, tables
+from fencepost.suites import suite as suites
+from fencepost.suites.journal import Journal
+from fencepost.suites.planning import Plan
+from fencepost.terminal import harmless
 
-if TYPE_CHECKING:
-    from fencepost.audit.report import Subject
-    from fencepost.store.index import Run
+app = typer.Typer()
 
 
 class _RunUnlessToldOtherwise(TyperGroup):
@@ -48,17 +57,6 @@ def audit_run(
 
     The same scenarios of the last release (--baseline) show what got worse. Exits as `suite` does.
     """
-    import jinja2
-
-    from fencepost.audit import evidence
-    from fencepost.audit.report import Audit
-    from fencepost.files import write_json, write_text
-    from fencepost.store import index
-    from fencepost.suites import comparison, runner, sanity_checks, tables
-    from fencepost.suites import suite as suites
-    from fencepost.suites.journal import Journal
-    from fencepost.suites.planning import Plan
-
     console, released = make_console(False), _subject(subject)
     if out.exists() and (not out.is_dir() or any(out.iterdir())):
         raise UserError(f"{out}: is there already; an audit needs a folder of its own")
@@ -99,9 +97,6 @@ def audit_verify(
 
     Exits with 1 when anything is not as it was. Nothing that the audit says of itself is believed.
     """
-    from fencepost.audit import evidence
-    from fencepost.terminal import harmless
-
     if (signers is None) is not (identity is None):
         raise UserError("--signers and --identity belong together")
     found = list(evidence.problems(folder, signers, identity))
@@ -115,17 +110,11 @@ def audit_verify(
 
 def _runs(baseline: Path) -> list[Run]:
     """Of an audit, or of a store."""
-    from fencepost.audit import evidence
-    from fencepost.store import index
-
     audited = baseline / evidence.RUNS
     return index.runs(audited if audited.is_dir() else baseline, keep=False)
 
 
 def _subject(text: str) -> Subject:
-    from fencepost.audit import evidence
-    from fencepost.audit.report import Subject
-
     if Path(text).is_file():
         return Subject(Path(text).name, evidence.digest(Path(text)))
     name, at, sha256 = text.partition("@sha256:")

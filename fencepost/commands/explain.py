@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
+import webbrowser
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
-from fencepost.commands.app import JsonOption, app, make_console, print_json
+import checker
+from checker.history import Event
+from fencepost.commands.app import JsonOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.files import document
+from fencepost.histories import check as checking
+from fencepost.histories import external_formats
+from fencepost.report import picture, plain, story
+from fencepost.run_folder import RunFolder
+from fencepost.scenario.reader import clock_error_of
+from fencepost.terminal import harmless
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+app = typer.Typer()
 
-    from checker.history import Event
 
 RunArgument = Annotated[Path, typer.Argument(metavar="RUN", help="A run's folder, such as store/latest.")]
 
@@ -31,11 +40,6 @@ def explain(
     It has a headline, a drawing, what happened step by step, and what that means. RUN may also be a recorded history.
     Exits with 1 when there is a violation to tell, with 0 when nothing was violated.
     """
-    from fencepost.report import picture, plain, story
-    from fencepost.run_folder import RunFolder
-    from fencepost.scenario.reader import clock_error_of
-    from fencepost.terminal import harmless
-
     results, events = _results(run)
     found = story.chosen(results) if claim is None else story.found(results, claim, number)
     if found is None:
@@ -60,12 +64,6 @@ def explain(
 
 def _results(path: Path) -> tuple[Mapping[str, Any], Sequence[Event]]:
     """What a run's folder has on record, or what a check of the history says now. Raises UserError."""
-    import checker
-    from fencepost.files import document
-    from fencepost.histories import check as checking
-    from fencepost.histories import external_formats
-    from fencepost.run_folder import RunFolder
-
     folder = RunFolder(path)
     if path.is_dir() and (results := document(folder.results)):
         return results, checker.read(folder.history).events
@@ -77,10 +75,6 @@ def _results(path: Path) -> tuple[Mapping[str, Any], Sequence[Event]]:
 @app.command("open")
 def open_report(run: RunArgument = Path("store/latest")) -> None:
     """Open a run's report in the browser."""
-    import webbrowser
-
-    from fencepost.run_folder import RunFolder
-
     report = RunFolder(run).report
     if not report.is_file():
         raise UserError(f"{run}: has no report.html; `fencepost check {run} --report FILE` makes one")

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
+from cluster.explore import Bounds, Explored, Violation, lines, mermaid
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
     QuietOption,
-    app,
     expect_writable,
     make_console,
     print_json,
@@ -19,11 +21,11 @@ from fencepost.commands.app import (
 )
 from fencepost.commands.search_options import known_mutant, seconds
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.files import write_text
+from fencepost.runs.interrupts import terminable
+from fencepost.search import exploring
 
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from cluster.explore import Bounds, Explored
+app = typer.Typer()
 
 
 @app.command(epilog=EPILOG)
@@ -53,13 +55,6 @@ def explore(
     requests, leases, gone, patience); reads, wait and slow_disks are 0 or 1. Exits with 1 when
     an invariant is violated. Ctrl-C ends it with what was seen until then, and 2.
     """
-    from dataclasses import replace
-
-    from cluster.explore import Violation, lines, mermaid
-    from fencepost.files import write_text
-    from fencepost.runs.interrupts import terminable
-    from fencepost.search import exploring
-
     if mutant is not None:
         known_mutant(mutant)
     if out is not None:
@@ -112,8 +107,6 @@ def explore(
 
 def _bounded(bounds: Bounds, given: Sequence[str]) -> Bounds:
     """Raises UserError."""
-    from dataclasses import replace
-
     known = bounds.to_dict()
     for text in given:
         name, equals, number = text.partition("=")

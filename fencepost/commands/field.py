@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from fencepost.commands.app import EPILOG, StoreOption, app, expect_writable, make_console, write_file
+from fencepost.commands.app import EPILOG, StoreOption, expect_writable, make_console, write_file
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.field import facts, observations, page
+from fencepost.field.observations import Seen
+from fencepost.files import write_json, write_text
+from fencepost.store import index
 
-if TYPE_CHECKING:
-    from fencepost.field.observations import Seen
+app = typer.Typer()
 
 
 @app.command(epilog=EPILOG)
@@ -25,10 +29,6 @@ def field(
 
     A story that has runs in the store is told by these, any other as it was told before.
     """
-    from fencepost.field import facts, observations, page
-    from fencepost.files import write_json, write_text
-    from fencepost.store import index
-
     expect_writable(out)
     data = out.with_suffix(".json")
     if out == data:
@@ -52,10 +52,6 @@ def field(
 
 def told(data: Path) -> dict[str, Seen]:
     """What the page was made of before. Raises UserError."""
-    import json
-
-    from fencepost.field.observations import Seen
-
     if not data.exists():
         return {}
     try:

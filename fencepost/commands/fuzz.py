@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 import time
 from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+from rich.console import Console
 
+from cluster import places, systems
+from cluster.plurals import counted
+from fencepost import executors
+from fencepost import scenario as scenarios
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
     QuietOption,
     StoreOption,
-    app,
     expect_writable,
     make_console,
     print_json,
@@ -24,13 +29,20 @@ from fencepost.commands.app import (
 )
 from fencepost.commands.search_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.files import write_text
+from fencepost.runs import runner
+from fencepost.runs.interrupts import terminable
+from fencepost.scenario import Scenario
+from fencepost.search import corpus as corpora
+from fencepost.search import fuzz as fuzzing
+from fencepost.search import libraries, scenario_schedule, variants
+from fencepost.search.fuzz import Ran, Tally
+from fencepost.search.libraries import Search
+from fencepost.store import folders
+from fencepost.suites import workers
 
-if TYPE_CHECKING:
-    from rich.console import Console
+app = typer.Typer()
 
-    from fencepost.scenario import Scenario
-    from fencepost.search.fuzz import Ran, Tally
-    from fencepost.search.libraries import Search
 
 #: So many findings of one search are run once more into folders of their own; of the others the scenario is written.
 KEPT_MAX = 20
@@ -81,17 +93,6 @@ def fuzz(
     you ask for it with --guide or --corpus. Without scenarios and --corpus, that search begins with the runs of a
     corpus that is shipped.
     """
-    import itertools
-
-    from cluster import places, systems
-    from cluster.plurals import counted
-    from fencepost import executors
-    from fencepost.runs import runner
-    from fencepost.runs.interrupts import terminable
-    from fencepost.search import corpus as corpora
-    from fencepost.search import fuzz as fuzzing
-    from fencepost.search import libraries, scenario_schedule, variants
-
     console = make_console(as_json, quiet=quiet)
     if (seeds is None) == (for_ is None):
         raise UserError("say how many seeds: either --seeds A..B or --for DURATION")
@@ -163,8 +164,6 @@ def fuzz(
 
 
 def _libraries(search: Search, jobs: int | None, console: Console, folder: Path, *, as_json: bool) -> Exit:
-    from fencepost.suites import workers
-
     folders = []
 
     def told(ran: Ran, where: Path | None) -> None:
@@ -212,10 +211,6 @@ class _Watch:
         self._say(tally.words())
 
     def _write(self, plan: Scenario) -> None:
-        from fencepost import scenario as scenarios
-        from fencepost.files import write_text
-        from fencepost.store import folders
-
         file = self._folder / folders.folder_name(plan.name) / f"seed-{plan.seed}.yaml"
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
@@ -226,8 +221,6 @@ class _Watch:
             self._say(f"written     {file}")
 
     def _keep(self, plan: Scenario) -> None:
-        from fencepost.runs import runner
-
         try:
             outcome = runner.run(replace(plan, path=None), self._folder, self._console)  # no file says just that
         except UserError as problem:  # such as a store that is full: the seed, which is told, gives the same again

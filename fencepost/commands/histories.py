@@ -4,18 +4,25 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+from msgspec import structs
 
-from fencepost import start
-from fencepost.commands.app import EPILOG, JsonOption, QuietOption, app, print_json, write_file
+from checker import Results
+from fencepost.commands.app import EPILOG, JsonOption, QuietOption, print_json, write_file
+from fencepost.console import verdicts
 from fencepost.exits import Exit, Finished, UserError, worst
+from fencepost.histories import certificates, external_formats, recordings
+from fencepost.histories import check as checking
+from fencepost.histories.check import Request
+from fencepost.terminal import harmless
 
-if TYPE_CHECKING:
-    from checker import Results
-    from fencepost.histories.check import Request
+app = typer.Typer()
+
 
 HistoryArgument = Annotated[Path, typer.Argument(metavar="HISTORY", help="A history file.")]
 FormatOption = Annotated[
@@ -121,16 +128,6 @@ def check(
     mutex, owner-mutex, leased-mutex, reentrant-mutex, fenced-mutex, reentrant-fenced-mutex, semaphore, read-write-lock,
     fifo-queue, set, key-value, or a class of your own.
     """
-    from contextlib import nullcontext
-    from dataclasses import replace
-
-    from msgspec import structs
-
-    from fencepost.console import verdicts
-    from fencepost.histories import check as checking
-    from fencepost.histories import external_formats, recordings
-    from fencepost.terminal import harmless
-
     names = [name.strip() for name in ",".join(claims).split(",") if name.strip()] if claims else None
     reading = external_formats.reading(
         format, maps or [], map_errors or [], token, key, model, independent, seconds, megabytes, initial, nil_unknown
@@ -138,8 +135,6 @@ def check(
     if model is not None and (report is not None or certificate is not None or names is not None):
         raise UserError("--model checks one thing; --claims, --report and --certificate are for histories of locks")
     history = histories[0]
-    if report is not None or history.is_dir():
-        start.silence_the_log()
     recorded = fields is not None or recordings.is_recording(history)
     if not recorded and (all_recorded or len(histories) > 1):
         what = "--all-recorded" if all_recorded else "several files"
@@ -189,8 +184,6 @@ def check(
 
 def _add(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
     """Make what was asked for beside the verdict, and say so. The verdict is there: what goes wrong never hides it."""
-    from fencepost.terminal import harmless
-
     try:
         for line in extra():
             typer.echo(harmless(line), err=err)
@@ -201,8 +194,6 @@ def _add(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
 
 
 def _write_certificate(request: Request, results: Results, path: Path) -> Iterator[str]:
-    from fencepost.histories import certificates
-
     written = certificates.write(request.path, path, results, request.options)
     yield f"certificate {path} ({', '.join(f'{claim}: {proof.verdict}' for claim, proof in written.proofs.items())})"
     for claim, why in written.unproved.items():
@@ -219,8 +210,6 @@ def verify(
 
     Exits with 0 when it proves that claims hold, 1 when it proves that one was violated, 254 when it proves nothing.
     """
-    from fencepost.histories import certificates, external_formats
-
     with external_formats.opened(history) as path:
         proved = certificates.verify(path, certificate)
     if as_json:
@@ -242,9 +231,6 @@ def export(
     Jepsen's EDN, a trace for Perfetto (ui.perfetto.dev), or our own. On a terminal, what it would obey is written as an
     escape; a file or a pipe gets every character as it is.
     """
-    from fencepost.histories import external_formats
-    from fencepost.terminal import harmless
-
     with external_formats.opened(history) as path:
         parts = external_formats.export(path, format, target)
     if output is not None:
@@ -263,9 +249,6 @@ def lint(history: HistoryArgument, format: FormatOption = "auto") -> None:
     That is what is well-formed and hardly what was meant, such as a timeout that counts as a failure. Exits with 0
     whatever is found.
     """
-    from fencepost.histories import external_formats
-    from fencepost.terminal import harmless
-
     with external_formats.opened(history) as path:
         found = external_formats.suspicions(path, format)
     for line in found or ["nothing suspicious"]:

@@ -4,15 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, NoReturn
+from typing import Annotated, NoReturn
 
 import typer
 
-from fencepost.commands.app import EPILOG, AcceptOption, JsonOption, VerboseOption, app, make_console, print_json
+from cluster import places
+from cluster.places.docker import build
+from cluster.places.docker import engine as docker_engine
+from fencepost.commands.app import EPILOG, AcceptOption, JsonOption, VerboseOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.maintenance import cleanup as upkeep
+from fencepost.maintenance import doctor as doctors
+from fencepost.scenario import hosts_file
 
-if TYPE_CHECKING:
-    from fencepost.maintenance import cleanup as upkeep
+app = typer.Typer()
+
 
 image_app = typer.Typer(help="The image that nodes run from in Docker.", no_args_is_help=True, rich_markup_mode=None)
 app.add_typer(image_app, name="image")
@@ -29,8 +35,6 @@ def heal(
     Its faults, containers, networks, processes, and what it has on hosts: whatever bears the run's mark is removed,
     logs are collected, and the ledger is closed. A harness that lives heals by itself.
     """
-    from fencepost.maintenance import cleanup as upkeep
-
     _finish_upkeep(upkeep.heal(folder, _lines(as_json, verbose)), as_json)
 
 
@@ -50,9 +54,6 @@ def clean(
 
     On hosts: what runs of this user on this machine have left; with --hosts, whatever is there.
     """
-    from fencepost.maintenance import cleanup as upkeep
-    from fencepost.scenario import hosts_file
-
     named = () if hosts is None else hosts_file.load(hosts)
     report = upkeep.clean(_lines(as_json, verbose), everything=everything, images=images, hosts=named)
     _finish_upkeep(report, as_json)
@@ -74,10 +75,6 @@ def doctor(
     Exits with 0 whatever is missing, but for what was asked for by name: with 255, as a run there would, if no node can
     run at the place of --place or on one of the hosts of --hosts.
     """
-    from cluster import places
-    from fencepost.maintenance import doctor as doctors
-    from fencepost.scenario import hosts_file
-
     if place is not None and place not in places.names():
         raise UserError(f"--place: found {place!r}; expected one of {', '.join(places.names())}")
     named = () if hosts is None else hosts_file.load(hosts)
@@ -103,9 +100,6 @@ def build_image(
     `run --place docker` does so by itself when it is missing. The base is an official Python image; where that can't be
     pulled, one from Debian packages, and a line says so.
     """
-    from cluster.places.docker import build
-    from cluster.places.docker import engine as docker_engine
-
     client = docker_engine.connect()
     image = build.build(client, print, from_packages=True) if from_packages else build.ensure(client, print)
     print(f"the image is {image}")

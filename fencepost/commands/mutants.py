@@ -2,24 +2,32 @@
 
 from __future__ import annotations
 
+import json
 import logging
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+from rich.console import Console
 
-from fencepost.commands.app import JsonOption, QuietOption, StoreOption, app, expect_writable, make_console, print_json
+from cluster.mutants import MUTANTS
+from fencepost import executors, invocation
+from fencepost import scenario as scenario_files
+from fencepost.commands.app import JsonOption, QuietOption, StoreOption, expect_writable, make_console, print_json
 from fencepost.commands.search_options import JobsOption, engine_named, known_mutant, with_mutant
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.files import write_json, write_text
+from fencepost.runs import runner
+from fencepost.runs.interrupts import terminable
+from fencepost.scenario import Scenario
+from fencepost.search import kill_matrix as matrix
+from fencepost.search.fuzz import Ran, first_message
+from fencepost.search.kill_matrix import Row
 
-if TYPE_CHECKING:
-    from rich.console import Console
+app = typer.Typer()
 
-    from fencepost.scenario import Scenario
-    from fencepost.search.fuzz import Ran
-    from fencepost.search.kill_matrix import Row
 
 mutants_app = typer.Typer(help="Nodes that are broken on purpose: are they found?", no_args_is_help=True)
 app.add_typer(mutants_app, name="mutants")
@@ -28,8 +36,6 @@ app.add_typer(mutants_app, name="mutants")
 @mutants_app.command("list")
 def mutants_list(as_json: JsonOption = False) -> None:
     """List the mutants and what is wrong with each."""
-    from cluster.mutants import MUTANTS
-
     if as_json:
         print_json({name: mutant.description for name, mutant in sorted(MUTANTS.items())})
     else:
@@ -55,11 +61,6 @@ def mutants_run(
     In the simulation with variants of the scenarios, as `fuzz` does; on real nodes with the scenarios as they are, and
     each run is kept.
     """
-    from fencepost import invocation
-    from fencepost import scenario as scenario_files
-    from fencepost.runs.interrupts import terminable
-    from fencepost.search import kill_matrix as matrix
-
     known_mutant(name)
     hunted = matrix.scenarios_for(name) if not scenarios else _load(scenarios)
     hunted = [with_mutant(scenario_files.override(one, place=place), name) for one in hunted]
@@ -86,8 +87,6 @@ def mutants_run(
 
 def _run_at(place: str, folder: Path, console: Console) -> Callable[[Scenario, int], Ran]:
     """What makes the runs of a hunt on real nodes, and shows them; an interrupted one raises KeyboardInterrupt."""
-    from fencepost.runs import runner
-    from fencepost.search.fuzz import Ran, first_message
 
     def run(scenario: Scenario, seed: int) -> Ran:
         plan = replace(scenario, place=place, seed=seed, path=None)
@@ -117,11 +116,6 @@ def mutants_matrix(
     In the simulation; the table also says after how many seeds and seconds. It is written after every hunt, so one that
     was interrupted can be resumed.
     """
-    from fencepost import executors
-    from fencepost.files import write_json, write_text
-    from fencepost.runs.interrupts import terminable
-    from fencepost.search import kill_matrix as matrix
-
     for name in names or ():
         known_mutant(name)
     expect_writable(out)
@@ -153,10 +147,6 @@ def mutants_matrix(
 
 def _rows_in(data: Path, seeds: int, repeats: int) -> dict[str, Row]:
     """Raises UserError."""
-    import json
-
-    from fencepost.search import kill_matrix as matrix
-
     try:
         plain = json.loads(data.read_text(encoding="utf-8"))
         if (plain["seeds"], plain["repeats"]) != (seeds, repeats):
@@ -171,6 +161,4 @@ def _rows_in(data: Path, seeds: int, repeats: int) -> dict[str, Row]:
 
 
 def _load(paths: Iterable[Path]) -> list[Scenario]:
-    from fencepost.runs import runner
-
     return [runner.load(path) for path in paths]

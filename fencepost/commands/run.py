@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
+from cluster.places.ownership import Harness
 from fencepost.commands.app import (
     EPILOG,
     AcceptOption,
@@ -16,14 +18,18 @@ from fencepost.commands.app import (
     QuietOption,
     StoreOption,
     VerboseOption,
-    app,
     make_console,
     print_json,
 )
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.run_folder import RunFolder
+from fencepost.runs import runner, tables
+from fencepost.runs.outcome import Outcome
+from fencepost.runs.repetition import Repetition
+from fencepost.store import index
 
-if TYPE_CHECKING:
-    from fencepost.runs.outcome import Outcome
+app = typer.Typer()
+
 
 #: What tells `git bisect run` that a commit can't be tested.
 BISECT_SKIP = 125
@@ -56,8 +62,6 @@ def run(
     analysed. A violation in it is one (1), without one the run has no verdict (2). A second signal heals and leaves at
     once (255).
     """
-    from fencepost.runs import runner
-
     plan = runner.load(
         scenario, place=place, hosts=hosts, network=network, seed=seed, nodes=nodes, time_limit=time_limit
     )
@@ -98,9 +102,6 @@ def repro(
     Exits as `run` does; of many runs the worst counts, so one violation is enough for 1. Because 2 and 3 would count
     as bad in a bisection, and 254 and 255 end it, `--bisect` makes them 125, "cannot be tested".
     """
-    from fencepost.runs import runner
-    from fencepost.runs.repetition import Repetition
-
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     plan = runner.load(scenario, place=place, network=network)
     outcomes: list[Outcome] = []
@@ -144,11 +145,6 @@ def runs(
     Their verdicts are in `index.sqlite` there, which is made from the folders of the runs. One without a verdict is
     running, or it was killed; `fencepost check` judges what it recorded.
     """
-    from dataclasses import asdict
-
-    from fencepost.runs import tables
-    from fencepost.store import index
-
     if not folder.is_dir():
         raise UserError(f"{folder}: there is no such folder; --store names the one with the runs")
     found = index.runs(folder)
@@ -166,8 +162,5 @@ def runs(
 
 def _state(folder: Path) -> str:
     """Of a run without results."""
-    from cluster.places.ownership import Harness
-    from fencepost.run_folder import RunFolder
-
     harness = Harness.parse(str(RunFolder(folder).recorded().get("harness")))
     return "running" if harness is not None and harness.alive() else "killed"

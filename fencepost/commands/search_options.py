@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
+from cluster import mutants
+from cluster.quantities import parse_duration_ns
+from fencepost import executors
+from fencepost.executors import Engine
 from fencepost.exits import UserError
-
-if TYPE_CHECKING:
-    from fencepost.executors import Engine
-    from fencepost.scenario import Scenario
+from fencepost.scenario import Scenario
 
 JobsOption = Annotated[
     int | None, typer.Option("--jobs", min=1, metavar="N", help="Processes that run seeds; without it, one per core.")
@@ -24,8 +25,6 @@ EngineOption = Annotated[
 
 
 def engine_named(name: str | None, jobs: int | None) -> Engine:
-    from fencepost import executors
-
     try:
         return executors.named(name, jobs)
     except executors.EngineError as problem:
@@ -43,15 +42,11 @@ def with_mutant(scenario: Scenario, mutant: str | None) -> Scenario:
 
 
 def known_mutant(name: str) -> None:
-    from cluster import mutants
-
     if name not in mutants.names():
         raise UserError(f"no mutant {name!r}: there are {', '.join(sorted(mutants.names()))}")
 
 
 def seconds(option: str, text: str) -> float:
-    from cluster.quantities import parse_duration_ns
-
     try:
         return parse_duration_ns(text) / 1e9
     except ValueError as problem:

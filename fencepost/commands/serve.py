@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import ipaddress
+import secrets
+import socket
 from pathlib import Path
 from typing import Annotated
 
 import typer
+import uvicorn
 
-from fencepost.commands.app import StoreOption, app
+from fencepost.commands.app import StoreOption
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.findings.accepted import load
+from fencepost.web.app import make
+
+app = typer.Typer()
 
 
 @app.command()
@@ -25,14 +33,6 @@ def serve(
 
     It is read-only. Beyond this machine (--host) the address has a token, which a browser keeps.
     """
-    import secrets
-    import socket
-
-    import uvicorn
-
-    from fencepost.findings.accepted import load
-    from fencepost.web.app import make
-
     if not folder.is_dir():
         raise UserError(f"{folder}: there is no such folder; --store names the one with the runs")
     decided = None if accepted is None else load(accepted)
@@ -54,8 +54,6 @@ def serve(
 
 
 def _is_loopback(host: str) -> bool:
-    import ipaddress
-
     if host == "localhost":
         return True
     try:

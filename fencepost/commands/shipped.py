@@ -5,16 +5,21 @@ from __future__ import annotations
 import re
 import shutil
 import sys
+from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from textwrap import shorten
+from typing import Annotated
 
 import typer
+from rich.markdown import Markdown
 
-from fencepost.commands.app import JsonOption, app, make_console, print_json, write_file
+from fencepost import invocation
+from fencepost.commands.app import JsonOption, make_console, print_json, write_file
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.scenario import shipped
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping
+app = typer.Typer()
+
 
 scenarios_app = typer.Typer(
     help="List, show and copy the scenarios that come with Fencepost.", invoke_without_command=True
@@ -40,11 +45,6 @@ def list_scenarios(as_json: JsonOption = False) -> None:
 
 
 def _list(as_json: bool) -> None:
-    from textwrap import shorten
-
-    from fencepost import invocation
-    from fencepost.scenario import shipped
-
     kinds = {"suites": shipped.suites(), "scenarios": shipped.scenarios()}
     if as_json:
         print_json({kind: {name: shipped.about(file) for name, file in files.items()} for kind, files in kinds.items()})
@@ -83,8 +83,6 @@ def copy(
 
 
 def _files(names: list[str]) -> Mapping[str, Path]:
-    from fencepost.scenario import shipped
-
     known = {**shipped.suites(), **shipped.scenarios()}
     return {name: known[name] if name in known else _nobody(name) for name in names}
 
@@ -110,8 +108,6 @@ def docs(page: Annotated[str | None, typer.Argument(metavar="PAGE", help="Its na
         raise UserError(f"{page}: there is no such page; there are {', '.join(pages)}")
     text = pages[name].read_text(encoding="utf-8")
     if sys.stdout.isatty():
-        from rich.markdown import Markdown
-
         make_console(False).print(Markdown(text))
     else:
         print(text, end="")

@@ -5,14 +5,28 @@ from __future__ import annotations
 import logging
 import time
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from fencepost.commands.app import EPILOG, QuietOption, StoreOption, app, expect_writable, make_console, write_file
+from checker import CLAIMS
+from cluster import places, systems
+from fencepost import executors
+from fencepost import scenario as scenarios
+from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
 from fencepost.commands.search_options import JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.files import write_text
+from fencepost.report import sequence, story
+from fencepost.runs import runner
+from fencepost.runs.interrupts import terminable
+from fencepost.search import shrink as shrinking
+from fencepost.search import shrink_candidates as simpler
+from fencepost.search.trials import SHRINKING, Trials
+
+app = typer.Typer()
 
 
 @app.command(epilog=EPILOG)
@@ -48,20 +62,6 @@ def shrink(
     What can be simulated is, where the result is exact. On real nodes each candidate runs until it fails, and several
     times before it is given up; how often the result fails is measured.
     """
-    from functools import partial
-
-    from checker import CLAIMS
-    from cluster import places, systems
-    from fencepost import executors
-    from fencepost import scenario as scenarios
-    from fencepost.files import write_text
-    from fencepost.report import sequence, story
-    from fencepost.runs import runner
-    from fencepost.runs.interrupts import terminable
-    from fencepost.search import shrink as shrinking
-    from fencepost.search import shrink_candidates as simpler
-    from fencepost.search.trials import SHRINKING, Trials
-
     if claim is not None and claim not in CLAIMS:
         raise UserError(f"--claim: found {claim!r}; there are {', '.join(CLAIMS)}")
     target = out or Path(f"{scenario.stem}.min.yaml")

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import subprocess
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import Annotated, Literal
 
 import typer
 
+from cluster.quantities import parse_duration_ns
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
@@ -17,19 +19,25 @@ from fencepost.commands.app import (
     QuietOption,
     StoreOption,
     VerboseOption,
-    app,
     expect_writable,
     make_console,
     print_json,
     write_file,
 )
 from fencepost.commands.search_options import EngineOption, engine_named
+from fencepost.executors import EngineError
 from fencepost.exits import Finished, UserError
+from fencepost.files import write_json, write_text
+from fencepost.findings.finding import Finding
+from fencepost.suites import junit as junit_xml
+from fencepost.suites import latest_releases, runner, tables, workers
+from fencepost.suites import markdown as markdown_page
+from fencepost.suites import metrics as open_metrics
+from fencepost.suites import suite as suites
+from fencepost.suites.journal import Journal
+from fencepost.suites.planning import Plan
 
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from fencepost.findings.finding import Finding
+app = typer.Typer()
 
 
 @app.command(epilog=EPILOG)
@@ -83,16 +91,6 @@ def suite(
     JUnit, violations, missed expectations and too little coverage are failures, told apart by their type; a missing
     verdict, an interrupted run, a failed harness and a bad file are errors.
     """
-    from fencepost.executors import EngineError
-    from fencepost.files import write_json, write_text
-    from fencepost.suites import junit as junit_xml
-    from fencepost.suites import latest_releases, runner, tables, workers
-    from fencepost.suites import markdown as markdown_page
-    from fencepost.suites import metrics as open_metrics
-    from fencepost.suites import suite as suites
-    from fencepost.suites.journal import Journal
-    from fencepost.suites.planning import Plan
-
     cluster = None if engine is None else engine_named(engine, jobs)
     progress = make_console(as_json, quiet=quiet, verbose=verbose)
     console = make_console(as_json)
@@ -138,8 +136,6 @@ def suite(
 
 
 def _seconds(text: str | None) -> float | None:
-    from cluster.quantities import parse_duration_ns
-
     if text is None:
         return None
     try:

@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
+from rich.table import Table
+from rich.text import Text
 
-from fencepost.commands.app import EPILOG, JsonOption, StoreOption, app, make_console, print_json
+from cluster.quantities import parse_duration_ns
+from fencepost.commands.app import EPILOG, JsonOption, StoreOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.maintenance import retention
+from fencepost.store import index
+from fencepost.store.index import Run
+from fencepost.suites import comparison
+from fencepost.suites.comparison import Change
 
-if TYPE_CHECKING:
-    from fencepost.store.index import Run
+app = typer.Typer()
 
 
 @app.command(epilog=EPILOG)
@@ -25,12 +33,6 @@ def diff(
 
     Exits with 1 when one got worse, with 2 when the two have no scenario in common.
     """
-    from rich.table import Table
-    from rich.text import Text
-
-    from fencepost.suites import comparison
-    from fencepost.suites.comparison import Change
-
     rows = comparison.compare(_runs(before, folder), _runs(after, folder))
     console = make_console(as_json)
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
@@ -50,9 +52,6 @@ def diff(
 
 def _runs(of: str, store: Path) -> list[Run]:
     """Raises UserError where there are none."""
-    from fencepost.store import index
-    from fencepost.suites import comparison
-
     if Path(of).is_dir():
         found = index.runs(Path(of))
     else:
@@ -73,12 +72,6 @@ def gc(
 
     Runs that broke a claim stay, and so do findings.
     """
-    from datetime import UTC, datetime, timedelta
-
-    from cluster.quantities import parse_duration_ns
-    from fencepost.maintenance import retention
-    from fencepost.store import index
-
     try:
         young = timedelta(microseconds=parse_duration_ns(age) / 1000)
     except ValueError as problem:

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
-from fencepost.commands.app import EPILOG, JsonOption, app, print_json
+from fencepost import scenario as scenarios
+from fencepost.commands.app import EPILOG, JsonOption, print_json
 from fencepost.exits import Exit, Finished, UserError
+from fencepost.runs.plan import fault_words
+from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
+from fencepost.scenario.yaml_file import open_yaml
+from fencepost.terminal import harmless
 
-if TYPE_CHECKING:
-    from fencepost.scenario import Scenario
+app = typer.Typer()
 
 
 @app.command(epilog=EPILOG)
@@ -24,9 +28,6 @@ def validate(
 
     Nothing is run. Exits with 254 when one of them can't be used.
     """
-    from fencepost.scenario import ScenarioError, shipped
-    from fencepost.terminal import harmless
-
     told: list[dict[str, Any]] = []
     for file in files:
         try:
@@ -46,10 +47,6 @@ def validate(
 
 def _found(file: Path) -> dict[str, Any]:
     """Raises ScenarioError."""
-    from fencepost import scenario as scenarios
-    from fencepost.scenario import hosts_file, suite_file
-    from fencepost.scenario.yaml_file import open_yaml
-
     if suite_file.is_suite(file):
         suite = suite_file.load(file)
         return {"scenarios": [one.load().name for one in (*suite.entries, *suite.planted)]}
@@ -60,9 +57,6 @@ def _found(file: Path) -> dict[str, Any]:
 
 
 def _faults(scenario: Scenario) -> list[str]:
-    from fencepost.runs.plan import fault_words
-    from fencepost.scenario import fault_plan
-
     return [fault_words(fault) for fault in fault_plan.plan(scenario)]
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from fencepost import invocation
 from fencepost.exits import UserError
+from fencepost.scenario import schema
 from fencepost.store.folders import folder_name
 
 TEMPLATES = Path(__file__).parents[1] / "templates" / "new"
@@ -44,8 +45,6 @@ def system(name: str, folder: Path) -> Skeleton:
 
 def scenario(name: str, folder: Path) -> Skeleton:
     """A scenario of lockd, and the schema by which editors complete it. Raises UserError."""
-    from fencepost.scenario import schema
-
     name = re.sub(r"(?<=.)\.ya?ml$", "", name)
     text = (TEMPLATES / "scenario.yaml.txt").read_text(encoding="utf-8").replace("NAME", json.dumps(name))
     written = _write(folder, name, {f"{folder_name(name)}.yaml": text})

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from rich.console import Group, RenderableType
 from rich.table import Table
@@ -13,11 +12,9 @@ from rich.text import Text
 from checker.verdict import Verdict
 from fencepost import invocation
 from fencepost.console import verdicts
+from fencepost.runs.outcome import Outcome
+from fencepost.store.index import Run
 from fencepost.terminal import harmless
-
-if TYPE_CHECKING:
-    from fencepost.runs.outcome import Outcome
-    from fencepost.store.index import Run
 
 _STYLES = {
     Verdict.VALID: "bold green",

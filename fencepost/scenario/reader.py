@@ -10,14 +10,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 from checker import CLAIMS, COVERAGE_KEYS
-from cluster import places, quantities, registry, systems
+from cluster import mutants, places, quantities, registry, systems
 from cluster.node.address import split_address
 from cluster.node.progress import USUAL_SIZES
 from cluster.places.networks.choice import NAMES as NETWORKS
 from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.plurals import counted
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, values
+from fencepost.scenario import adapters, hosts_file, values
 from fencepost.scenario.model import (
     OVERTAKING_NS,
     PROGRESS_NS,
@@ -224,8 +224,6 @@ def _judge_hosts(scenario: Scenario, document: Document) -> None:
         if not document.broken("hosts"):
             document.complain("hosts", "nothing", _NEEDED_HOSTS.format(place=scenario.place))
         return
-    from fencepost.scenario import hosts_file  # which reads with what is here
-
     try:
         hosts = hosts_file.load(Path(scenario.hosts))
     except ScenarioError as problem:
@@ -378,6 +376,4 @@ def _time_limit_ns(item: Item) -> int:
 
 
 def _mutant(item: Item) -> str:
-    from cluster import mutants  # only scenarios about a mutant load the mutants
-
     return one_of(mutants.names())(item)

@@ -18,6 +18,7 @@ from typing import Any
 
 from fencepost.files import document
 from fencepost.run_folder import RunFolder
+from fencepost.scenario import ScenarioError, read
 
 NAME = "index.sqlite"
 _RESULTS, _SCENARIO = RunFolder(Path()).results.name, RunFolder(Path()).scenario.name
@@ -156,8 +157,6 @@ def _recovery(results: Mapping[str, Any], number: str) -> float | None:
 
 def _planned_seed(folder: RunFolder) -> int | None:
     """Of a run without results."""
-    from fencepost.scenario import ScenarioError, read
-
     try:
         return read(folder.scenario).seed
     except ScenarioError:

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import functools
 import importlib
 import inspect
 from types import ModuleType
 from typing import Any
 
+import typer
 from typer.core import TyperGroup
 
-from cluster.command_line import Program
+from fencepost.commands import catalog
 
 MODULES = (
     "checker",
@@ -54,9 +56,19 @@ def _described(value: object) -> dict[str, Any]:
     return described
 
 
-def options(app: Program) -> dict[str, list[str]]:
+@functools.cache
+def command_line(app: typer.Typer) -> Any:
+    """Return a console script's root command with all of its commands loaded."""
+    group = typer.main.get_command(app)
+    if isinstance(group, catalog.LazyGroup):
+        for name in catalog.MODULES:
+            group.add_command(catalog.load(name))
+    return group
+
+
+def options(app: typer.Typer) -> dict[str, list[str]]:
     """Of each subcommand: its options and its arguments."""
-    return dict(_options("", app.command_line()))
+    return dict(_options("", command_line(app)))
 
 
 def _options(path: str, command: Any) -> Any:

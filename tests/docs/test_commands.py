@@ -22,6 +22,7 @@ from typer.exceptions import TyperException
 
 from cluster.node import cli as lockd
 from fencepost.commands import app
+from tests.compatibility.interface import command_line
 from tests.docs.markdown import DOCS, ROOT, all_blocks, blocks
 
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted(DOCS.glob("*.md"))]
@@ -64,9 +65,9 @@ def understand(line: str) -> None:
         words = words[3:]
     match words:
         case [".venv/bin/fencepost" | "fencepost", *rest]:
-            parse(app.command_line(), rest)
+            parse(command_line(app), rest)
         case [".venv/bin/lockd", *rest]:
-            parse(lockd.app.command_line(), rest)
+            parse(command_line(lockd.app), rest)
         case [".venv/bin/python", "-m", module, *_]:
             assert importlib.util.find_spec(module) is not None
         case [".venv/bin/pip", "install", package]:
@@ -152,6 +153,6 @@ def test_the_readme_names_every_page() -> None:
 
 
 def test_names_in_sentences_are_those_of_commands() -> None:
-    known = set(app.command_line().commands)
+    known = set(command_line(app).commands)
     for page in PAGES:
         assert set(re.findall(r"`fencepost ([a-z]+)", page.read_text(encoding="utf-8"))) <= known

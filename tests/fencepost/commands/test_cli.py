@@ -349,23 +349,6 @@ def test_an_option_is_blamed_for_what_it_says() -> None:
     assert [line.partition(";")[0] for line in result.stderr.splitlines()] == ["--nodes: found 0", "--seed: found -1"]
 
 
-@pytest.mark.parametrize(
-    ("words", "needless"),
-    [
-        (["--version"], {"yaml", "checker", "cluster.places", "docker", "jinja2"}),
-        (["--help"], {"yaml", "checker", "cluster.places", "docker", "jinja2"}),
-        (["check", "docs/examples/history.jsonl"], {"yaml", "fencepost.scenario", "cluster.places", "jinja2", "numpy"}),
-        (["check", "docs/examples/history.jsonl"], {"asyncio", "fractions", "gzip", "networkx", "rich", "tempfile"}),
-    ],
-)
-def test_a_command_loads_no_more_than_it_needs(words: list[str], needless: set[str]) -> None:
-    loaded = "import sys; from fencepost import cli\ntry: cli.main()\nfinally: print(*sys.modules, file=sys.stderr)"
-    command = [sys.executable, "-c", loaded, *words]
-    result = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False, cwd=ROOT)
-    assert "fencepost.commands" in result.stderr.split()
-    assert not needless & set(result.stderr.split())
-
-
 def test_each_of_several_mistakes_is_told_in_the_same_way(tmp_path: Path) -> None:
     (tmp_path / "bad.yaml").write_text("time_limit: soon\nworkload: {kind: mutex, clients: two}\n")
     result = fencepost("run", "bad.yaml", cwd=tmp_path)

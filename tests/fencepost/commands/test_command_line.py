@@ -1,46 +1,35 @@
-"""What both console scripts have in common."""
-
-from __future__ import annotations
+"""The catalog of commands and the help that is made from it."""
 
 import importlib
+import pkgutil
 import subprocess
 import sys
 
-import pytest
+import typer
+from typer.testing import CliRunner
 
-from cluster.command_line import Program
-from cluster.node.cli import app as lockd
-from fencepost.commands import app as fencepost
-from tests.fencepost.started import ROOT
-
-
-@pytest.mark.parametrize("program", [fencepost, lockd], ids=["fencepost", "lockd"])
-def test_each_command_is_listed_and_found_in_its_module(program: Program) -> None:
-    for module in set(program.homes.values()):
-        importlib.import_module(module)
-    registered = {info.name or info.callback.__name__ for info in program.registered_commands if info.callback}
-    registered |= {str(info.name) for info in program.registered_groups}
-    assert set(program.homes) == registered
-    for name, command in program.command_line().commands.items():
-        assert command.name == name
+import fencepost.commands
+from fencepost.commands import app, catalog
 
 
-FENCEPOST, LOCKD = "from fencepost.cli import main; main()", "from fencepost.start import lockd; lockd()"
+def test_the_catalog_lists_every_command_with_its_module():
+    defined = {}
+    for module in pkgutil.iter_modules(fencepost.commands.__path__):
+        own = getattr(importlib.import_module(f"fencepost.commands.{module.name}"), "app", app)
+        if own is not app:
+            defined |= dict.fromkeys(typer.main.get_group(own).commands, module.name)
+    assert defined == catalog.MODULES
 
 
-@pytest.mark.parametrize(
-    ("script", "words", "code", "most"),
-    [
-        (FENCEPOST, "--help", 0, "cluster.node fencepost.scenario msgspec"),
-        (FENCEPOST, "check docs/examples/history.jsonl", 1, "fencepost.scenario checker.formats.records logging"),
-        (LOCKD, "--help", 0, "cluster.node.core msgspec"),
-        (LOCKD, "status --node 127.0.0.1:1", 255, "cluster.node.core logging"),
-    ],
-)
-def test_short_commands_load_next_to_nothing(script: str, words: str, code: int, most: str) -> None:
-    """Whoever types them waits for what is loaded."""
-    program = f"import sys, atexit; atexit.register(lambda: print(*sys.modules, sep='\\n')); {script}"
-    command = [sys.executable, "-c", program, *words.split()]
-    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
-    assert result.returncode == code, result.stderr
-    assert not {"asyncio", "numpy", "rich", "yaml", *most.split()} & set(result.stdout.splitlines())
+def test_help_groups_commands_by_task_and_hides_field():
+    text = CliRunner().invoke(app, ["--help"]).output
+    assert text.index("Test a lock:") < text.index("\n  run ") < text.index("Develop lockd:") < text.index("mutants")
+    assert "field" not in text
+    assert CliRunner().invoke(app, ["field", "--help"]).exit_code == 0
+
+
+def test_help_imports_no_command():
+    program = "import sys; from fencepost import cli\ntry: cli.main()\nfinally: print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", program, "--help"], text=True).split()
+    assert "fencepost.commands.catalog" in loaded
+    assert not {"checker", "cluster.places", "docker", "networkx", "numpy"} & set(loaded)
