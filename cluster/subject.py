@@ -1,0 +1,153 @@
+"""The identity of code under test: name, version, commit and content digest."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import subprocess
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any, Literal, Protocol, runtime_checkable
+
+import msgspec
+
+Kind = Literal["package", "folder", "wheel", "sdist", "program", "image", "file", "server"]
+
+_IGNORED_NAMES = frozenset({".git", ".hg", ".svn", ".tox", ".nox", "__pycache__", "node_modules", "index.sqlite"})
+_IGNORED_SUFFIXES = (".egg-info", ".pyc", ".log")
+#: A directory with one of these is an environment, a cache or Fencepost's own output, not source code.
+_OUTPUT_MARKERS = frozenset(
+    {"pyvenv.cfg", "conda-meta", "CACHEDIR.TAG", "harness.log", "finding.json", "journal.jsonl"}
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """One piece of code that took part in a run.
+
+    `sha256` is the hex digest of the artefact: a file, a directory's files, or an image ID. `code_sha256` covers the
+    installed files of a Python distribution, so it is equal for a folder and the wheel built from it. `modified` means
+    that tracked files differed from `commit`.
+    """
+
+    kind: Kind
+    name: str
+    version: str | None = None
+    sha256: str | None = None
+    commit: str | None = None
+    modified: bool = False
+    code_sha256: str | None = None
+
+    @staticmethod
+    def of_path(kind: Kind, path: Path, name: str | None = None, version: str | None = None) -> Subject:
+        """Identify a file or directory by its current content. Raises OSError."""
+        return Subject(kind, name or path.name, version, digest(path), *commit_of(path))
+
+    @staticmethod
+    def parse(document: object) -> Subject | None:
+        """Read the result of `to_dict`. Return None for anything else."""
+        try:
+            return msgspec.convert(document, Subject)
+        except msgspec.ValidationError:
+            return None
+
+    def to_dict(self) -> dict[str, Any]:
+        return asdict(self)
+
+    @property
+    def release(self) -> str:
+        """Name and version, such as "mylock 1.1". A server reports both in one string."""
+        if self.kind == "server" and self.version:
+            return self.version
+        return f"{self.name} {self.version}" if self.version else self.name
+
+    @property
+    def revision(self) -> str | None:
+        """A short identifier that distinguishes builds of one version. None for published packages and servers."""
+        content = self.sha256 and f"sha256:{self.sha256[:8]}"
+        if self.commit is not None:
+            return f"{self.commit[:7]}, modified, {content}" if self.modified else self.commit[:7]
+        return None if self.kind in ("package", "server") else content
+
+    @property
+    def label(self) -> str:
+        return f"{self.release} ({self.revision})" if self.revision else self.release
+
+    def same_code(self, other: Subject) -> bool:
+        """Compare by the most precise identity that both have."""
+        if self.code_sha256 and other.code_sha256:
+            return self.code_sha256 == other.code_sha256
+        if self.sha256 and other.sha256:
+            return self.sha256 == other.sha256
+        return self.release == other.release
+
+
+@runtime_checkable
+class SupportsSubjects(Protocol):
+    """A place or a system that can identify the code it runs."""
+
+    def subjects(self) -> Sequence[Subject]:
+        """Return what ran, the most important first. Called before the start and again after the run."""
+
+
+def digest(path: Path) -> str:
+    """Return the SHA-256 hex digest of a file, or of a directory's source files. Raises OSError."""
+    if path.is_dir():
+        return combined((file.relative_to(path).as_posix(), digest(file)) for file in source_files(path))
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
+
+
+def combined(digests: Iterable[tuple[str, str]]) -> str:
+    """Return one digest for (file name, digest) pairs: that of their sorted `sha256sum` listing."""
+    return hashlib.sha256(os.fsencode("".join(f"{value}  {name}\n" for name, value in sorted(digests)))).hexdigest()
+
+
+def source_files(folder: Path) -> Iterator[Path]:
+    """Yield the files that a build might read. Files ignored by Git count, because generated code is among them."""
+    visited: set[str] = set()
+    for parent, folders, files in os.walk(folder, followlinks=True):
+        real = os.path.realpath(parent)
+        if real in visited or (visited and not _OUTPUT_MARKERS.isdisjoint([*folders, *files])):
+            folders.clear()
+            continue
+        visited.add(real)
+        folders[:] = sorted(filter(_is_source, folders))
+        yield from (path for name in sorted(filter(_is_source, files)) if (path := Path(parent, name)).is_file())
+
+
+def _is_source(name: str) -> bool:
+    return name not in _IGNORED_NAMES and not name.endswith(_IGNORED_SUFFIXES)
+
+
+def commit_of(path: Path) -> tuple[str | None, bool]:
+    """Return the checked-out commit and whether `path` differs from it.
+
+    An untracked path has no commit: a wheel in dist/ may have been built from any revision.
+    """
+    folder, name = (path, ".") if path.is_dir() else (path.parent, path.name)
+    if not git(folder, "ls-files", "--", name) or not (commit := git(folder, "rev-parse", "HEAD")):
+        return None, False
+    return commit, bool(git(folder, "status", "--porcelain", "--untracked-files=no", "--", name))
+
+
+def repository_of(path: Path) -> Path | None:
+    """Return the root of the Git working tree that contains `path`."""
+    path = path.resolve()
+    return next((folder for folder in (path, *path.parents) if os.path.exists(folder / ".git")), None)
+
+
+def git(folder: Path, *arguments: str) -> str:
+    """Return the output of a read-only Git command, or "" if it fails or there is no repository."""
+    if repository_of(folder) is None:
+        return ""
+    # Git hooks set these for their own repository, which need not be this one.
+    inherited = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE")
+    variables = {name: value for name, value in os.environ.items() if name not in inherited}
+    command = ["git", "--no-optional-locks", "--literal-pathspecs", "-C", str(folder), *arguments]
+    try:
+        done = subprocess.run(command, env=variables, capture_output=True, text=True, errors="replace", check=True)
+    except (OSError, subprocess.CalledProcessError):
+        return ""
+    return done.stdout.strip()
