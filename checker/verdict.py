@@ -1,9 +1,9 @@
-"""What a check says: verdicts, the findings behind them, and their one shape as JSON."""
+"""The result of a check: verdicts, the findings and evidence behind them, and their JSON form."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
@@ -12,17 +12,22 @@ EXIT_INVALID = 1
 EXIT_UNKNOWN = 2
 EXIT_COVERAGE = 3
 
-#: The claim whose shortfall is no violation: the run did too little to be accepted, whatever it found.
+#: The claim that the run exercised enough. Missing it is not a violation.
 COVERAGE = "coverage"
 
-#: The `kind` of a finding that says nothing about the service, since a fault broke what the claim takes for granted.
+#: The `kind` of a coverage finding about the default floor (`checker.claims.floor`).
+BELOW_FLOOR = "below-floor"
+
+#: The `kind` of a finding that says nothing about the service, because a fault broke an assumption of the claim.
 ASSUMPTION_BROKEN = "assumption-broken"
 
 
 class Verdict(StrEnum):
-    """`invalid` dominates `unknown`, which dominates `valid`. `unknown` is never to be read as a pass, and neither is
-    `not promised`: the lock never said that the claim holds, so it was not judged. Nor was it where the history has
-    nothing that it is about: `not judged`."""
+    """`invalid` dominates `unknown`, which dominates `valid`. Only `valid` is a pass.
+
+    `not promised`: the lock does not offer this guarantee. `not judged`, shown as "not exercised": the history has no
+    case that the claim could judge.
+    """
 
     VALID = "valid"
     UNKNOWN = "unknown"
@@ -30,13 +35,18 @@ class Verdict(StrEnum):
     NOT_PROMISED = "not promised"
     NOT_JUDGED = "not judged"
 
+    @property
+    def label(self) -> str:
+        """The verdict as reports show it. The value is its released spelling in JSON."""
+        return "not exercised" if self is Verdict.NOT_JUDGED else self.value
+
     @staticmethod
     def worst(verdicts: Iterable[Verdict]) -> Verdict:
-        """The one that dominates; `valid` for none, since nothing was claimed."""
+        """Return the dominant verdict, or `valid` if there is none."""
         return max((one for one in verdicts if one in _RANK), key=_RANK.__getitem__, default=Verdict.VALID)
 
 
-#: Verdicts that say nothing, for a reason that is no doubt.
+#: Verdicts that count neither for nor against a run.
 NEUTRAL = (Verdict.NOT_PROMISED, Verdict.NOT_JUDGED)
 
 _RANK = {Verdict.VALID: 0, Verdict.UNKNOWN: 1, Verdict.INVALID: 2}
@@ -135,24 +145,32 @@ class Finding:
 
 @dataclass(frozen=True, slots=True)
 class ClaimResult:
-    """The verdict on one claim. `findings` is cut to the first few; `numbers` counts them all, and more."""
+    """The verdict on one claim, with its evidence.
+
+    `findings` holds the first few; `numbers` counts them all. `judged` is the number of cases that the claim decided
+    (None in results that did not count them). `exempted` counts the cases that it left out, by reason.
+    """
 
     verdict: Verdict
     findings: tuple[Finding, ...] = ()
     numbers: Mapping[str, int | float] = field(default_factory=dict)
+    judged: int | None = None
+    exempted: Mapping[str, int] = field(default_factory=dict)
 
     def to_dict(self) -> dict[str, Any]:
         return {
             "verdict": str(self.verdict),
             "findings": [finding.to_dict() for finding in self.findings],
             "numbers": dict(self.numbers),
+            "judged": self.judged,
+            "exempted": dict(self.exempted),
         }
 
 
-def _judged(verdicts: Iterable[Verdict]) -> Verdict:
-    """The worst; `unknown` where there are some and none was judged."""
-    found = set(verdicts)
-    return Verdict.UNKNOWN if found and found <= set(NEUTRAL) else Verdict.worst(found)
+def _earned(result: ClaimResult) -> ClaimResult:
+    """Return the result, as `not judged` if it is valid only because there was no case to judge."""
+    vacuous = result.verdict is Verdict.VALID and result.judged == 0
+    return replace(result, verdict=Verdict.NOT_JUDGED) if vacuous else result
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,23 +187,37 @@ class Results:
     seconds: float
     warnings: tuple[str, ...] = ()
 
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "claims", {name: _earned(result) for name, result in self.claims.items()})
+
     @property
     def verdict(self) -> Verdict:
-        """Too little coverage makes it `unknown`: what the run did not do, it did not prove. So does it if none of the
-        claims was promised."""
-        return _judged(result.verdict for result in self.claims.values())
+        """The worst verdict of the claims; `unknown` if coverage is too low or no claim was judged."""
+        return {EXIT_VALID: Verdict.VALID, EXIT_INVALID: Verdict.INVALID}.get(self.exit_code, Verdict.UNKNOWN)
 
     @property
     def coverage_short(self) -> bool:
         return COVERAGE in self.claims and self.claims[COVERAGE].verdict is not Verdict.VALID
 
     @property
+    def below_floor(self) -> tuple[str, ...]:
+        """Why the run missed the coverage floor, one line per cause; empty if it did not."""
+        findings = self.claims[COVERAGE].findings if COVERAGE in self.claims else ()
+        return tuple(one.message.partition("\n")[0] for one in findings if one.data.get("kind") == BELOW_FLOOR)
+
+    @property
+    def nothing_judged(self) -> bool:
+        """Whether every requested claim was either not promised or not exercised."""
+        verdicts = {result.verdict for name, result in self.claims.items() if name != COVERAGE}
+        return bool(verdicts) and verdicts <= set(NEUTRAL)
+
+    @property
     def exit_code(self) -> int:
-        """0 valid, 1 a claim was violated, 2 unknown, 3 nothing but coverage is missing."""
-        verdict = _judged(result.verdict for name, result in self.claims.items() if name != COVERAGE)
+        """0 valid, 1 violated, 2 unknown, 3 coverage too low. A missed floor outranks the doubts that it causes."""
+        verdict = Verdict.worst(result.verdict for name, result in self.claims.items() if name != COVERAGE)
         if verdict is Verdict.INVALID:
             return EXIT_INVALID
-        if verdict is Verdict.UNKNOWN:
+        if (verdict is Verdict.UNKNOWN or self.nothing_judged) and not self.below_floor:
             return EXIT_UNKNOWN
         return EXIT_COVERAGE if self.coverage_short else EXIT_VALID
 

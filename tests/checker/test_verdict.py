@@ -42,6 +42,7 @@ def test_invalid_dominates_unknown_dominates_valid(some: list[Verdict]) -> None:
         ({"fencing": "valid", "recovery": "unknown"}, "unknown", 2),
         ({"recovery": "unknown", COVERAGE: "unknown"}, "unknown", 2),
         ({"fencing": "valid", COVERAGE: "unknown"}, "unknown", 3),
+        ({"fencing": "not promised", "told": "not judged", COVERAGE: "valid"}, "unknown", 2),
     ],
 )
 def test_exit_codes(claims: dict[str, str], verdict: str, exit_code: int) -> None:
@@ -49,6 +50,11 @@ def test_exit_codes(claims: dict[str, str], verdict: str, exit_code: int) -> Non
     assert results.verdict == verdict
     assert results.exit_code == exit_code
     assert results.violated == tuple(name for name, each in claims.items() if each == "invalid")
+
+
+def test_a_valid_claim_without_a_judged_case_is_not_exercised():
+    results = Results({"fencing": ClaimResult(Verdict.VALID, judged=0)}, {}, {}, 0.0)
+    assert (results.claims["fencing"].verdict.label, results.exit_code) == ("not exercised", 2)
 
 
 def test_results_are_json_of_one_shape() -> None:
@@ -73,7 +79,13 @@ def test_results_are_json_of_one_shape() -> None:
     assert plain["operations"] == {"ok": 2, "fail": 1, "info": 3}
     assert plain["coverage"]["kills"] == 1
     assert list(plain["claims"]) == ["linearizable", "fencing", "coverage"]
-    assert plain["claims"]["coverage"] == {"verdict": "valid", "findings": [], "numbers": {"kills": 1}}
+    assert plain["claims"]["coverage"] == {
+        "verdict": "valid",
+        "findings": [],
+        "numbers": {"kills": 1},
+        "judged": None,
+        "exempted": {},
+    }
     assert len(plain["warnings"]) == 1
     (finding,) = plain["claims"]["fencing"]["findings"]
     assert finding["faults"] == [
