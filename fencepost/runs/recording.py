@@ -12,7 +12,6 @@ from checker.timeline import BUSY
 from cluster import places
 from cluster.concurrency import DeadlineError, within
 from cluster.errors import PlaceError
-from cluster.libraries import cpu_contention
 from cluster.places.base import EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
@@ -37,7 +36,7 @@ from nemesis.faults.clients import ClientPauses
 from nemesis.faults.clocks import ClockBound
 from nemesis.faults.replies import LostReplies
 from nemesis.ledger import Ledger
-from nemesis.monitor import INTERVAL_S, LONE_INTERVAL_S, Monitor
+from nemesis.monitor import Monitor
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
 from workloads import kinds
@@ -64,7 +63,7 @@ class Recording:
         place = self._place = service.place
         self._interrupts = interrupts
         self._record = record
-        self._library = service.library
+        self._provider = service.clients
         # In virtual time the end of a lease costs nothing.
         real = places.loop_factory(scenario.place) is None
         self._workload = kinds.build(scenario.workload, scenario.seed, scenario.time_limit_ns, gives_back=real)
@@ -76,8 +75,7 @@ class Recording:
             clock=clock,
             calls=self._workload.calls,
             drain_s=DRAIN_S,
-            # Processes of a library have limits of their own, which stand still while they do.
-            timeout_s=None if service.library is not None else scenario.workload.timeout_ms / 1000,
+            timeout_s=service.clients.call_timeout_s,
             complain=service.contract.note,
         )
         self._nemesis = Nemesis(
@@ -88,13 +86,12 @@ class Recording:
             clock=clock,
             time_limit_ns=scenario.time_limit_ns,
             injectors=[
-                *(kind(self._clients, service.library) for kind in (ClientPauses, ClientKills, ClientClocks)),
+                *(kind(self._clients, service.clients.processes) for kind in (ClientPauses, ClientKills, ClientClocks)),
                 LostReplies(place, place.nodes, service.doors),
             ],
             clock_bound=ClockBound(scenario.clock_error, scenario.workload.lease_ms * NS_PER_MS),
         )
-        lone = service.library is not None and len(place.nodes) == 1
-        self._monitor = Monitor(place, record=record, interval_s=LONE_INTERVAL_S if lone else INTERVAL_S)
+        self._monitor = Monitor(place, record=record, interval_s=service.clients.monitor_interval_s)
         self._problems: list[str] = []
         self._lost = asyncio.Event()
         #: The nodes that served when the faults were healed.
@@ -109,8 +106,7 @@ class Recording:
         if isinstance(place, EmitsNotices):
             place.tell_to(lambda words: self._record(NEMESIS, "info", "place", value={"says": words}))
         watches = [asyncio.create_task(self._watch(), name="monitor")]
-        if self._library is not None:
-            watches.append(asyncio.create_task(cpu_contention.watch(self._library.pids, self._busy), name="busy"))
+        watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
         loss = asyncio.create_task(place_health.awaited(self._place), name="loss")
         loss.add_done_callback(self._lose)
         try:
@@ -161,8 +157,7 @@ class Recording:
         """A load that a signal ended early says so, for whoever has nothing but the history."""
         logger.info("phase %s", name)
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
-        # By that the checker knows whose locks a fault of one client can have ended.
-        clients = {"clients": self._scenario.workload.clients} if name == "main" and self._library is not None else {}
+        clients = self._provider.facts() if name == "main" else {}
         self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **clients})
 
     async def _main(self) -> None:

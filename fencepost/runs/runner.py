@@ -289,7 +289,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         run = phases.Run(scenario, folder, interrupts, observe, progress.enter)
         with stalls:
             spans, served_by = run.service.system.tokens_span_keys, run.service.version()
-        version = served_by if run.service.library is None else run.service.library.version()
+        version = run.service.clients.version(served_by)
         if stop_at_first:
             watcher = _watcher(scenario, folder, spans, interrupts)
         about = _system(scenario, served_by, spans)

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import logging
 
-from cluster import places, systems, venvs
+from cluster import places, systems
 from cluster.errors import PlaceError
-from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import Capability, CutsClients, Equippable, KnowsVersion, Place
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
@@ -14,8 +13,8 @@ from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nod
 from cluster.systems.contract import Contract
 from cluster.systems.server import serving
 from fencepost.run_folder import RunFolder
+from fencepost.runs import client_providers
 from fencepost.runs.budgets import (
-    LIBRARY_BUDGET_S,
     READY_BUDGET_S,
     PhaseError,
     bounded,
@@ -23,10 +22,9 @@ from fencepost.runs.budgets import (
     start_budget_s,
     stop_budget_s,
 )
-from fencepost.runs.shared_connections import Sharing
-from fencepost.scenario import Scenario, adapters, fault_plan, hosts_file
+from fencepost.runs.shared_connections import Open, Sharing
+from fencepost.scenario import Scenario, fault_plan, hosts_file
 from fencepost.scenario.model import addresses
-from nemesis.faults.clients import client_name
 
 logger = logging.getLogger(__name__)
 
@@ -56,14 +54,13 @@ class Service:
             self.place.oddities = scenario.simulation
         if isinstance(self.place, Equippable):
             self.place.equip(fault_plan.needs(scenario))
-        #: The clients, where they are those of a library under test.
-        self.library = _library(scenario, folder)
+        self.clients = client_providers.create(scenario, self.system, self._route, folder.path)
         #: Which version of a server answers; None until it is known, or where nobody says.
         self.serving: str | None = None
-        self._connect = self._open
+        self._connect: Open = self.clients.connect
         if (shared := scenario.workload.shared) > 1:
             nodes = client_nodes(self.system, self.place.nodes)
-            self._connect = Sharing(self._open, len(nodes), shared).connect
+            self._connect = Sharing(self.clients.connect, len(nodes), shared).connect
         #: What clients go through, where replies are to be lost.
         self.doors: ClientProxies | None = None
 
@@ -85,11 +82,8 @@ class Service:
             doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
             await doors.open()
             self.doors = doors
-        if self.library is not None:
-            # Clients with hosts of their own would go past the proxies, which are on this one.
-            hosts = self.place if self.doors is None else None
-            started = self.library.start(self._servers(), hosts)
-            await bounded(started, LIBRARY_BUDGET_S, "the clients' processes did not start")
+        # Clients on their own hosts would bypass the proxies, which are on this host.
+        await self.clients.start(self.place if self.doors is None else None)
 
     def client_address(self, node: str) -> Address:
         """Where clients find the node."""
@@ -97,44 +91,21 @@ class Service:
             return self.doors.address(node)
         return self.place.client_address(node) if isinstance(self.place, CutsClients) else self.place.address(node)
 
-    def _servers(self) -> dict[str, Server]:
-        """Where each client of a library finds the service."""
-        nodes = client_nodes(self.system, self.place.nodes)
-        addresses = {node: self.client_address(node) for node in nodes}
-        threads = range(self._scenario.workload.clients)
-        lease_s = self._scenario.workload.lease_ms / 1000
-        return {client_name(thread): Server(nodes[thread % len(nodes)], addresses, lease_s) for thread in threads}
+    def _route(self, thread: int, node: str) -> Address:
+        return self.client_address(node)
 
     async def connect(self, node: str, thread: int) -> LockClient:
         """A client for one of the workload's threads. Raises what the system raises."""
         return await self._connect(node, thread)
-
-    async def _open(self, node: str, thread: int) -> LockClient:
-        timeout_s = self._scenario.workload.timeout_ms / 1000
-        if self.library is None:
-            return await self.system.connect(self.client_address(node), timeout_s)
-        return await self.library.connect(client_name(thread), timeout_s)
 
     async def close(self) -> list[str]:
         """End all of it; says what went wrong."""
         problems: list[str] = []
         if self.doors is not None:
             self.doors.close()
-        for part, who in ((self.library, "clients"), (self.place, "nodes")):
+        for part, who in ((self.clients, "clients"), (self.place, "nodes")):
             try:
-                if part is not None:
-                    await bounded(part.close(), stop_budget_s(self._scenario), f"the {who} did not stop")
+                await bounded(part.close(), stop_budget_s(self._scenario), f"the {who} did not stop")
             except (PlaceError, PhaseError) as problem:
                 problems.append(str(problem))
         return problems
-
-
-def _library(scenario: Scenario, folder: RunFolder) -> LibraryClients | None:
-    found = adapters.of(scenario)
-    if found is None:
-        return None
-    try:
-        python = venvs.prepare(adapters.packages(scenario), logger.info)
-    except venvs.InstallError as problem:
-        raise PhaseError(str(problem)) from problem
-    return LibraryClients(found, python, folder.path)

@@ -1,0 +1,104 @@
+"""Where the clients of a run come from: the system's own module, or processes that use a library under test."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from pathlib import Path
+
+from cluster import venvs
+from cluster.libraries import cpu_contention
+from cluster.libraries.adapter import Adapter
+from cluster.libraries.clients import LibraryClients, Server
+from cluster.places.base import Place
+from cluster.systems.base import Address, LockClient, System, client_nodes
+from fencepost.runs.budgets import LIBRARY_BUDGET_S, PhaseError, bounded
+from fencepost.scenario import Scenario, adapters
+from nemesis.faults.clients import client_name
+from nemesis.monitor import INTERVAL_S, LONE_INTERVAL_S
+
+logger = logging.getLogger(__name__)
+
+#: Returns the address at which a client, given by its number, reaches a node.
+Route = Callable[[int, str], Address]
+
+
+class ClientProvider:
+    """Clients that the system's module opens in this process."""
+
+    #: The targets of faults that need a process: pause, kill and clock.
+    processes: LibraryClients | None = None
+    monitor_interval_s = INTERVAL_S
+
+    def __init__(self, scenario: Scenario, system: System, route: Route) -> None:
+        self._scenario, self._system, self._route = scenario, system, route
+        self._timeout_s = scenario.workload.timeout_ms / 1000
+        #: The limit that the caller must enforce on each call; None if the clients enforce it.
+        self.call_timeout_s: float | None = self._timeout_s
+
+    def version(self, server_version: str) -> str | None:
+        """Return the version of the code under test."""
+        return server_version
+
+    def facts(self) -> dict[str, int]:
+        """Return what the checker must know about the clients, for the event that begins the main phase."""
+        return {}
+
+    async def start(self, hosts: Place | None) -> None:
+        """Start the clients, on their own hosts if `hosts` provides them. Raises PhaseError, PlaceError."""
+
+    async def connect(self, node: str, thread: int) -> LockClient:
+        return await self._system.connect(self._route(thread, node), self._timeout_s)
+
+    async def watch_cpu(self, starved: Callable[[float], None]) -> None:
+        """Report each period, in seconds, in which client processes waited for a processor."""
+
+    async def close(self) -> None:
+        pass
+
+
+class LibraryProvider(ClientProvider):
+    """One process per client, which calls the library through its adapter."""
+
+    processes: LibraryClients
+
+    def __init__(self, scenario: Scenario, system: System, route: Route, adapter: Adapter, folder: Path) -> None:
+        super().__init__(scenario, system, route)
+        try:
+            python = venvs.prepare(adapters.packages(scenario), logger.info)
+        except venvs.InstallError as problem:
+            raise PhaseError(str(problem)) from problem
+        self.processes = LibraryClients(adapter, python, folder)
+        self.call_timeout_s = None  # a process's own limit excludes the time for which it is paused
+        if len(scenario.node_names()) == 1:
+            self.monitor_interval_s = LONE_INTERVAL_S
+
+    def version(self, server_version: str) -> str | None:
+        return self.processes.version()
+
+    def facts(self) -> dict[str, int]:
+        return {"clients": self._scenario.workload.clients}
+
+    async def start(self, hosts: Place | None) -> None:
+        nodes, workload = client_nodes(self._system, self._scenario.node_names()), self._scenario.workload
+        servers = {}
+        for thread in range(workload.clients):
+            addresses = {node: self._route(thread, node) for node in nodes}
+            servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, workload.lease_ms / 1000)
+        await bounded(self.processes.start(servers, hosts), LIBRARY_BUDGET_S, "the clients' processes did not start")
+
+    async def connect(self, node: str, thread: int) -> LockClient:
+        return await self.processes.connect(client_name(thread), self._timeout_s)
+
+    async def watch_cpu(self, starved: Callable[[float], None]) -> None:
+        await cpu_contention.watch(self.processes.pids, starved)
+
+    async def close(self) -> None:
+        await self.processes.close()
+
+
+def create(scenario: Scenario, system: System, route: Route, folder: Path) -> ClientProvider:
+    """Raises PhaseError if the scenario's library cannot be installed."""
+    if (adapter := adapters.of(scenario)) is None:
+        return ClientProvider(scenario, system, route)
+    return LibraryProvider(scenario, system, route, adapter, folder)
