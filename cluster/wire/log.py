@@ -1,0 +1,73 @@
+"""The wire log of a run, `wire.jsonl`: one line per message, on the clock of the history."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from pathlib import Path
+from typing import BinaryIO, Literal
+
+import msgspec
+
+#: About 10 MB. A final `truncated` record marks a log that reached it.
+RECORDS_MAX = 100_000
+
+Kind = Literal["request", "reply", "held", "delivered", "dropped", "truncated"]
+
+
+class Record(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A message that reached the proxy, or what a fault did to one.
+
+    `of` is the `index` of the request that a reply answers, or of the message that was held, delivered or dropped.
+    `abandoned` marks a delivery after the client had closed the connection.
+    """
+
+    index: int
+    time: int
+    kind: Kind
+    client: str
+    node: str
+    connection: int
+    label: str
+    of: int | None = None
+    abandoned: bool = False
+
+
+class WireLog:
+    """Numbers records, and writes those that occur between `open` and `close`."""
+
+    def __init__(self) -> None:
+        self._file: BinaryIO | None = None
+        self._clock: Callable[[], int] = lambda: 0
+        self._count = 0
+
+    def open(self, path: Path, clock: Callable[[], int]) -> None:
+        self._file, self._clock = path.open("wb", buffering=0), clock
+
+    def add(
+        self, kind: Kind, route: tuple[str, str, int], label: str, of: int | None = None, *, abandoned: bool = False
+    ) -> Record:
+        """`route` is the client, the node and the number of the connection."""
+        self._count += 1
+        record = Record(self._count, self._clock(), kind, *route, label, of, abandoned)
+        if self._file is not None:
+            full = self._count > RECORDS_MAX
+            line = msgspec.json.encode(msgspec.structs.replace(record, kind="truncated") if full else record)
+            with contextlib.suppress(OSError):  # the history's writer reports a full disk
+                self._file.write(line + b"\n")
+            if full:
+                self.close()
+        return record
+
+    def close(self) -> None:
+        if self._file is not None:
+            self._file.close()
+            self._file = None
+
+
+def read(path: Path) -> list[Record]:
+    """Return the records up to the first damaged line; none if the run has no wire log."""
+    records: list[Record] = []
+    with contextlib.suppress(OSError, ValueError, msgspec.DecodeError), path.open("rb") as file:
+        records.extend(msgspec.json.decode(line, type=Record) for line in file)
+    return records

@@ -1,0 +1,61 @@
+"""What a protocol decoder produces.
+
+A label names a command or a status and never contains an argument, a header or a payload. Labels are the only content
+that is stored, which is how credentials stay out of the run directory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Protocol
+
+#: A connection with a larger message is no longer decoded.
+MESSAGE_BYTES_MAX = 1024 * 1024
+
+
+class DecodeError(ValueError):
+    """The bytes do not follow the protocol."""
+
+
+@dataclass(frozen=True, slots=True)
+class Message:
+    """A request or reply, reported with the chunk of bytes that completes it.
+
+    `offset` is where it starts in that chunk, or 0 if it started in an earlier one. A reply answers the oldest open
+    request of its `channel`; None marks a notification, or a request that gets no reply.
+    """
+
+    label: str
+    offset: int = 0
+    channel: int | None = 0
+
+
+class Decoder(Protocol):
+    """Splits both directions of one connection into messages."""
+
+    def requests(self, chunk: bytes) -> Iterator[Message]: ...
+
+    def replies(self, chunk: bytes) -> Iterator[Message]: ...
+
+
+class FrameBuffer:
+    """Reassembles frames. `length` returns the size of the frame that starts a buffer, or None if not yet known."""
+
+    def __init__(self, length: Callable[[bytes], int | None]) -> None:
+        self._length = length
+        self._buffer = b""
+
+    def feed(self, chunk: bytes) -> Iterator[tuple[int, bytes]]:
+        """Yield the offset in `chunk` and the content of each completed frame. Raises DecodeError."""
+        offset = -len(self._buffer)
+        self._buffer += chunk
+        while self._buffer:
+            size = self._length(self._buffer)
+            if not 0 < (len(self._buffer) if size is None else size) <= MESSAGE_BYTES_MAX:
+                raise DecodeError("implausible message size")
+            if size is None or size > len(self._buffer):
+                return
+            frame, self._buffer = self._buffer[:size], self._buffer[size:]
+            yield max(offset, 0), frame
+            offset += size

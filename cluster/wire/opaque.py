@@ -1,0 +1,37 @@
+"""The fallback for unknown and encrypted protocols: each read from a socket counts as one message."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from cluster.wire.messages import Message
+
+UNLABELLED = "data"
+
+#: Where a protocol does not separate commands from secrets, only these words may appear in a label.
+VOCABULARY = re.compile(
+    "acquire|add|api|apis|auth|authenticate|busy|campaign|cas|connect|create|del|delete|deleterange|destroy|election"
+    "|end|err|error|exists|extend|get|gets|grant|held|hmsg|hpub|info|keepalive|keys|kv|lease|leases|lock|locks|msg"
+    "|namespaces|no|not_found|not_stored|ok|ping|pong|pub|put|range|release|renew|resign|revoke|session|set|status"
+    "|stored|deleted|sub|timetolive|touch|txn|unlock|unsub|value|version|watch|v[0-9](alpha|beta)?",
+    re.IGNORECASE | re.ASCII,
+)
+
+
+class Opaque:
+    def __init__(self) -> None:
+        self._count = 0
+
+    def requests(self, chunk: bytes) -> Iterator[Message]:
+        self._count += 1
+        yield Message(_label(chunk), channel=self._count)
+
+    def replies(self, chunk: bytes) -> Iterator[Message]:
+        """A reply is attributed to the latest request: earlier ones may never get one."""
+        yield Message(_label(chunk), channel=self._count)
+
+
+def _label(chunk: bytes) -> str:
+    word = re.match(rb"[+-]?(\w{1,16})\s", chunk)
+    return word[1].decode() if word and VOCABULARY.fullmatch(word[1].decode()) else UNLABELLED

@@ -1,0 +1,156 @@
+"""One client's proxy: records its messages, and holds the one that a trap is set for.
+
+A held message blocks its direction of its connection, as a lost TCP segment does. What follows it waits too, including
+the end of the stream, so a held request can reach the server after its client has closed the connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import random
+from collections import deque
+from collections.abc import Mapping
+from functools import partial
+
+from cluster.places.base import PlaceError
+from cluster.places.proxies.streams import Connection, Gate, ProxyListener
+from cluster.systems.base import Address
+from cluster.wire.detection import AutoDecoder
+from cluster.wire.log import Kind, Record, WireLog
+
+#: Older unanswered requests of a connection are forgotten.
+OPEN_REQUESTS_MAX = 1000
+
+
+class HeldMessage:
+    """A message that waits in the proxy. `request` is the message itself, or the request that it answers."""
+
+    def __init__(self, message: Record, request: Record, connection: Connection, log: WireLog) -> None:
+        self.request = request
+        self._message = message
+        self._connection = connection
+        self._end = connection.front if message is request else connection.back
+        self._log = log
+        self._waiting = True
+        self._end.hold()
+        self._record("held")
+
+    @property
+    def abandoned(self) -> bool:
+        """Whether the client has closed the connection."""
+        return self._connection.front.hung_up()
+
+    def deliver(self) -> None:
+        if self._waiting:
+            self._waiting = False
+            self._record("dropped" if self._connection.closed else "delivered", abandoned=self.abandoned)
+            self._end.resume()
+
+    def drop(self) -> None:
+        """Discard the message and reset its connection: TCP cannot lose one without the other."""
+        self._waiting = False
+        self._record("dropped")
+        self._connection.close()
+
+    def _record(self, kind: Kind, *, abandoned: bool = False) -> None:
+        message = self._message
+        route = message.client, message.node, message.connection
+        self._log.add(kind, route, message.label, message.index, abandoned=abandoned)
+
+
+class Trap:
+    """Catches the `nth` request whose label is `label` or starts with its words, or the reply to that request."""
+
+    def __init__(self, label: str | None, nth: int, *, reply: bool) -> None:
+        self._words = (label or "").casefold().split()
+        self._remaining = nth
+        self._reply = reply
+        self.request: Record | None = None
+        self.caught: asyncio.Future[HeldMessage] = asyncio.get_running_loop().create_future()
+
+    def catches(self, message: Record) -> bool:
+        if self.caught.done():
+            return False
+        if self.request is not None:
+            return message.of == self.request.index
+        if message.kind == "request" and message.label.casefold().split()[: len(self._words)] == self._words:
+            self._remaining -= 1
+            if not self._remaining:
+                self.request = message
+                return not self._reply
+        return False
+
+
+class WireProxy:
+    """Listens on loopback, on one port per node."""
+
+    def __init__(self, client: str, nodes: Mapping[str, Address], log: WireLog) -> None:
+        self.addresses: dict[str, Address] = {}
+        self.traps: list[Trap] = []
+        self._client = client
+        self._log = log
+        self._numbers = itertools.count(1)
+        self._gate = Gate(random.Random(0))  # never shaped, so nothing is drawn
+        self._listeners = {
+            node: ProxyListener(address, self._gate, self._gate, observe=partial(self._observer, node))
+            for node, address in nodes.items()
+        }
+        #: Whether the client has ever connected through this proxy.
+        self.used = False
+
+    async def open(self) -> None:
+        try:
+            self.addresses = {node: await listener.open() for node, listener in self._listeners.items()}
+        except OSError as problem:
+            raise PlaceError(f"the proxy for {self._client} could not listen: {problem}") from problem
+
+    def disconnect(self, *, silent: bool, reset: bool) -> None:
+        """Stop forwarding (`silent`), or reset existing and new connections (`reset`). Neither: reconnect."""
+        for listener in self._listeners.values():
+            listener.refuse(reset)
+        self._gate.set(silent)
+
+    def close(self) -> None:
+        for listener in self._listeners.values():
+            listener.close()
+
+    def _observer(self, node: str, connection: Connection) -> _Observer:
+        self.used = True
+        return _Observer((self._client, node, next(self._numbers)), connection, self._log, self.traps)
+
+
+class _Observer:
+    """Decodes and records one connection; see `cluster.places.proxies.streams.Observer`."""
+
+    def __init__(self, route: tuple[str, str, int], connection: Connection, log: WireLog, traps: list[Trap]) -> None:
+        self._route = route
+        self._connection = connection
+        self._log = log
+        self._traps = traps
+        self._decoder = AutoDecoder()
+        self._open: deque[tuple[int, int]] = deque(maxlen=OPEN_REQUESTS_MAX)
+
+    def __call__(self, chunk: bytes, *, from_client: bool) -> int:
+        passing = len(chunk)
+        for message in self._decoder.feed(chunk, from_client=from_client):
+            if from_client:
+                record = self._log.add("request", self._route, message.label)
+                if message.channel is not None:
+                    self._open.append((message.channel, record.index))
+            else:
+                record = self._log.add("reply", self._route, message.label, self._answered(message.channel))
+            for trap in self._traps:
+                if trap.catches(record):
+                    assert trap.request is not None
+                    trap.caught.set_result(HeldMessage(record, trap.request, self._connection, self._log))
+                    passing = min(passing, message.offset)
+        return passing
+
+    def _answered(self, channel: int | None) -> int | None:
+        """Remove the oldest open request of a channel, and return its index."""
+        for entry in self._open:
+            if entry[0] == channel:
+                self._open.remove(entry)
+                return entry[1]
+        return None

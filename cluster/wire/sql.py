@@ -1,0 +1,111 @@
+"""Labels for the PostgreSQL and MySQL protocols: a statement's verb and the lock function that it calls."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from cluster.wire.messages import DecodeError, FrameBuffer, Message
+
+_VERB = re.compile(
+    rb"\s*(alter|begin|call|commit|create|deallocate|delete|discard|do|drop|insert|listen|lock|notify|release|replace"
+    rb"|reset|rollback|savepoint|select|set|show|start|unlock|update|with)\b",
+    re.IGNORECASE,
+)
+_FUNCTION = re.compile(
+    rb"\b(pg_(try_)?advisory_(xact_)?(un)?lock(_shared|_all)?|pg_locks|set_config"
+    rb"|(get|release|is_used|is_free)_lock|release_all_locks)\b",
+    re.IGNORECASE,
+)
+#: PostgreSQL's requests for TLS and for GSSAPI, each answered by a single byte.
+NEGOTIATIONS = (b"\x04\xd2\x16\x2f", b"\x04\xd2\x16\x30")
+_MYSQL_COMMANDS = {1: "quit", 2: "use", 14: "ping", 22: "prepare", 23: "execute", 24: "long data", 25: "close"}
+_MYSQL_QUERY, _MYSQL_UNANSWERED, _MYSQL_TLS_REQUEST_BYTES = 3, (1, 24, 25), 36
+
+
+def _statement(text: bytes) -> str:
+    verb, function = _VERB.match(text), _FUNCTION.search(text)
+    return (verb[1].decode().upper() if verb else "SQL") + (f" {function[1].decode().lower()}" if function else "")
+
+
+class PostgreSQL:
+    """A request is a simple query or an extended one up to its Sync; its reply ends with ReadyForQuery."""
+
+    def __init__(self) -> None:
+        self._requests, self._replies = FrameBuffer(_postgresql_length), FrameBuffer(_postgresql_length)
+        self._prepared: dict[bytes, str] = {}
+        self._negotiating = False
+        self._label, self._result = "sync", "ok"
+
+    def requests(self, chunk: bytes) -> Iterator[Message]:
+        start = 0
+        for offset, frame in self._requests.feed(chunk):
+            kind, fields = frame[:1], frame[5:].split(b"\0", 2)
+            if kind == b"\0":
+                self._negotiating = frame[4:8] in NEGOTIATIONS
+                yield Message("negotiate" if self._negotiating else "login", offset)
+            elif kind == b"P":
+                self._prepared[fields[0]], self._label = _statement(fields[1]), "prepare"
+            elif kind == b"B":
+                self._label = self._prepared.get(fields[1], "execute")
+            elif kind == b"X":
+                yield Message("quit", offset, None)
+            elif kind in (b"Q", b"S"):
+                yield Message(_statement(fields[0]) if kind == b"Q" else self._label, start)
+                start, self._label = min(offset + len(frame), len(chunk) - 1), "sync"
+
+    def replies(self, chunk: bytes) -> Iterator[Message]:
+        if self._negotiating:
+            self._negotiating = False
+            if chunk != b"N":
+                raise DecodeError("encrypted")
+            yield Message("no")
+            return
+        for _, frame in self._replies.feed(chunk):
+            if frame[:1] == b"E":
+                code = re.search(rb"\0C([0-9A-Z]{5})\0", frame)
+                self._result = f"error {code[1].decode()}" if code else "error"
+            elif frame[:1] == b"D":
+                self._result = {b"t": "true", b"f": "false"}.get(frame[11:], "rows")
+            elif frame[:1] == b"Z":
+                yield Message(self._result)
+                self._result = "ok"
+
+
+def _postgresql_length(buffer: bytes) -> int | None:
+    if len(buffer) < 5:
+        return None
+    # Start-up messages have no type byte.
+    return int.from_bytes(buffer[:4]) if buffer[0] == 0 else 1 + int.from_bytes(buffer[1:5])
+
+
+class MySQL:
+    """A command is a packet with sequence number 0; its reply is labelled by the first packet that follows."""
+
+    def __init__(self) -> None:
+        self._requests, self._replies = FrameBuffer(_mysql_length), FrameBuffer(_mysql_length)
+        self._waiting = False
+
+    def requests(self, chunk: bytes) -> Iterator[Message]:
+        for offset, frame in self._requests.feed(chunk):
+            self._waiting = True
+            if frame[3] == 1 and len(frame) == _MYSQL_TLS_REQUEST_BYTES:
+                raise DecodeError("encrypted")
+            if frame[3]:
+                yield Message("login", offset)
+            elif frame[4] == _MYSQL_QUERY:
+                yield Message(_statement(frame[5:].lstrip(b"\0\1")), offset)
+            else:
+                label = _MYSQL_COMMANDS.get(frame[4], "command")
+                yield Message(label, offset, None if frame[4] in _MYSQL_UNANSWERED else 0)
+
+    def replies(self, chunk: bytes) -> Iterator[Message]:
+        for offset, frame in self._replies.feed(chunk):
+            if self._waiting:
+                self._waiting = False
+                error = f"error {int.from_bytes(frame[5:7], 'little')}"
+                yield Message({0: "ok", 255: error}.get(frame[4], "rows"), offset)
+
+
+def _mysql_length(buffer: bytes) -> int | None:
+    return 4 + int.from_bytes(buffer[:3], "little") if len(buffer) >= 3 else None

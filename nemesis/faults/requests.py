@@ -1,0 +1,130 @@
+"""Faults that act on one client's proxy: on a single request or reply, or on all its connections."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import replace
+
+from cluster.wire.proxy import HeldMessage, Trap, WireProxy
+from nemesis.faults.clients import ClientFaults, Freezer, client_number
+from nemesis.injector import Fault, Skipped
+from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, HOLD_REPLY
+from nemesis.schedule import Planned
+from nemesis.signals import Signals
+
+#: A fault without a `step` waits this long for its message, or for its own duration if that is longer.
+MESSAGE_BUDGET_S = 5.0
+#: A closed socket with unread data raises no event, so it has to be polled.
+POLL_S = 0.05
+
+
+class _ProxyFaults(ClientFaults):
+    patient = True
+
+    def __init__(self, clients: Freezer, proxies: Mapping[str, WireProxy]) -> None:
+        super().__init__(clients)
+        self._proxies = proxies
+
+    async def prepare(self, planned: Planned) -> Fault:
+        fault = await super().prepare(planned)
+        if planned.spec.target == "holder":  # choosing a holder freezes it
+            self._clients.thaw([client_number(name) for name in fault.targets])
+        return fault
+
+
+class MessageFaults(_ProxyFaults):
+    """Drops or holds one message. `prepare` waits for it, so the fault starts in the history when it is caught."""
+
+    def __init__(self, kind: str, clients: Freezer, proxies: Mapping[str, WireProxy], signals: Signals) -> None:
+        super().__init__(clients, proxies)
+        self.kind = kind
+        self._reply = kind in (DROP_REPLY, HOLD_REPLY)
+        self._signals = signals
+        self._held: dict[str, HeldMessage] = {}
+
+    async def prepare(self, planned: Planned) -> Fault:
+        fault = await super().prepare(planned)
+        held = self._held[fault.id] = await self._catch(planned, fault.targets)
+        targets = (held.request.client,)
+        detail = {"request": held.request.label, "node": held.request.node}
+        return replace(fault, targets=targets, detail=detail, explicit=replace(fault.explicit, target=targets))
+
+    async def _catch(self, planned: Planned, clients: tuple[str, ...]) -> HeldMessage:
+        spec = planned.spec
+        label, nth = str(spec.given().get("request", "")), int(spec.number("nth"))
+        trap = Trap(label, nth, reply=self._reply)
+        for client in clients:
+            self._proxies[client].traps.append(trap)
+        budget_s = max(MESSAGE_BUDGET_S, spec.for_ns / 1e9)
+        over = asyncio.create_task(asyncio.sleep(budget_s) if spec.step is None else self._signals.wait([spec.step]))
+        try:
+            await asyncio.wait((trap.caught, over), return_when=asyncio.FIRST_COMPLETED)
+        except asyncio.CancelledError:
+            if trap.caught.done():
+                trap.caught.result().deliver()
+            raise
+        finally:
+            over.cancel()
+            for client in clients:
+                self._proxies[client].traps.remove(trap)
+        if trap.caught.done():
+            return trap.caught.result()
+        request = f"{label} request number {nth}".strip()
+        missing = f"sent no {request}" if trap.request is None else f"got no reply to {request}"
+        when = f"within {budget_s:g} s" if spec.step is None else f"during step {spec.step}"
+        raise Skipped(f"{', '.join(clients)} {missing} {when}")
+
+    async def apply(self, fault: Fault) -> str:
+        held = self._held[fault.id]
+        message = f"{'the reply to ' * self._reply}{held.request.label} from {held.request.client}"
+        if self.kind in DROPS:
+            held.drop()
+            return f"{message} was dropped and the connection reset"
+        return f"{message} is held in the proxy"
+
+    async def client_timeout(self, fault: Fault) -> None:
+        step = fault.explicit.step
+        while not (self._held[fault.id].abandoned or (step is not None and self._signals.given(step))):
+            await asyncio.sleep(POLL_S)
+
+    async def undo(self, fault: Fault) -> None:
+        if (held := self._held.pop(fault.id, None)) is not None:
+            held.deliver()
+
+    async def confirm(self, fault: Fault) -> str:
+        return f"the proxy forwards the messages of {fault.targets[0]}"
+
+
+class ClientDisconnects(_ProxyFaults):
+    """Cuts single clients off from every node."""
+
+    kind = CLIENT_DISCONNECT
+
+    def __init__(self, clients: Freezer, proxies: Mapping[str, WireProxy]) -> None:
+        super().__init__(clients, proxies)
+        self._active: dict[str, Fault] = {}
+
+    async def prepare(self, planned: Planned) -> Fault:
+        fault = await super().prepare(planned)
+        if not any(self._proxies[client].used for client in fault.targets):
+            raise Skipped(f"{', '.join(fault.targets)} never connected to the given server address")
+        return replace(fault, detail={"mode": planned.spec.given()["mode"]})
+
+    async def apply(self, fault: Fault) -> str:
+        self._active[fault.id] = fault
+        self._update(fault.targets)
+        action = "resets" if fault.detail["mode"] == "reset" else "forwards nothing on"
+        return f"the proxy {action} the connections of {', '.join(fault.targets)}"
+
+    async def undo(self, fault: Fault) -> None:
+        self._active.pop(fault.id, None)
+        self._update(fault.targets)
+
+    def _update(self, clients: tuple[str, ...]) -> None:
+        for client in clients:
+            modes = {fault.detail["mode"] for fault in self._active.values() if client in fault.targets}
+            self._proxies[client].disconnect(silent="silent" in modes, reset="reset" in modes)
+
+    async def confirm(self, fault: Fault) -> str:
+        return f"the proxy forwards the connections of {', '.join(fault.targets)}"

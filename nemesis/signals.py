@@ -1,0 +1,38 @@
+"""Named events by which steps and faults follow one another instead of the clock.
+
+A step with the id X signals `X.started` and, when it has finished, `X`. A fault with the id F signals `F` when it has
+taken effect and `F.healed` when it is over. A skipped step or fault gives both signals, so nothing waits forever.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+
+STARTED, HEALED = ".started", ".healed"
+#: In `until` of a held message: the client has closed the connection, or its step has finished.
+TIMEOUT = "timeout"
+
+
+class Signals:
+    def __init__(self, forward: Callable[[str], object] = lambda _: None) -> None:
+        """`forward` passes the signals of faults on to the workload."""
+        self._events: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
+        self._forward = forward
+
+    def from_step(self, name: str) -> None:
+        self._events[name].set()
+
+    def from_fault(self, name: str) -> None:
+        if not self.given(name):
+            self._events[name].set()
+            self._forward(name)
+
+    def given(self, name: str) -> bool:
+        return self._events[name].is_set()
+
+    async def wait(self, names: Iterable[str]) -> None:
+        """Wait for all of them."""
+        for name in names:
+            await self._events[name].wait()
