@@ -36,6 +36,10 @@ class RunFolder(msgspec.Struct, frozen=True):
         return self.path / "scenario.yaml"
 
     @property
+    def wire(self) -> Path:
+        return self.path / "wire.jsonl"
+
+    @property
     def ledger(self) -> Path:
         return self.path / "ledger.jsonl"
 

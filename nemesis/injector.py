@@ -64,3 +64,11 @@ class NeedsLookahead(Protocol):
 
     async def foresee(self, planned: Planned) -> None:
         """Leaves the cluster as it is. What could not be looked at is a reason for `prepare` to skip the fault."""
+
+
+@runtime_checkable
+class SupportsClientTimeout(Protocol):
+    """An injector whose fault can last `until: timeout`."""
+
+    async def client_timeout(self, fault: Fault) -> None:
+        """Return when the client has stopped waiting for the affected message."""

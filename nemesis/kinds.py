@@ -28,6 +28,8 @@ class Form(StrEnum):
     CLOCK = "a clock"  # "lease" or "wall"
     CHOICE = "a choice"  # one of the parameter's `choices`
     PATTERN = "a file's name, or a pattern such as *.log"  # the same
+    LABEL = "the label of a request, such as SET"  # the same
+    ORDINAL = "a position, from 1"  # int
     KINDS = "a list of faults"  # their names
 
 
@@ -89,6 +91,11 @@ LOSE_REPLY = "lose-reply"
 CLIENT_PAUSE = "client-pause"
 CLIENT_KILL = "client-kill"
 CLIENT_CLOCK = "client-clock"
+CLIENT_DISCONNECT = "client-disconnect"
+DROP_REQUEST = "drop-request"
+DROP_REPLY = "drop-reply"
+HOLD_REQUEST = "hold-request"
+HOLD_REPLY = "hold-reply"
 CLOCK = "clock"
 DISK_STALL = "disk-stall"
 DISK_SLOW = "disk-slow"
@@ -103,6 +110,12 @@ TRANSFER = "transfer"
 MEMBERSHIP = "membership"
 STARVE = "starve"
 RANDOM = "random"
+
+DROPS = (DROP_REQUEST, DROP_REPLY)
+HOLDS = (HOLD_REQUEST, HOLD_REPLY)
+MESSAGE_FAULTS = (*DROPS, *HOLDS)
+#: These need a proxy per client.
+WIRE_FAULTS = (*MESSAGE_FAULTS, CLIENT_DISCONNECT)
 
 #: Longer delays than this are partitions to every protocol with time-outs of seconds.
 _DELAY = (1, 60_000)
@@ -151,6 +164,19 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
         CLIENT_KILL: Kind(Capability.HAVE_CLIENT_PROCESSES, Aim.CLIENTS),
         CLIENT_CLOCK: Kind(
             Capability.HAVE_CLIENT_PROCESSES, Aim.CLIENTS, {"jump": Parameter(Form.STEP, required=True)}
+        ),
+        CLIENT_DISCONNECT: Kind(
+            Capability.LOSE_REPLIES,
+            Aim.CLIENTS,
+            {"mode": Parameter(Form.CHOICE, "silent", choices=("silent", "reset"))},
+        ),
+        **dict.fromkeys(
+            MESSAGE_FAULTS,
+            Kind(
+                Capability.LOSE_REPLIES,
+                Aim.CLIENTS,
+                {"request": Parameter(Form.LABEL), "nth": Parameter(Form.ORDINAL, 1)},
+            ),
         ),
         CLOCK: Kind(
             Capability.TURN_LEASE_CLOCKS,  # or the other one: see `needs`

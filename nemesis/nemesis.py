@@ -26,9 +26,11 @@ from cluster.errors import PlaceError
 from cluster.places.base import Place
 from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.faults.injectors import built_in
-from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsLateEvidence
+from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsClientTimeout, SupportsLateEvidence
+from nemesis.kinds import DROPS, MESSAGE_FAULTS
 from nemesis.ledger import Entry, Ledger
 from nemesis.schedule import Planned
+from nemesis.signals import HEALED, TIMEOUT, Signals
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Moment
 from nemesis.triggers import moment
 
@@ -89,7 +91,9 @@ class Nemesis:
         time_limit_ns: int,
         injectors: Iterable[FaultInjector] = (),
         clock_bound: ClockBound = EXACT,
+        signals: Signals | None = None,
     ) -> None:
+        self._signals = signals or Signals()
         self._injectors = {injector.kind: injector for injector in [*built_in(place, clock_bound), *injectors]}
         self._place = place
         self._plan = tuple(plan)
@@ -111,8 +115,15 @@ class Nemesis:
         return tuple(self._active.values())
 
     def resolved(self) -> tuple[FaultSpec, ...]:
-        """What was really done, as specs with explicit targets or cuts and the real times, for doing it again."""
-        return tuple(self._resolve(done) for done in sorted(self._done.values(), key=lambda done: done.start_ns))
+        """What was really done, as specs with explicit targets or cuts and the real times, for doing it again.
+        Faults that wait for a signal or a message stay as planned: a recorded time would miss it."""
+        kept = {
+            one.id: replace(one.spec, at_ns=one.start_ns, every_ns=None) if one.spec.every_ns else one.spec
+            for one in self._plan
+            if one.spec.uses_signals or (one.spec.fault in MESSAGE_FAULTS and one.id in self._done)
+        }
+        timed = sorted((done for id, done in self._done.items() if id not in kept), key=lambda done: done.start_ns)
+        return (*map(self._resolve, timed), *kept.values())
 
     async def run(self) -> None:
         """Run the whole plan; ends when the last fault is healed. Raises PlaceError when something can't be healed."""
@@ -134,18 +145,62 @@ class Nemesis:
     # ---- one fault after the other
 
     async def _perform(self, planned: Planned) -> None:
+        if not planned.spec.waits_for or await self._signalled(planned):
+            await self._inject_and_heal(planned)
+        self._signal(planned)
+        self._signal(planned, HEALED)
+
+    def _signal(self, planned: Planned, suffix: str = "") -> None:
+        if planned.spec.id is not None:
+            self._signals.from_fault(planned.spec.id + suffix)
+
+    async def _signalled(self, planned: Planned) -> bool:
+        """Wait for the signals that start a fault; return whether they came within the time limit."""
+        try:
+            async with asyncio.timeout(self._left_ns() / 1e9):
+                await self._signals.wait(planned.spec.waits_for)
+                # Without a delay nothing may yield from here to `prepare`, or a step's first request could slip by.
+                if planned.start_ns:
+                    await asyncio.sleep(planned.start_ns / 1e9)
+        except TimeoutError:
+            reason = f"the time limit came while it waited for {', '.join(planned.spec.waits_for)}"
+            self._tell(planned.id, planned.spec.fault, "skipped", reason=reason)
+            return False
+        return True
+
+    async def _last(self, spec: FaultSpec, fault: Fault) -> None:
+        """Wait for the end of a fault whose duration counts from when it took effect."""
+        if spec.fault in DROPS:
+            return
+        injector = self._injectors[spec.fault]
+        ends = [asyncio.sleep(min(spec.for_ns, self._left_ns()) / 1e9)]
+        ends += [self._signals.wait([name]) for name in spec.until]
+        if TIMEOUT in spec.until and isinstance(injector, SupportsClientTimeout):
+            ends.append(injector.client_timeout(fault))
+        tasks = [asyncio.create_task(end) for end in ends]
+        try:
+            await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for task in tasks:
+                task.cancel()
+
+    async def _inject_and_heal(self, planned: Planned) -> None:
         injector = self._injectors[planned.spec.fault]
         if isinstance(injector, NeedsLookahead):
             await self._sleep_until(planned.start_ns - injector.notice_ns(planned))
             async with self._step:
                 await self._change(injector.foresee(planned))
-        await self._sleep_until(planned.start_ns)
+        if not planned.spec.waits_for:
+            await self._sleep_until(planned.start_ns)
         if planned.spec.when is not None and not await self._moment(planned, planned.spec.when):
             return
         late_ns = self._clock() - self._started_ns - planned.start_ns if planned.spec.when is not None else 0
         async with self._turn(injector):
             fault = await self._inject(planned)
-        if fault is not None:
+        self._signal(planned)
+        if fault is not None and (planned.spec.uses_signals or fault.kind in MESSAGE_FAULTS):
+            await self._last(planned.spec, fault)
+        elif fault is not None:
             # What waited for its moment still lasts as long as it was to last.
             await self._sleep_until(planned.end_ns + late_ns)
         elif planned.id in self._active:

@@ -7,6 +7,7 @@ group that the shape is about, a `target` alone, whose links are meant, or the v
 
 from __future__ import annotations
 
+import dataclasses
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -32,6 +33,7 @@ from nemesis.kinds import (
     Parameter,
     Value,
 )
+from nemesis.signals import STARTED
 
 __all__ = ["FAULTS", "KILL", "PARTITION", "PAUSE", "FaultSpec", "Moment", "Problem", "first_start_ns", "validate"]
 
@@ -105,6 +107,23 @@ class FaultSpec:
     cuts: tuple[tuple[str, str], ...] | None = None
     options: tuple[tuple[str, Value], ...] = ()
     when: Moment | None = None
+    # The fields below are not in the repr, which seeds the draws of `random`.
+    #: The name by which steps and other faults wait for this one; see `nemesis.signals`.
+    id: str | None = dataclasses.field(default=None, repr=False)
+    #: Start when all these signals have been given; `at_ns` then counts from the last of them.
+    after: tuple[str, ...] = dataclasses.field(default=(), repr=False)
+    #: End at the first of these signals, or after `for_ns` at the latest.
+    until: tuple[str, ...] = dataclasses.field(default=(), repr=False)
+    #: The id of the step whose request or reply is meant.
+    step: str | None = dataclasses.field(default=None, repr=False)
+
+    @property
+    def waits_for(self) -> tuple[str, ...]:
+        return self.after if self.step is None else (*self.after, self.step + STARTED)
+
+    @property
+    def uses_signals(self) -> bool:
+        return bool(self.id or self.waits_for or self.until)
 
     def given(self) -> dict[str, Value]:
         """The options, and the defaults of those that are not given and have one."""
@@ -174,6 +193,7 @@ def validate(
         problems += _AIMED[kind.aims](spec, nodes, clients)
     problems += _option_problems(spec, kind, capabilities, lacking)
     problems += _moment_problems(spec)
+    problems += _signal_problems(spec)
     port = spec.given().get("port")
     if port is not None and ports is not None and needs in capabilities and port not in ports:
         problems.append(Problem("port", repr(port), f"one of {_listing(ports)}"))
@@ -366,6 +386,15 @@ def _moment_problems(spec: FaultSpec) -> list[Problem]:
     return [] if wrong is None else [Problem("when", *wrong)]
 
 
+def _signal_problems(spec: FaultSpec) -> Iterator[Problem]:
+    if spec.step is not None and spec.fault not in kinds.MESSAGE_FAULTS:
+        yield Problem("step", f"it for the fault {spec.fault}", f"`after`, or one of {_listing(kinds.MESSAGE_FAULTS)}")
+    if spec.until and spec.fault in kinds.DROPS:
+        yield Problem("until", f"it for the fault {spec.fault}", "no `until`: a drop is over at once")
+    if spec.uses_signals and (spec.every_ns is not None or spec.fault == RANDOM):
+        yield Problem("fault", "id, after, until or step on a repeated or random fault", "a fault that happens once")
+
+
 def _list_problems(target: Sequence[str], nodes: Sequence[str]) -> list[Problem]:
     strangers = [node for node in target if node not in nodes]
     if strangers:
@@ -396,7 +425,7 @@ def _time_problems(spec: FaultSpec, time_limit_ns: int) -> list[Problem]:
     if spec.for_ns < FOR_NS_MIN:
         remedy = f"at least {_seconds(FOR_NS_MIN)}, so that it can be seen to have taken effect"
         problems.append(Problem("for", _seconds(spec.for_ns), remedy))
-    if spec.at_ns is None and spec.every_ns is None:
+    if spec.at_ns is None and spec.every_ns is None and not spec.waits_for:
         problems.append(Problem("at", "neither at nor every", "at: a time of the run, every: a period, or both"))
         return problems
     if spec.at_ns is not None and spec.at_ns < 0:

@@ -31,7 +31,7 @@ RANDOM_THROUGHOUT = FaultSpec(RANDOM, every_ns=5_000 * MS, for_ns=3_000 * MS)
 #: Never drawn unless they are named.
 ONLY_WHEN_NAMED = frozenset(
     {kinds.CLOCK, kinds.DISK_RESTORE, kinds.DISK_WIPE, kinds.LOSE_REPLY, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK, RANDOM}
-)
+).union(kinds.WIRE_FAULTS)
 
 #: A shape or a target can be too much for a small cluster; so many draws find one that isn't.
 ATTEMPTS_MAX = 50

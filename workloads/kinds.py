@@ -23,7 +23,7 @@ from workloads.resource import Resource
 from workloads.retries import Retries
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
-from workloads.steps import scripted
+from workloads.steps import Notify, scripted
 from workloads.threads import each_thread, groups
 from workloads.waiters import WAITER_LEASES_MAX, Waiters
 from workloads.worker import Worker
@@ -103,7 +103,9 @@ def longest_lease_ms(spec: WorkloadSpec) -> int:
 GRACE_NS = 1_000_000_000
 
 
-def build(spec: WorkloadSpec, seed: int, time_limit_ns: int, *, gives_back: bool = False) -> Workload:
+def build(
+    spec: WorkloadSpec, seed: int, time_limit_ns: int, *, gives_back: bool = False, notify: Notify | None = None
+) -> Workload:
     """The workload that `spec` describes; every random choice in it comes from `seed`. `spec.clients` threads. Unless
     it `gives_back` what clients hold when the time is over, the final operations have to outlast their leases."""
     kind = _KINDS[spec.kind]
@@ -119,7 +121,7 @@ def build(spec: WorkloadSpec, seed: int, time_limit_ns: int, *, gives_back: bool
         return stagger(own.split("pace"), spec.rate / spec.clients, paced)
 
     if spec.steps is not None:
-        main = scripted(spec.steps)
+        main = scripted(spec.steps, notify)
     elif kind.hedges and spec.clients > 1:
         main = groups([_pair(threads[first : first + 2], one, root) for first in range(0, spec.clients, 2)])
     else:

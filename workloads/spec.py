@@ -23,6 +23,12 @@ class Step:
     grant: str | None = None
     when: Moment | None = None
     lose: str | None = None
+    #: The name by which other steps and faults wait for this one.
+    id: str | None = None
+    #: Signals of other steps and faults to wait for; `at_ns` then counts from the last of them.
+    after: tuple[str, ...] = ()
+    #: For so long, repeat an acquire until it is granted, or another call until its outcome is known.
+    retry_ns: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,10 +69,14 @@ class WorkloadSpec:
     shared: int = 1
     #: What clients do, instead of what the kind draws.
     steps: tuple[Step, ...] | None = None
+    #: Starts the name of every key, so that runs can share a server.
+    prefix: str = ""
+    #: Whether each client's requests are recorded by a proxy; None: decided by the scenario's faults.
+    wire: bool | None = None
 
     def key_name(self, number: int) -> str:
         """The name of a key, numbered from 1 to `keys`; those above are `left`."""
-        return alike(number) if self.names == ALIKE else f"k{number}"
+        return self.prefix + (alike(number) if self.names == ALIKE else f"k{number}")
 
     def key_names(self) -> tuple[str, ...]:
         """Of all keys; those that are left come last."""

@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Mapping
 from functools import partial
 
-from cluster.places.base import PlaceError
+from cluster.errors import PlaceError
 from cluster.places.proxies.streams import Connection, Gate, ProxyListener
 from cluster.systems.base import Address
 from cluster.wire.detection import AutoDecoder

@@ -13,11 +13,11 @@ from cluster.trigger import Moment
 from fencepost.scenario import values
 from fencepost.scenario.values import COUNT_MAX
 from fencepost.scenario.yaml_file import Fields, InvalidValueError, Item, choice, folded, one_of
-from nemesis.kinds import KINDS, RANDOM, Aim, Form, Value, parameters
-from nemesis.spec import CLIENT, CLIENT_TARGETS, ROLES, SHAPES, TARGETS, FaultSpec
+from nemesis.kinds import DROPS, KINDS, RANDOM, Aim, Form, Value, parameters
+from nemesis.spec import CLIENT, CLIENT_TARGETS, FOR_NS_MIN, ROLES, SHAPES, TARGETS, FaultSpec
 from nemesis.swarm import RANDOM_THROUGHOUT
 
-FAULT_FIELDS = ("fault", "target", "shape", "cuts", "at", "every", "for", "when")
+FAULT_FIELDS = ("fault", "target", "shape", "cuts", "at", "every", "for", "when", "id", "after", "until", "step")
 MOMENT_FIELDS = ("log", "counter", "grows", "after")
 #: What a kind of fault may be told beside these.
 FAULT_OPTIONS = tuple(sorted({name for kind in KINDS.values() for name in kind.parameters}))
@@ -43,11 +43,21 @@ def _fault(item: Item) -> FaultSpec:
         shape=fields.get("shape", one_of(tuple(SHAPES)), None),
         at_ns=fields.get("at", values.time_ns, None),
         every_ns=fields.get("every", values.duration_ns, None),
-        for_ns=fields.need("for", values.duration_ns, 0, f"how long the fault lasts: {quantities.A_DURATION}"),
+        for_ns=fields.get("for", values.duration_ns, FOR_NS_MIN)
+        if kind in DROPS
+        else fields.need("for", values.duration_ns, 0, f"how long the fault lasts: {quantities.A_DURATION}"),
         cuts=fields.get("cuts", lambda cuts: cuts.each("links, such as [n1, n2]", _cut), None),
         options=tuple(_options(fields, kind)),
         when=fields.get("when", read_moment, None),
+        id=fields.get("id", values.text("a name for the fault"), None),
+        after=fields.get("after", read_signals, ()),
+        until=fields.get("until", read_signals, ()),
+        step=fields.get("step", values.text("the id of a step"), None),
     )
+
+
+def read_signals(item: Item) -> tuple[str, ...]:
+    return item.each("ids of steps or faults", values.text("the id of a step or fault"))
 
 
 def _hits_clients(kind: str) -> bool:
@@ -127,6 +137,8 @@ _FORMS: Mapping[Form, Callable[[Item], Value]] = MappingProxyType(
         Form.CLOCK: values.known(tuple(Clock), "lease or wall"),
         Form.CHOICE: values.text("a word"),
         Form.PATTERN: values.text("a file's name, or a pattern such as *.log"),
+        Form.LABEL: values.text(Form.LABEL),
+        Form.ORDINAL: lambda item: item.integer(1, COUNT_MAX),
         Form.KINDS: lambda item: item.each("faults", one_of(tuple(KINDS))),
     }
 )

@@ -22,9 +22,10 @@ from cluster.registry import UnknownNameError
 from cluster.systems import versions
 from cluster.systems.base import System, TakesSnapshots, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from fencepost.scenario import adapters, fault_plan
+from fencepost.scenario import adapters, fault_plan, ordering
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.yaml_file import choice
+from nemesis.kinds import WIRE_FAULTS
 from nemesis.spec import FaultSpec, first_start_ns, validate
 from nemesis.swarm import RANDOM_THROUGHOUT
 from workloads import kinds
@@ -50,6 +51,8 @@ def complaints(scenario: Scenario) -> Iterator[Complaint]:
     yield from _sharing(scenario)
     yield from _workload(scenario)
     yield from _faults(scenario)
+    for problem in ordering.problems(scenario):
+        yield Complaint(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
     yield from _coverage(scenario)
     yield from _expectation(scenario)
 
@@ -187,6 +190,10 @@ def _workload(scenario: Scenario) -> Iterator[Complaint]:
     if spec.shared > 1 and scenario.library is not None:
         remedy = "it without a library: clients of one have processes of their own"
         yield Complaint("workload.shared", f"it for clients of {scenario.library}", remedy, ("library",))
+    if spec.shared > 1 and (spec.wire or any(fault.fault in WIRE_FAULTS for fault in scenario.nemesis)):
+        yield Complaint("workload.shared", "shared connections with a proxy per client", "one connection per client")
+    if spec.wire and scenario.place == "sim":
+        yield Complaint("workload.wire", "it in a simulation", "a place with real connections", ("place",))
     if "resource" in scenario.checks and not kinds.uses_resource(spec.kind):
         writers = " or ".join(kind for kind in kinds.names() if kinds.uses_resource(kind))
         found = f"resource, to which clients of the kind {spec.kind} don't write"

@@ -47,7 +47,7 @@ def schema() -> dict[str, Any]:
         "mutant": _one_of(mutants.names()),
         "time_limit": duration,
         "workload": _object(workload, ("kind", "clients", "keys", "rate", "lease", "hold")),
-        "nemesis": {"anyOf": [{"const": "random"}, {"type": "array", "items": _object(fault, ("fault", "for"))}]},
+        "nemesis": {"anyOf": [{"const": "random"}, {"type": "array", "items": _object(fault, ("fault",))}]},
         "checks": {"type": "array", "items": _one_of(CLAIMS)},
         "coverage": _object({key: {"type": "integer"} for key in COVERAGE_KEYS}, ()),
     }

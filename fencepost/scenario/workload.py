@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from cluster import quantities
 from fencepost.scenario import values
-from fencepost.scenario.nemesis import read_moment
+from fencepost.scenario.nemesis import read_moment, read_signals
 from fencepost.scenario.values import COUNT_MAX, SEED_MAX
 from fencepost.scenario.yaml_file import Fields, Item, one_of
 from workloads import kinds
@@ -30,12 +30,14 @@ WORKLOAD_FIELDS = (
     "left",
     "shared",
     "steps",
+    "prefix",
+    "wire",
 )
 #: What may be said to an operation (milliseconds).
 VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "guarded", "shared")
 #: Those that are true or false.
 SWITCHES = ("guarded", "shared")
-STEP_FIELDS = ("at", "client", "do", "key", "value", "grant", "when", "lose")
+STEP_FIELDS = ("at", "client", "do", "key", "value", "grant", "when", "lose", "id", "after", "retry")
 RESOURCE_FIELDS = ("write_delay",)
 CLIENTS_MAX = 10_000
 LEFT_MAX = 1_000_000
@@ -71,13 +73,15 @@ def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
         left=fields.get("left", lambda item: item.integer(0, LEFT_MAX), 0),
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
         steps=fields.get("steps", lambda item: item.each("steps of clients", _step), None),
+        prefix=fields.get("prefix", values.text("the start of every key's name"), ""),
+        wire=fields.get("wire", Item.boolean, None),
     )
 
 
 def _step(item: Item) -> Step:
     fields = item.fields(STEP_FIELDS)
     return Step(
-        at_ns=fields.need("at", values.time_ns, 0, quantities.A_DURATION),
+        at_ns=fields.get("at", values.time_ns, 0),
         client=fields.need(
             "client", lambda number: number.integer(0, CLIENTS_MAX), 0, "the number of a client, from 0"
         ),
@@ -87,6 +91,9 @@ def _step(item: Item) -> Step:
         grant=fields.get("grant", values.text("a name for the grant"), None),
         when=fields.get("when", read_moment, None),
         lose=fields.get("lose", one_of(("request", "reply")), None),
+        id=fields.get("id", values.text("a name for the step"), None),
+        after=fields.get("after", read_signals, ()),
+        retry_ns=fields.get("retry", values.duration_ns, 0),
     )
 
 

@@ -129,13 +129,20 @@ def _workload(spec: WorkloadSpec) -> dict[str, Any]:
         plain["left"] = spec.left
     if spec.shared > 1:
         plain["shared"] = spec.shared
+    if spec.prefix:
+        plain["prefix"] = spec.prefix
+    if spec.wire is not None:
+        plain["wire"] = spec.wire
     if spec.steps is not None:
         plain["steps"] = [_step(step) for step in spec.steps]
     return plain
 
 
 def _step(step: Step) -> dict[str, Any]:
-    plain = {"at": format_duration(step.at_ns), "client": step.client, "do": step.do, "key": step.key}
+    plain = _given(id=step.id, after=list(step.after))
+    if step.at_ns or not plain:
+        plain["at"] = format_duration(step.at_ns)
+    plain |= {"client": step.client, "do": step.do, "key": step.key}
     if step.value:
         plain["value"] = dict(step.value)
     if step.grant is not None:
@@ -144,7 +151,13 @@ def _step(step: Step) -> dict[str, Any]:
         plain["when"] = _moment(step.when)
     if step.lose is not None:
         plain["lose"] = step.lose
+    if step.retry_ns:
+        plain["retry"] = format_duration(step.retry_ns)
     return plain
+
+
+def _given(**fields: Any) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if value}
 
 
 def _moment(moment: Moment) -> dict[str, Any]:
@@ -171,7 +184,7 @@ def _fault(spec: FaultSpec) -> dict[str, Any]:
     plain |= {name: _option(forms[name], value) for name, value in spec.options}
     if spec.when is not None:
         plain["when"] = _moment(spec.when)
-    return plain
+    return plain | _given(id=spec.id, step=spec.step, after=list(spec.after), until=list(spec.until))
 
 
 def _option(form: Form, value: Any) -> Any:

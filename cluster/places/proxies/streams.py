@@ -37,6 +37,7 @@ import termios
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from typing import Protocol
 
 from cluster.places.base import LOOPBACK, Shaping
 from cluster.places.proxies.shaping import PLAIN, Flow, Tally
@@ -58,6 +59,13 @@ _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 _now = time.monotonic
 
 
+class Observer(Protocol):
+    """Sees every chunk of one connection before it is forwarded."""
+
+    def __call__(self, chunk: bytes, *, from_client: bool) -> int:
+        """Return how many bytes of the chunk come before a message that this call has put on hold."""
+
+
 @dataclass(slots=True, eq=False)
 class Gate:
     """One direction between two nodes: whether and how bytes pass, and who is to be told when that changes.
@@ -71,7 +79,7 @@ class Gate:
     shaping: Shaping = PLAIN
     tally: Tally = field(default_factory=Tally)
     readers: set[_End] = field(default_factory=set)
-    waiting: dict[_Connection, None] = field(default_factory=dict)
+    waiting: dict[Connection, None] = field(default_factory=dict)
 
     def held_bytes(self) -> int:
         """How many bytes have come to this gate and wait for it to open (bytes still in the sender don't count)."""
@@ -100,7 +108,7 @@ class Gate:
 class _End(asyncio.Protocol):
     """One of the two sockets of a connection. What is read here goes through `gate` to the other end."""
 
-    def __init__(self, connection: _Connection, gate: Gate) -> None:
+    def __init__(self, connection: Connection, gate: Gate) -> None:
         self._connection = connection
         self._gate = gate
         self.other: _End | None = None
@@ -111,6 +119,7 @@ class _End(asyncio.Protocol):
         self._flow = Flow(gate.draws, gate.tally, framed=gate.framed)
         self._timer: asyncio.TimerHandle | None = None
         self._stalled = False
+        self._holds = 0
         self.gone = False  # this socket is; the other end is told when the gate lets it
         self._abrupt = False
 
@@ -138,12 +147,27 @@ class _End(asyncio.Protocol):
             gate.tally.lost += 1
             self._connection.close()
             return
+        if (observer := self._connection.observer) is not None:
+            passing = observer(data, from_client=self is self._connection.front)
+            if self._holds:
+                self.other.write(data[:passing])
+                self._flow.push(_now(), data[passing:], gate.shaping)
+                return
         if gate.shaping is PLAIN and self._flow.empty and not gate.framed:
             gate.tally.forwarded_bytes += len(data)
             self.other.write(data)
         else:
             self._flow.push(_now(), data, gate.shaping)
             self._pump()
+
+    def hold(self) -> None:
+        """Forward nothing from this socket until `resume`."""
+        self._holds += 1
+        self.steer()
+
+    def resume(self) -> None:
+        self._holds -= 1
+        self.gate_changed()
 
     def _pump(self) -> None:
         """Pass on what is due, see that the rest follows, and what comes behind it."""
@@ -227,7 +251,7 @@ class _End(asyncio.Protocol):
     @property
     def halted(self) -> bool:
         """Nothing goes on through the gate, whatever waits."""
-        return self._gate.cut or self._stalled or self._flow.stuck
+        return self._gate.cut or self._stalled or self._holds > 0 or self._flow.stuck
 
     def queued_bytes(self) -> int:
         return self._flow.waiting_bytes
@@ -273,22 +297,25 @@ class _End(asyncio.Protocol):
         return bool(poll.poll(0))
 
 
-class _Connection:
+class Connection:
     """A connection of one node to another: the end that the node opened (front), and the one that the proxy dialled."""
 
     def __init__(self, entrance: ProxyListener) -> None:
         self._entrance = entrance
         self.front = _End(self, entrance.there)
-        self._back = _End(self, entrance.back)
+        self.back = _End(self, entrance.back)
         self._dialling: asyncio.Task[None] | None = None
         self.closed = False
+        self.observer = None if entrance.observe is None else entrance.observe(self)
 
     def end_made(self, end: _End) -> None:
         if end is not self.front:
             return
         self._entrance.connections.add(self)
         gate = self._entrance.there
-        if gate.cut:
+        if self._entrance.refusing:
+            self.close()
+        elif gate.cut:
             self._wait(gate)
         else:
             self.dial()
@@ -312,19 +339,19 @@ class _Connection:
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
                 sock = await self._entrance.dial()
-                await asyncio.get_running_loop().create_connection(lambda: self._back, sock=sock)
+                await asyncio.get_running_loop().create_connection(lambda: self.back, sock=sock)
         except OSError:  # a time-out among them
             self.close()
             return
         if self.front.gone:
             self.close()
             return
-        self._back.join(self.front)
-        self.front.join(self._back)
+        self.back.join(self.front)
+        self.front.join(self.back)
 
     def end_lost(self, end: _End, abrupt: bool) -> None:
         """One socket is gone, and the other end may know."""
-        other = self._back if end is self.front else self.front
+        other = self.back if end is self.front else self.front
         if end is self.front and self._dialling is not None and not self._dialling.done():
             self._dialling.cancel()
         other.close(abrupt)
@@ -336,7 +363,7 @@ class _Connection:
         if self._dialling is not None and self._dialling is not asyncio.current_task():
             self._dialling.cancel()
         self.front.close(abrupt=True)
-        self._back.close(abrupt=True)
+        self.back.close(abrupt=True)
         self._forget()
 
     def _forget(self) -> None:
@@ -349,13 +376,20 @@ class ProxyListener:
     thread's network."""
 
     def __init__(
-        self, target: Address, there: Gate, back: Gate, make: Callable[[], Awaitable[socket.socket]] | None = None
+        self,
+        target: Address,
+        there: Gate,
+        back: Gate,
+        make: Callable[[], Awaitable[socket.socket]] | None = None,
+        observe: Callable[[Connection], Observer] | None = None,
     ) -> None:
         self.target = target
         self._make = make
+        self.observe = observe
+        self.refusing = False
         self.there = there
         self.back = back
-        self.connections: set[_Connection] = set()
+        self.connections: set[Connection] = set()
         self._server: asyncio.Server | None = None
 
     async def open(self, listener: socket.socket | None = None) -> Address:
@@ -365,7 +399,7 @@ class ProxyListener:
             listener.bind((LOOPBACK, 0))
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)  # accepted sockets inherit it
         loop = asyncio.get_running_loop()
-        self._server = await loop.create_server(lambda: _Connection(self).front, sock=listener)
+        self._server = await loop.create_server(lambda: Connection(self).front, sock=listener)
         return Address(*listener.getsockname()[:2])
 
     async def dial(self) -> socket.socket:
@@ -378,6 +412,12 @@ class ProxyListener:
             sock.close()
             raise
         return sock
+
+    def refuse(self, refusing: bool) -> None:
+        """While refusing, existing and new connections are reset."""
+        self.refusing = refusing
+        for connection in tuple(self.connections) if refusing else ():
+            connection.close()
 
     async def _socket(self) -> socket.socket:
         return socket.socket(socket.AF_INET, socket.SOCK_STREAM) if self._make is None else await self._make()
