@@ -202,6 +202,8 @@ VALUES: dict[Form, st.SearchStrategy[Value]] = {
     Form.SHARE: st.floats(0, 1, exclude_min=True),
     Form.MEMORY: st.integers(2**20, 2**45),
     Form.PORT: st.just("main"),
+    Form.LABEL: st.sampled_from(["SET", "POST /v3/kv/txn"]),
+    Form.ORDINAL: st.integers(1, 9),
     Form.PATTERN: st.sampled_from(["*", "log", "snap/*"]),
     Form.CHOICE: st.sampled_from(["remove", "replace"]),
     Form.CLOCK: st.sampled_from(["lease", "wall"]),
