@@ -114,7 +114,8 @@ def source_files(folder: Path) -> Iterator[Path]:
             continue
         visited.add(real)
         folders[:] = sorted(filter(_is_source, folders))
-        yield from (path for name in sorted(filter(_is_source, files)) if (path := Path(parent, name)).is_file())
+        paths = (Path(parent, name) for name in sorted(filter(_is_source, files)))
+        yield from (path for path in paths if os.access(path, os.R_OK) and path.is_file())
 
 
 def _is_source(name: str) -> bool:

@@ -22,7 +22,9 @@ from cluster.errors import PlaceError
 
 #: Parts of `cluster` that run where the testbed runs. What they import, nodes need not have; the agent, which is among
 #: the places, uses the standard library alone.
-NOT_FOR_NODES = frozenset({"image", "libraries", "mounted", "places", "systems", "wire", "requirements.py", "venvs.py"})
+NOT_FOR_NODES = frozenset(
+    {"image", "libraries", "mounted", "places", "systems", "wire", "requirements.py", "subject.py", "venvs"}
+)
 
 #: How many digits of the digest name an image.
 DIGEST_DIGITS = 12

@@ -10,17 +10,17 @@ A function that makes a lock will do as well. Then the file itself has the attri
 from __future__ import annotations
 
 import ast
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from cluster.registry import UnknownNameError
-from cluster.requirements import INSTALLED, bare, project
+from cluster.requirements import INSTALLED, bare, located, project
+from cluster.venvs.interpreters import A_PYTHON, specifier
 
 NEEDED_CALLS = ("acquire", "release")
-_ATTRIBUTES = ("server", "packages", "promises", "unpromised")
+_ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python")
 #: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
 _OPTIONAL_CLAIMS = ("answers", "timely")
 
@@ -43,6 +43,8 @@ class Adapter:
     makes_locks: bool = False
     unpromised: tuple[str, ...] = ()
     may_have_more: bool = False
+    #: The Python versions that its clients need; None: any.
+    python: str | None = None
 
 
 def find(name: str, folders: Sequence[Path]) -> Adapter:
@@ -74,7 +76,7 @@ def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:
         return adapter.packages
     if version[0].isdigit():
         return f"{project(adapter.packages[0])}=={version}", *adapter.packages[1:]
-    wanted = {bare(package): package for package in version.replace(",", " ").split()}
+    wanted = {bare(package): located(package, adapter.file.parent) for package in version.replace(",", " ").split()}
     kept = [package for package in adapter.packages if bare(package) not in wanted]
     return *kept, *wanted.values()
 
@@ -115,6 +117,7 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
         makes_locks,
         _unpromised(said.get("unpromised", []), file),
         may_have_more=not whole,
+        python=_python(said.get("python"), file),
     )
 
 
@@ -184,11 +187,13 @@ def _packages(said: Any, file: Path) -> tuple[str, ...]:
         raise UnknownNameError(f"packages in {file} is {said!r}: a list such as ['redis==8.2.1'] is needed")
     if options := [package for package in said if package.strip().startswith("-")]:
         raise UnknownNameError(f"packages in {file} has {options[0]!r}: packages are needed, not options")
-    paths = (".", "/", "~")
-    return tuple(
-        os.path.abspath(file.parent / os.path.expanduser(package.strip())) if package.startswith(paths) else package
-        for package in map(str.strip, said)
-    )
+    return tuple(located(package.strip(), file.parent) for package in said)
+
+
+def _python(said: Any, file: Path) -> str | None:
+    if said is not None and (not isinstance(said, str) or specifier(said) is None):
+        raise UnknownNameError(f"python in {file} is {said!r}; expected a string with {A_PYTHON}")
+    return said
 
 
 def _promises(said: Any, file: Path) -> dict[str, Any]:

@@ -32,7 +32,7 @@ def _newest(one: SuiteEntry, known: dict[str, str], say: Callable[[str], object]
     pinned = next(package for package in packages if requirements.bare(package) == requirements.bare(name))
     if name not in known:
         try:
-            known[name] = venvs.newest(name, say)
+            known[name] = venvs.newest(name)
         except InstallError as problem:
             raise UserError(f"--newest: {problem}") from None
         say(f"newest      {name} {known[name]}")

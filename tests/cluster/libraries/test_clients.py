@@ -26,17 +26,6 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return venvs.prepare([], print, tmp_path_factory.mktemp("cache"))
 
 
-def test_a_version_that_there_is_not_is_told_in_a_line(tmp_path: Path) -> None:
-    """With the pip that all share, and a folder of its own for what it begins."""
-    pip = venvs.prepare(venvs.PIP, print).parents[1]
-    (tmp_path / "libraries").mkdir()
-    (tmp_path / "libraries" / pip.name).symlink_to(pip)
-    with pytest.raises(venvs.InstallError) as caught:
-        venvs.prepare(["redis==3.9"], print, tmp_path)
-    told = str(caught.value).splitlines()
-    assert told[1:] == ["  ERROR: No matching distribution found for redis==3.9"]
-
-
 @pytest.fixture
 async def clients(python: Path, tmp_path: Path) -> AsyncIterator[LibraryClients]:
     clients = LibraryClients(adapter.find("misbehaving", [HERE]), python, tmp_path)

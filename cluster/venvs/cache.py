@@ -1,0 +1,40 @@
+"""The user's cache directory, which concurrent runs share."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import hashlib
+import json
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+
+def cache_folder() -> Path:
+    """Return `FENCEPOST_CACHE`, or the directory that the XDG specification names."""
+    if own := os.environ.get("FENCEPOST_CACHE"):
+        return Path(own).absolute()
+    home = os.environ.get("XDG_CACHE_HOME")
+    return (Path(home) if home and os.path.isabs(home) else Path.home() / ".cache") / "fencepost"
+
+
+def key(*inputs: object) -> str:
+    """Return the name of the cache entry that these inputs determine."""
+    return hashlib.sha256(json.dumps(inputs, default=str).encode()).hexdigest()[:16]
+
+
+@contextlib.contextmanager
+def locked(entry: Path) -> Iterator[None]:
+    """Admit one process at a time to an entry. The kernel releases the lock if its holder dies."""
+    entry.parent.mkdir(parents=True, exist_ok=True)
+    with entry.with_suffix(".lock").open("w", encoding="utf-8") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
+
+
+def publish(path: Path, text: str) -> None:
+    """Replace a file atomically. The caller holds the entry's lock."""
+    draft = path.with_suffix(".draft")
+    draft.write_text(text, encoding="utf-8")
+    draft.replace(path)

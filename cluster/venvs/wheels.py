@@ -1,0 +1,101 @@
+"""Wheels of the user's own code.
+
+A folder is built into a wheel instead of being installed in editable mode. The code then cannot change during a run,
+its metadata is current, and a bug report can include it.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import shutil
+import tempfile
+import zipfile
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from packaging.utils import parse_wheel_filename
+
+from cluster import subject
+from cluster.subject import Subject
+from cluster.venvs.cache import key, locked, publish
+from cluster.venvs.installer import InstallError, uv
+from cluster.venvs.interpreters import Interpreter
+
+
+@dataclass(frozen=True, slots=True)
+class Wheel:
+    """An immutable `file` in the cache, and the identity of its source."""
+
+    file: Path
+    subject: Subject
+    extras: str = ""
+
+    @property
+    def requirement(self) -> str:
+        return f"{self.subject.name}{self.extras} @ {self.file.as_uri()}"
+
+
+def of(source: Path, python: Interpreter, cache: Path, say: Callable[[str], object]) -> Wheel:
+    """Return the wheel for the current content of a folder, sdist or wheel. Raises InstallError, OSError."""
+    if not source.exists():
+        raise InstallError(f"{source} could not be installed: no such file or directory")
+    digest = subject.digest(source)
+    commit, modified = subject.commit_of(source)
+    # Build backends may derive the version from the commit and its tags.
+    tag = subject.git(source, "describe", "--tags", "--always") if source.is_dir() else ""
+    entry = cache / "builds" / key(source.name, digest, tag, python)
+    with locked(cache / "builds" / key(source)), locked(entry):
+        if not entry.exists() or not (cache / entry.read_text("utf-8")).is_file():
+            with tempfile.TemporaryDirectory(dir=entry.parent) as scratch:
+                built = _build(source, python, Path(scratch), say)
+                publish(entry, str(_store(built, source, cache)))
+        file = cache / entry.read_text("utf-8")
+    name, version, _, _ = parse_wheel_filename(file.name)
+    members = _members(file)
+    code = subject.combined(item for item in members.items() if is_code(item[0]))
+    kind: subject.Kind = "folder" if source.is_dir() else "wheel" if source.suffix == ".whl" else "sdist"
+    # A folder is identified by what it builds, so that unrelated files in it do not make it another release.
+    identity = subject.combined(members.items()) if source.is_dir() else digest
+    return Wheel(file, Subject(kind, str(name), str(version), identity, commit, modified, code))
+
+
+def is_code(member: str) -> bool:
+    """Return whether a distribution's file is the same however the distribution was built and installed."""
+    return not member.partition("/")[0].endswith((".dist-info", ".egg-info", "..")) and not member.endswith(".pyc")
+
+
+def _build(source: Path, python: Interpreter, scratch: Path, say: Callable[[str], object]) -> Path:
+    if source.suffix == ".whl":
+        return Path(shutil.copyfile(source, scratch / source.name))
+    say(f"building {source}")
+    # setuptools would otherwise package stale files that an earlier build left in the project's build/ directory.
+    settings = scratch / "setuptools.cfg"
+    base = str(scratch).replace("%", "%%")
+    settings.write_text(f"[build]\nbuild_base = {base}/build\n", encoding="utf-8")
+    uv(
+        ["build", "--wheel", "--python", python.path, "--out-dir", scratch, source],
+        f"{source} could not be built",
+        extra={"DIST_EXTRA_CONFIG": str(settings)},
+    )
+    return next(scratch.glob("*.whl"))
+
+
+def _store(built: Path, source: Path, cache: Path) -> Path:
+    """Move a wheel into the cache and return its relative path. Builds with equal content share one file."""
+    try:
+        parse_wheel_filename(built.name)
+        content = subject.combined(_members(built).items())
+    except (ValueError, zipfile.BadZipFile) as problem:
+        raise InstallError(f"{source} is not a valid wheel: {problem}") from None
+    relative = Path("wheels", key(content, subject.digest(built) if source.suffix == ".whl" else ""), built.name)
+    if not (cache / relative).exists():
+        (cache / relative).parent.mkdir(parents=True, exist_ok=True)
+        built.replace(cache / relative)
+    return relative
+
+
+def _members(wheel: Path) -> dict[str, str]:
+    with zipfile.ZipFile(wheel) as archive:
+        files = (member for member in archive.infolist() if not member.is_dir())
+        return {member.filename: hashlib.sha256(archive.read(member)).hexdigest() for member in files}
