@@ -13,7 +13,7 @@ from checker.check import CLAIMS, DEFAULT_CLAIMS, EXCUSABLE, NEVER_INVALID, Engi
 from checker.claims.coverage import COVERAGE_KEYS
 from checker.committed import Applied, Evidence, Proposal
 from checker.history import Event, History, HistoryError, HistoryWriter, Operation, read
-from checker.options import Options, OptionsError
+from checker.options import Options, OptionsError, Plan
 from checker.promises import PromiseError, Promises
 from checker.timeline import Timeline
 from checker.verdict import COVERAGE, CitedOperation, ClaimResult, Fault, Finding, Results, Verdict
@@ -39,6 +39,7 @@ __all__ = [
     "Operation",
     "Options",
     "OptionsError",
+    "Plan",
     "PromiseError",
     "Promises",
     "Proposal",

@@ -10,8 +10,8 @@ from enum import StrEnum
 
 import msgspec
 
-from checker import claims
-from checker.claims import coverage
+from checker import claims, incidents
+from checker.claims import coverage, floor
 from checker.claims.exemptions import terms_of
 from checker.explain.narrator import Narrator
 from checker.history import Event, History, Operation, paused_collector, read
@@ -101,7 +101,12 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     "protects": lambda case: claims.protects.check(
         case.history, case.narrator, case.terms, outlive=case.options.outlive
     ),
-    COVERAGE: lambda case: coverage.check(case.found, case.options.coverage, case.timeline),
+    COVERAGE: lambda case: coverage.check(
+        case.found,
+        case.options.coverage,
+        case.timeline,
+        floor.shortfalls(case.found, case.history.operations, case.history.events, case.timeline, case.options),
+    ),
 }
 
 #: Every claim that can be checked.
@@ -122,8 +127,8 @@ def check(
 ) -> Results:
     """Check a history, or the events of one, against `claims`.
 
-    With demands in `options.coverage`, the claim `coverage` is checked too. Raises OptionsError for a claim or a demand
-    that is not known, HistoryError when the events are no history.
+    With `options.coverage` or `options.plan`, the claim `coverage` is checked too. Raises OptionsError for an unknown
+    claim or minimum, and HistoryError for malformed events.
     """
     started = time.perf_counter()
     options = options or Options()
@@ -133,6 +138,8 @@ def check(
             history = History.of(history)
         timeline = Timeline.of(history.events)
         found = coverage.measure(history, timeline)
+        if floor.applies(options):
+            found |= floor.measure(history.by_key.values(), history.events, timeline, options)
         settled = _settled(history, options)
         promises = options.promises or seen_in(history.operations)
         case = _Case(history, settled, timeline, Narrator(timeline), options, promises, found)
@@ -149,6 +156,8 @@ def check(
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
         warnings = (*history.warnings, *_excused(case, results.get("mutual-exclusion")))
+        if options.plan is not None:
+            warnings += (*incidents.skipped(history.events), *incidents.exceptions(history.operations))
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
     for operation in history.operations:
         outcomes[operation.outcome] += 1
@@ -195,7 +204,7 @@ def _settled(history: History, options: Options) -> Settled:
 def _remarked(results: Results, options: Options) -> Results:
     """With a warning where a verdict is `valid` because there was nothing to judge."""
     remarks = []
-    if COVERAGE in results.claims and not options.coverage:
+    if COVERAGE in results.claims and not (options.coverage or options.plan):
         remarks.append("nothing was checked of coverage: there are no demands (a scenario has them)")
     if not sum(results.operations.values()):
         remarks.append("nothing was checked of what clients saw: the history has no operations")
@@ -206,7 +215,7 @@ def _wanted(claims: Iterable[str], options: Options) -> list[str]:
     wanted = list(dict.fromkeys(claims))
     if unknown := [claim for claim in wanted if claim not in _CLAIMS]:
         raise OptionsError(f"unknown claim {', '.join(map(repr, unknown))}; known are {', '.join(CLAIMS)}")
-    if options.coverage and COVERAGE not in wanted:
+    if (options.coverage or options.plan) and COVERAGE not in wanted:
         wanted.append(COVERAGE)
     return wanted
 

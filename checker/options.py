@@ -13,6 +13,19 @@ class OptionsError(ValueError):
     """A claim, a demand or a bound that the checker does not know: the caller's mistake."""
 
 
+#: The planned kind of fault that any fault satisfies.
+ANY_FAULT = "random"
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """What a run set out to do: its number of clients, whether they follow scripted steps, and its kinds of fault."""
+
+    clients: int | None = None
+    scripted: bool = False
+    faults: tuple[str, ...] = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Options:
     """Assumptions and demands.
@@ -30,6 +43,7 @@ class Options:
     `promises`: what the lock promises; None: nobody says, so it is taken for what its history looks like, a lock whose
     leases end by themselves, with tokens if its grants carry some.
     `outlive`: the run has holders that work on past their lease; what they overwrite then is not held against the lock.
+    `plan`: the history comes from a run with this plan, and must reach the coverage floor (`checker.claims.floor`).
     """
 
     clock_error: float = 0.0
@@ -45,6 +59,7 @@ class Options:
     settle: bool = True
     promises: Promises | None = None
     outlive: bool = False
+    plan: Plan | None = None
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

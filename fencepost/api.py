@@ -17,12 +17,13 @@ from pathlib import Path
 
 import msgspec
 
-from checker import Finding, Results, Verdict, read
+from checker import COVERAGE, Finding, Results, Verdict, read
 from fencepost import invocation
 from fencepost.exits import Exit, UserError
 from fencepost.invocation import CALLED, NAME
 from fencepost.report import plain, story
 from fencepost.run_folder import RunFolder
+from fencepost.runs.caveats import caveats
 from fencepost.scenario.reader import clock_error_of
 
 
@@ -50,6 +51,11 @@ class Result:
         return [one for claim in claims for one in claim.findings if one.verdict is Verdict.INVALID]
 
     @property
+    def caveats(self) -> tuple[str, ...]:
+        """What the verdict does not cover: exemptions, skipped faults, exceptions and unexercised claims."""
+        return caveats(self.results.to_dict())
+
+    @property
     def report(self) -> Path:
         """The page to open in a browser."""
         return self.folder / "report.html"
@@ -69,9 +75,12 @@ class Result:
         if found is not None:
             clock_error = clock_error_of(RunFolder(self.folder))
             yield from plain.lines(story.tell(*found, read(self.history).events, clock_error), width)
+        if self.results.coverage_short:
+            yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():
-            if claim.verdict is Verdict.UNKNOWN:
+            if claim.verdict is Verdict.UNKNOWN and name != COVERAGE:
                 yield f"{name} is unknown: {claim.findings[0].message if claim.findings else 'evidence is missing'}"
+        yield from (f"caveat: {caveat}" for caveat in self.caveats)
         yield f"seed {self.seed}; to see it: {invocation.command(['open', str(self.folder)])}"
         yield f"again: {invocation.command(['repro', str(self.folder / 'repro.yaml')])}"
 

@@ -13,11 +13,18 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from fencepost.terminal import harmless
+
 if TYPE_CHECKING:
+    from _pytest.terminal import TerminalReporter
+
     from fencepost.api import Result
 
 #: The mark of every test that runs a scenario.
 MARK = "fencepost"
+
+#: The user property that carries a run's caveats to JUnit XML, and from xdist workers to the summary.
+CAVEAT = "fencepost_caveat"
 
 SCENARIOS, SEEDS, STORE = "fencepost_scenarios", "fencepost_seeds", "fencepost_store"
 
@@ -91,7 +98,7 @@ class ScenarioTest(pytest.Item):
     def runtest(self) -> None:
         from fencepost import run
 
-        _expect_passed(run(self.path, seed=self.seed, store=_store(self.config)))
+        _expect_passed(self, run(self.path, seed=self.seed, store=_store(self.config)))
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
         from fencepost.exits import UserError
@@ -108,7 +115,21 @@ def _store(config: pytest.Config) -> Path:
     return config.rootpath / str(config.getini(STORE))
 
 
-def _expect_passed(result: Result) -> None:
+def pytest_terminal_summary(terminalreporter: TerminalReporter) -> None:
+    """List the caveats of the tests that passed. They are not warnings, which `-W error` would turn into failures."""
+    lines = [
+        f"{report.nodeid}: {value}"
+        for report in terminalreporter.stats.get("passed", ())
+        for name, value in getattr(report, "user_properties", ())
+        if name == CAVEAT
+    ]
+    if lines:
+        terminalreporter.section("Fencepost caveats", yellow=True)
+        terminalreporter.line(harmless("\n".join(lines)))
+
+
+def _expect_passed(test: pytest.Item, result: Result) -> None:
+    test.user_properties += [(CAVEAT, caveat) for caveat in result.caveats]
     if not result.passed:
         pytest.fail(result.explain(), pytrace=False)
 
@@ -129,6 +150,7 @@ def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
         faults: Sequence[str | Mapping[str, Any]] = ("client-pause", "kill"),
         seed: int | None = None,
         time_limit: str | None = None,
+        coverage: Mapping[str, int] | None = None,
         **workload: Any,
     ) -> Result:
         from fencepost.api import called
@@ -140,11 +162,11 @@ def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
         try:
             name = request.node.name
             described = chaos.scenario(adapter, faults, workload, name, server=server, time_limit=time_limit)
-            chaos.write(path, described)
+            chaos.write(path, {**described, "coverage": dict(coverage)} if coverage else described)
             result = called([*words, str(path)], chaos.module_path())
         except UserError as problem:
             raise pytest.fail.Exception(str(problem), pytrace=False) from None
-        _expect_passed(result)
+        _expect_passed(request.node, result)
         return result
 
     return check

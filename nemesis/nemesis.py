@@ -234,6 +234,11 @@ class Nemesis:
         except (Skipped, PlaceError) as reason:
             self._tell(planned.id, planned.spec.fault, "skipped", reason=str(reason))
             return False
+        except asyncio.CancelledError:
+            self._tell(
+                planned.id, planned.spec.fault, "skipped", reason="the run ended before its `when` condition held"
+            )
+            raise
         self._moments[planned.id] = seen
         await asyncio.sleep(wanted.after_ns / 1e9)
         return True

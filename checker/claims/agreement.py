@@ -58,7 +58,7 @@ def check(
         findings += (_broken(broken, log, narrator) for broken in replay.broken())
     verdict = Verdict.INVALID if findings else Verdict.VALID
     numbers = {"entries": len(log), "nodes": len(evidence.applied), "violations": len(findings)}
-    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers)
+    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, judged=len(log))
 
 
 def _disagreements(evidence: Evidence, log: _Log, narrator: Narrator) -> Iterator[Finding]:

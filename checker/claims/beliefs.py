@@ -22,7 +22,7 @@ CLAIM = "beliefs"
 
 def check(history: History, narrator: Narrator) -> ClaimResult:
     """`overlaps` counts beliefs that began during another client's, `seconds` the time with two believers or more."""
-    overlaps = most = shared_ns = 0
+    grants = overlaps = most = shared_ns = 0
     first: tuple[Operation, Operation] | None = None
     for operations in history.by_key.values():
         believing: dict[int, Operation] = {}
@@ -34,6 +34,7 @@ def check(history: History, narrator: Narrator) -> ClaimResult:
             if not starts:
                 del believing[grant.index]
                 continue
+            grants += 1
             other = next((held for held in believing.values() if held.process != grant.process), None)
             if other is not None:
                 overlaps += 1
@@ -51,7 +52,7 @@ def check(history: History, narrator: Narrator) -> ClaimResult:
         data = {"kind": "two-believers", "tokens": [other.token, grant.token]}
         findings = (narrator.finding(CLAIM, Verdict.VALID, headline, roles, key=grant.key, data=data),)
     numbers = {"overlaps": overlaps, "seconds": round(shared_ns / NANOSECONDS, 3), "most_at_once": most}
-    return ClaimResult(Verdict.VALID, findings, numbers)
+    return ClaimResult(Verdict.VALID, findings, numbers, judged=grants)
 
 
 def _boundaries(operations: Sequence[Operation]) -> list[tuple[int, bool, Operation]]:

@@ -1,12 +1,12 @@
-"""The claim `coverage`: the run exercised at least what its scenario demands; else it proved too little to be accepted.
+"""The claim `coverage`: the run reached the default floor (`checker.claims.floor`) and its scenario's minimums.
 
-A fault counts only with evidence that it took effect. Expiries and ghosts are what the system's own counters say; a run
-that recorded none has none to show.
+A fault counts only with evidence that it took effect. Expiries and ghosts come from the system's own counters, and are
+0 in a run that recorded none.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from checker.history import History
 from checker.options import OptionsError
@@ -29,10 +29,21 @@ FAULT_KINDS: Mapping[str, tuple[str, ...]] = {
     "files": ("disk-flip", "disk-truncate", "disk-restore", "disk-wipe"),
     "transfers": ("transfer",),
     "members": ("membership",),
-    "clients": ("client-pause", "client-partition", "client-kill", "client-clock", "lose-reply"),
+    "clients": (
+        "client-pause",
+        "client-partition",
+        "client-kill",
+        "client-clock",
+        "client-disconnect",
+        "lose-reply",
+        "drop-request",
+        "drop-reply",
+        "hold-request",
+        "hold-reply",
+    ),
 }
 
-#: What can be demanded, and what it counts.
+#: What is counted in every history.
 COVERAGE_KEYS: Mapping[str, str] = {
     "operations": "operations that completed as ok or fail",
     "leader_changes": "changes of leader or term after the first leader",
@@ -54,16 +65,27 @@ COVERAGE_KEYS: Mapping[str, str] = {
     "nodes_with_clients": "nodes on which at least one operation of a client completed",
 }
 
+#: What the floor counts. These are measured only for a run, or if one of them has a minimum.
+FLOOR_KEYS: Mapping[str, str] = {
+    "grants": "acquires of the workload that succeeded",
+    "releases": "releases that succeeded",
+    "contended": "acquires that started while another client was acquiring or holding the key",
+    "fault_kinds": "kinds of fault that verifiably took effect",
+}
+
+#: Everything that can have a minimum.
+MINIMUM_KEYS: Mapping[str, str] = {**COVERAGE_KEYS, **FLOOR_KEYS}
+
 
 def measure(history: History, timeline: Timeline) -> dict[str, int]:
-    """What the run exercised, for every key that can be demanded."""
+    """Return a count for each of `COVERAGE_KEYS`."""
     completed = [operation for operation in history.operations if operation.outcome != "info"]
     nodes = len({operation.node for operation in completed if operation.node is not None})
     return measured(len(completed), nodes, timeline)
 
 
 def measured(operations: int, nodes: int, timeline: Timeline) -> dict[str, int]:
-    """From what was counted of the clients: operations that completed, and nodes on which any did."""
+    """Return the same counts, given the completed operations and the nodes that served them."""
     effective = [fault for fault in timeline.faults if fault.took_effect]
     counters = timeline.counters or {}
     return {
@@ -77,17 +99,19 @@ def measured(operations: int, nodes: int, timeline: Timeline) -> dict[str, int]:
     }
 
 
-def check(found: Mapping[str, int], demanded: Mapping[str, int], timeline: Timeline) -> ClaimResult:
-    """Compare; raises OptionsError for a demand that is not known."""
-    findings = []
+def check(
+    found: Mapping[str, int], demanded: Mapping[str, int], timeline: Timeline, below_floor: Sequence[Finding] = ()
+) -> ClaimResult:
+    """Compare the counts with the minimums. Raises OptionsError for an unknown minimum."""
+    findings = list(below_floor)
     for name, needed in demanded.items():
-        if name not in COVERAGE_KEYS:
-            raise OptionsError(f"unknown coverage {name!r}; known are {', '.join(COVERAGE_KEYS)}")
+        if name not in MINIMUM_KEYS:
+            raise OptionsError(f"unknown coverage {name!r}; known are {', '.join(MINIMUM_KEYS)}")
         if found[name] < needed:
             why = ""
             if name in ("expiries", "ghosts") and (timeline.counters is None or name not in timeline.counters):
                 why = "; the history has no counters of it"
-            message = f"{name}: {found[name]} found, {needed} needed ({COVERAGE_KEYS[name]}){why}"
+            message = f"{name}: {found[name]} found, {needed} needed ({MINIMUM_KEYS[name]}){why}"
             data = {"demand": name, "found": found[name], "needed": needed}
             findings.append(Finding(COVERAGE, Verdict.UNKNOWN, message, data=data))
     numbers = {name: found[name] for name in demanded}

@@ -29,8 +29,12 @@ def check(history: History, narrator: Narrator, *, tokens_span_keys: bool) -> Cl
             violations += 1
             if len(findings) < FINDINGS_MAX:
                 findings.append(finding(kind, first, second, narrator))
+    return result(findings, violations, len(grants))
+
+
+def result(findings: Sequence[Finding], violations: int, grants: int) -> ClaimResult:
     verdict = Verdict.INVALID if violations else Verdict.VALID
-    return ClaimResult(verdict, tuple(findings), {"grants": len(grants), "violations": violations})
+    return ClaimResult(verdict, tuple(findings), {"grants": grants, "violations": violations}, judged=grants)
 
 
 def _violations(grants: Sequence[Operation]) -> Iterator[tuple[str, Operation, Operation]]:

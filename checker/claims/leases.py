@@ -43,7 +43,7 @@ def check(
 ) -> ClaimResult:
     findings: list[Finding] = []
     latest_s = 0.0
-    early = 0
+    early = judged = 0
     for key, operations in history.by_key.items():
         lost = False
         moves, seen = _moves(operations)
@@ -52,6 +52,7 @@ def check(
             lease_ns = grant.lease_ns
             if grant.f != "acquire" or grant.outcome != "ok" or lease_ns is None or grant.token is None:
                 continue
+            judged += 1
             own = moves.get(grant.token, [])
             if any(move.f == "renew" for move in own):
                 continue
@@ -85,7 +86,7 @@ def check(
                 findings.append(_together(history, reason, timed, narrator, excused=excused))
     verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])
     numbers = {"early": early, "latest_s": round(latest_s, 3)}
-    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers)
+    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, judged)
 
 
 def _trusted(grant: Operation, end: int, timeline: Timeline) -> bool:

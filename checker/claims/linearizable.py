@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 import msgspec
@@ -22,6 +23,7 @@ from checker.history import OPEN, History, Operation
 from checker.lock import dense
 from checker.lock import joint as together
 from checker.lock.facts import Duplicate
+from checker.lock.grants import PROOFS
 from checker.lock.sweep import Later, Reach, Refusal, decide
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -34,7 +36,16 @@ def check(
     history: History, narrator: Narrator, *, tokens_span_keys: bool = False, tokens_dense: bool = False
 ) -> ClaimResult:
     """Decide every key by itself; and all together, where tokens grow over all of them."""
-    keys = history.by_key
+    result = _decide_keys(history.by_key, narrator, tokens_span_keys, tokens_dense)
+    return replace(result, judged=sum(map(_observes_lock, history.operations)))
+
+
+def _observes_lock(one: Operation) -> bool:
+    answered = one.outcome == "ok" or (one.outcome == "fail" and one.error in ("held", "not-held"))
+    return answered and one.f in PROOFS
+
+
+def _decide_keys(keys: Keys, narrator: Narrator, tokens_span_keys: bool, tokens_dense: bool) -> ClaimResult:
     joint = together.decide(keys, tokens_dense=tokens_dense) if tokens_span_keys and len(keys) > 1 else None
     counted = tokens_dense and joint is None
     if isinstance(joint, together.Fits):

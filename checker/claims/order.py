@@ -26,6 +26,7 @@ MS = 1_000_000
 def check(history: History, narrator: Narrator, timeline: Timeline, *, margin_s: float) -> ClaimResult:
     findings: list[Finding] = []
     waiters = overtaken = 0
+    exempt: set[int] = set()
     timeline = timeline.with_attempts()
     changes = [after.index for _, after in timeline.leader_changes()]
     for operations in history.by_key.values():
@@ -34,12 +35,14 @@ def check(history: History, narrator: Narrator, timeline: Timeline, *, margin_s:
         for waiter, other in _overtaken(waiting, operations, int(margin_s * NANOSECONDS)):
             end = max(waiter.end, other.end)
             if timeline.active(waiter.index, end) or any(waiter.index <= change <= end for change in changes):
+                exempt.add(waiter.index)
                 continue
             overtaken += 1
             findings.append(_finding(waiter, other, narrator))
     numbers = {"waiters": waiters, "overtaken": overtaken, "margin_s": margin_s}
     verdict = Verdict.INVALID if findings else Verdict.VALID
-    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers)
+    exempted = {"overtaken during a fault or leader change": len(exempt)} if exempt else {}
+    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, waiters - len(exempt), exempted)
 
 
 def _waited(operation: Operation) -> bool:

@@ -11,6 +11,7 @@ links is active, nothing is. Clients that are cut off or stopped, or hang up by 
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, islice, pairwise
 from typing import NamedTuple
@@ -65,9 +66,11 @@ class _Span(NamedTuple):
 def check(history: History, narrator: Narrator, timeline: Timeline, *, seconds_max: float) -> ClaimResult:
     asked = [one for one in history.operations if one.f in ("acquire", "release", "inspect", "renew") and one.node]
     findings: list[Finding] = []
-    judged_ns = 0
+    invoked = [one.invoke.time for one in asked]
+    judged_ns = judged = 0
     for span in _spans(history, timeline):
         judged_ns += span.end_ns - span.start_ns
+        judged += bisect_left(invoked, span.end_ns) - bisect_left(invoked, span.start_ns)
         for start_ns, end_ns in _silences(asked, span):
             if end_ns - start_ns <= seconds_max * NANOSECONDS:
                 continue
@@ -82,8 +85,8 @@ def check(history: History, narrator: Narrator, timeline: Timeline, *, seconds_m
     if not judged_ns:
         message = "there was no time at which a majority was surely alive and connected"
         doubt = Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "never"})
-        return ClaimResult(Verdict.UNKNOWN, (doubt,), numbers)
-    return ClaimResult(Verdict.INVALID if findings else Verdict.VALID, tuple(findings[:FINDINGS_MAX]), numbers)
+        return ClaimResult(Verdict.UNKNOWN, (doubt,), numbers, judged=0)
+    return ClaimResult(Verdict.INVALID if findings else Verdict.VALID, tuple(findings[:FINDINGS_MAX]), numbers, judged)
 
 
 def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:

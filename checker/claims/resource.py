@@ -14,6 +14,7 @@ than those, somebody made them up: the claim is unknown. It is not judged where 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from heapq import heappop, heappush
 
 from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
@@ -50,15 +51,15 @@ def check(history: History, narrator: Narrator) -> ClaimResult:
     judged = result(findings, violations, guarded_writes, refused, unguarded_writes, lost)
     if judged.verdict is Verdict.VALID and strangers:
         return ClaimResult(Verdict.UNKNOWN, (_made_up(strangers, narrator),), judged.numbers)
-    touched = any(operation.f in ("write", "read") for operation in history.operations)
-    return judged if touched else untouched(judged)
+    touched = sum(operation.f in ("write", "read") for operation in history.operations)
+    return replace(judged, judged=touched) if touched else untouched(judged)
 
 
 def untouched(judged: ClaimResult) -> ClaimResult:
     """Nobody used the resource."""
     message = "nobody wrote to a resource under the lock, or read it"
     finding = Finding(CLAIM, Verdict.NOT_JUDGED, message, data={"kind": "untouched"})
-    return ClaimResult(Verdict.NOT_JUDGED, (finding,), judged.numbers)
+    return ClaimResult(Verdict.NOT_JUDGED, (finding,), judged.numbers, judged=0)
 
 
 def _strangers(operations: Sequence[Operation], guarded: Sequence[Operation]) -> list[Operation]:

@@ -7,11 +7,13 @@ they cite, which only now are decoded as a whole.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 
 import numpy as np
 
-from checker.claims import coverage, fencing, linearizable, mutual_exclusion, recovery, resource
+from checker import incidents
+from checker.claims import coverage, fencing, floor, linearizable, mutual_exclusion, recovery, resource
 from checker.columns import sweep as column_sweep
 from checker.columns.joint import Locks
 from checker.columns.many_keys import SHORT, suspects
@@ -56,6 +58,10 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         nodes=len(np.setdiff1d(columns.node[columns.outcome != INFO], [0])),
         timeline=timeline,
     )
+    if floor.applies(options):
+        found |= floor.measure(map(columns.outlines, columns.by_key.values()), columns.others, timeline, options)
+        if floor.shortfalls(found, (), columns.others, timeline, options):
+            raise UnsupportedHistoryError("columns lack the error texts that explain a missed coverage floor")
     deciders: dict[str, Callable[[], ClaimResult]] = {
         linearizable.CLAIM: lambda: check_linearizable(
             columns, narrator, tokens_span_keys=options.tokens_span_keys, jobs=jobs
@@ -74,12 +80,22 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
     outcomes = {
         name: int((columns.outcome == code).sum()) for name, code in (("ok", OK), ("fail", FAIL), ("info", INFO))
     }
-    return Results(claims, outcomes, found, 0.0, columns.warnings)
+    warnings = columns.warnings
+    if options.plan is not None:
+        unexplained = np.flatnonzero((columns.outcome != OK) & (columns.error == 0))
+        warnings += (*incidents.skipped(columns.others), *incidents.exceptions(columns.operations(unexplained)))
+    return Results(claims, outcomes, found, 0.0, warnings)
 
 
 def check_linearizable(
     columns: Columns, narrator: Narrator, *, tokens_span_keys: bool = False, jobs: int = 1
 ) -> ClaimResult:
+    observed = (columns.outcome == OK) | ((columns.outcome == FAIL) & (columns.error != 0) & (columns.error != STALE))
+    result = _decide_linearizable(columns, narrator, tokens_span_keys, jobs)
+    return replace(result, judged=int((observed & (columns.f < WRITE)).sum()))
+
+
+def _decide_linearizable(columns: Columns, narrator: Narrator, tokens_span_keys: bool, jobs: int) -> ClaimResult:
     findings: list[Finding] = []
     refused = 0
     spans = tokens_span_keys and len(columns.keys) > 1
@@ -162,8 +178,7 @@ def check_fencing(columns: Columns, narrator: Narrator, *, tokens_span_keys: boo
             kind, other = ("duplicate", twin[at]) if duplicate[at] else ("order", largest[at])
             one, two = _pair(columns, grants[other], grants[at])
             findings.append(fencing.finding(kind, one, two, narrator))
-    verdict = Verdict.INVALID if violations else Verdict.VALID
-    return ClaimResult(verdict, tuple(findings), {"grants": int(is_grant.sum()), "violations": violations})
+    return fencing.result(findings, violations, int(is_grant.sum()))
 
 
 def _largest_before(index: Ints, end: Ints, token: Ints) -> Ints:
@@ -208,7 +223,7 @@ def check_resource(columns: Columns, narrator: Narrator) -> ClaimResult:
                     findings.append(resource.finding(*_pair(columns, first, late), narrator))
     guarded_writes, unguarded_writes = (int((writes & mask).sum()) for mask in (~columns.unguarded, columns.unguarded))
     judged = resource.result(findings, violations, guarded_writes, int(refused.sum()), unguarded_writes, lost)
-    return judged if touches.any() else resource.untouched(judged)
+    return replace(judged, judged=int(touches.sum())) if touches.any() else resource.untouched(judged)
 
 
 def _nothing_stale_or_strange(columns: Columns, rows: Ints, accepted: Mask) -> bool:

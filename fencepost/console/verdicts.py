@@ -14,7 +14,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 import typer
 
 from checker.settle import SETTLED_NUMBERS
-from checker.verdict import COVERAGE, Results, Verdict
+from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
+from fencepost.exits import Exit
 from fencepost.terminal import harmless
 
 #: Findings of one claim on the terminal; the report has more.
@@ -40,14 +41,15 @@ def width() -> int:
 
 def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str]:
     """The claims with their verdicts, numbers and first findings, then operations and coverage."""
+    yield from _below_floor(results)
     claims = {name: result for name, result in results.claims.items() if name != COVERAGE}
     first = max(map(len, ("claim", *claims)))
-    second = max(map(len, ("verdict", *(str(result.verdict) for result in claims.values()))))
+    second = max(map(len, ("verdict", *(result.verdict.label for result in claims.values()))))
     yield dim(f"{'claim':<{first}}{GAP}{'verdict':<{second}}{GAP}found")
     room = max(width() - first - second - 2 * len(GAP), 20)
     for name, result in claims.items():
         begin = f"{name:<{first}}{GAP}{_verdict(result.verdict, second)}{GAP}"
-        for line in _findings(results, name, room) or [""]:
+        for line in [*_findings(results, name, room), *_exemptions(result, room)] or [""]:
             yield f"{begin}{line}".rstrip()
             begin = " " * (first + second + 2 * len(GAP))
     yield ""
@@ -58,6 +60,18 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
         yield row("coverage", ", ".join(_covered(results, name, minimums.get(name)) for name in names))
     for warning in results.warnings:
         yield typer.style("warning     ", fg="yellow") + harmless(warning)
+
+
+def _below_floor(results: Results) -> Iterator[str]:
+    for finding in results.claims[COVERAGE].findings if results.exit_code == Exit.COVERAGE else ():
+        if finding.data.get("kind") == BELOW_FLOOR:
+            cause, _, remedy = harmless(finding.message).partition("\n")
+            yield from (typer.style(f"not tested  {cause}", fg="yellow", bold=True), row("", dim(remedy)), "")
+
+
+def _exemptions(result: ClaimResult, room: int) -> list[str]:
+    reasons = ", ".join(f"{count:,} ({harmless(reason)})" for reason, count in result.exempted.items())
+    return [typer.style(line, fg="yellow") for line in _wrapped(reasons and f"exempted {reasons}", room)]
 
 
 def _covered(results: Results, name: str, needed: int | None) -> str:
@@ -78,7 +92,8 @@ def _settled(results: Results) -> Iterator[str]:
 def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
     result = results.claims[claim]
     if not result.findings:
-        numbers = ", ".join(f"{_in_words(claim, name)} {value:,}" for name, value in result.numbers.items())
+        counts = {**result.numbers, **({} if result.judged is None else {"judged": result.judged})}
+        numbers = ", ".join(f"{_in_words(claim, name)} {value:,}" for name, value in counts.items())
         return [dim(line) for line in _wrapped(numbers, room)]
     lines = [
         line
@@ -105,8 +120,8 @@ def verdict_line(results: Results) -> str:
     words = {
         0: "",
         1: f": violated {', '.join(results.violated)}",
-        2: ": there is no verdict",
-        3: ": coverage is too low",
+        2: ": no claim was exercised" if results.nothing_judged else ": there is no verdict",
+        3: ": ".join(["", "coverage is too low", *map(harmless, results.below_floor[:1])]),
     }
     checked = dim(f"  (checked in {results.seconds:.2f} s)")
     verdict = typer.style(results.verdict.upper(), fg=_COLOURS.get(results.verdict), bold=True)
@@ -129,5 +144,5 @@ def dim(text: str) -> str:
 
 def _verdict(verdict: Verdict, columns: int) -> str:
     colour = _COLOURS.get(verdict)
-    padded = f"{verdict:<{columns}}"
+    padded = f"{verdict.label:<{columns}}"
     return dim(padded) if colour is None else typer.style(padded, fg=colour, bold=True)

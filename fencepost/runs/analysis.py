@@ -3,28 +3,20 @@
 from __future__ import annotations
 
 import logging
-import re
-import textwrap
-from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
 import checker
-from checker.history import NEMESIS, Event
+from checker.history import Event
 from checker.timeline import NANOSECONDS, Timeline
-from cluster.libraries.clients import RAISED
 from fencepost import invocation, report
 from fencepost.files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Outcome
 from fencepost.scenario import Scenario, adapters
-from workloads.steps import MOMENT
 
 #: The claim that rests on evidence from inside the nodes.
 AGREEMENT = "agreement"
-#: How many kinds of exceptions a run's summary names, and how much of each.
-EXCEPTIONS_MAX = 5
-EXCEPTION_LENGTH_MAX = 200
 
 logger = logging.getLogger(__name__)
 
@@ -58,46 +50,17 @@ def options(scenario: Scenario, tokens_span_keys: bool, evidence: checker.Eviden
         settle=scenario.settle,
         promises=adapters.promises(scenario),
         outlive=scenario.workload.overrun > 0,
+        plan=checker.Plan(
+            clients=scenario.workload.clients,
+            scripted=scenario.workload.steps is not None,
+            faults=tuple(dict.fromkeys(spec.fault for spec in scenario.nemesis)),
+        ),
     )
 
 
 def claims(scenario: Scenario, evidence: checker.Evidence | None) -> tuple[str, ...]:
     """What is checked of a run: what its scenario says, and `agreement` wherever the nodes gave evidence of it."""
     return tuple(dict.fromkeys([*scenario.checks, *([] if evidence is None else [AGREEMENT])]))
-
-
-def skipped(events: Sequence[Event]) -> tuple[str, ...]:
-    """Which faults and steps did not take place, and why: a verdict says nothing of those."""
-    told = [(event.f, event.value) for event in events if event.process == NEMESIS and isinstance(event.value, dict)]
-    faults = (
-        f"the fault {value.get('fault')} ({kind}) did not take place: {value.get('reason')}"
-        for kind, value in told
-        if value.get("action") == "skipped"
-    )
-    steps = (
-        f"step {value['step'] + 1} was left out: {value['missed']}"
-        for kind, value in told
-        if kind == MOMENT and "missed" in value
-    )
-    return (*faults, *steps)
-
-
-def exceptions(events: Sequence[Event]) -> tuple[str, ...]:
-    """What the library under test raised, the most frequent first. Those that differ only in ports, identifiers and
-    other words with digits are of one kind, and the first stands for all."""
-    first: dict[str, str] = {}
-    counts: Counter[str] = Counter()
-    for event in events:
-        if event.process != NEMESIS and event.error is not None and event.error.startswith(RAISED):
-            words = f"{event.f} {event.error}"
-            kind = re.sub(r"\w*\d\w*", "0", words)
-            first.setdefault(kind, textwrap.shorten(words, EXCEPTION_LENGTH_MAX, placeholder=" ..."))
-            counts[kind] += 1
-    named = counts.most_common(EXCEPTIONS_MAX)
-    told = [f"{first[kind]} ({count:,} time{'s' * (count > 1)})" for kind, count in named]
-    if others := counts.total() - sum(count for _, count in named):
-        told.append(f"the library raised {others:,} more exception{'s' * (others > 1)} of other kinds")
-    return tuple(told)
 
 
 def busy(events: Sequence[Event]) -> tuple[str, ...]:
@@ -140,6 +103,7 @@ def about(outcome: Outcome) -> report.About:
     if outcome.enough is not None:
         notices.append(f"The load was ended at the first violation: {outcome.enough}.")
     if outcome.results is not None:
+        notices += [f"Coverage is too low: {cause}" for cause in outcome.results.below_floor]
         notices += outcome.results.warnings
     return report.About(
         title=scenario.name,

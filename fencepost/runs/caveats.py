@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from cluster.words import counted
-
 from checker.verdict import BELOW_FLOOR, COVERAGE, Verdict
+from cluster.plurals import counted
 
 
 def caveats(results: Mapping[str, Any] | None) -> tuple[str, ...]:

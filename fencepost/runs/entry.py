@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from fencepost.exits import Exit
+from fencepost.runs.caveats import caveats
 from fencepost.runs.outcome import Status
 
 #: Each status as an exit code: what it would be if its run were the only one.
@@ -57,12 +58,18 @@ class Entry:
         folder = self.run.get("folder")
         return Path(folder) if isinstance(folder, str) else None
 
+    @property
+    def caveats(self) -> tuple[str, ...]:
+        """What the verdict does not cover: exemptions, skipped faults, exceptions and unexercised claims."""
+        return caveats(self.results)
+
     def to_dict(self) -> dict[str, Any]:
         return {
             "file": str(self.file),
             "scenario": self.name,
             "status": str(self.status),
             "message": self.message,
+            "caveats": list(self.caveats),
             "seconds": round(self.seconds, 3),
             "results": self.results,
         }

@@ -155,9 +155,8 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
             results = checker.check(history, analysis.claims(scenario, found), options)
             if sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
                 results = with_parts(results, history, options)
-            warnings = (*analysis.skipped(history.events), *analysis.other_version(scenario, end.version))
-            raised = analysis.exceptions(history.events) + analysis.busy(history.events) if scenario.library else ()
-            results = replace(results, warnings=(*results.warnings, *warnings, *end.breaches, *raised))
+            warnings = (*analysis.other_version(scenario, end.version), *end.breaches, *analysis.busy(history.events))
+            results = replace(results, warnings=(*results.warnings, *warnings))
         except (HistoryError, checker.OptionsError, UserError) as problem:
             return replace(outcome, failure=f"{end.failure}; {problem}" if end.failure else str(problem))
         except KeyboardInterrupt:

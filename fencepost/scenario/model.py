@@ -31,7 +31,7 @@ class Expectation:
         was asked for did not."""
         if self.invalid:
             return set(self.invalid) <= set(results.violated)
-        return all(
+        return not results.nothing_judged and all(
             result.verdict in (Verdict.VALID, *NEUTRAL) or (name in self.excused and _excusable(result))
             for name, result in results.claims.items()
         )
@@ -117,6 +117,10 @@ class Scenario:
     path: Path | None = field(default=None, compare=False)
     #: What is different from what its file says, since it has less time than that gives it; in words.
     adjusted: tuple[str, ...] = field(default=(), compare=False)
+
+    def waived_coverage(self) -> dict[str, int]:
+        """Return the minimums of 0, which lower the coverage floor and so apply to derived scenarios too."""
+        return {name: minimum for name, minimum in self.coverage.items() if minimum == 0}
 
     def node_names(self) -> tuple[str, ...]:
         return node_names(self.nodes)

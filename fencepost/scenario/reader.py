@@ -9,7 +9,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
 
-from checker import CLAIMS, COVERAGE_KEYS
+from checker import CLAIMS
+from checker.claims.coverage import MINIMUM_KEYS
 from cluster import mutants, places, quantities, registry, systems
 from cluster.node.address import split_address
 from cluster.node.progress import USUAL_SIZES
@@ -327,7 +328,7 @@ def _simulation(item: Item) -> SimulationOptions:
 
 
 def _coverage(item: Item) -> dict[str, int]:
-    fields = item.fields(COVERAGE_KEYS)
+    fields = item.fields(MINIMUM_KEYS)
     return {name: fields.get(name, lambda demand: demand.integer(0, COUNT_MAX), 0) for name in fields.items}
 
 

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from checker import CLAIMS, COVERAGE_KEYS
+from checker import CLAIMS
+from checker.claims.coverage import MINIMUM_KEYS
 from cluster import mutants, places, quantities, systems
 from cluster.places.networks.choice import NAMES as NETWORKS
 from fencepost.scenario.nemesis import FAULT_FIELDS, FAULT_OPTIONS
@@ -49,7 +50,7 @@ def schema() -> dict[str, Any]:
         "workload": _object(workload, ("kind", "clients", "keys", "rate", "lease", "hold")),
         "nemesis": {"anyOf": [{"const": "random"}, {"type": "array", "items": _object(fault, ("fault",))}]},
         "checks": {"type": "array", "items": _one_of(CLAIMS)},
-        "coverage": _object({key: {"type": "integer"} for key in COVERAGE_KEYS}, ()),
+        "coverage": _object({key: {"type": "integer"} for key in MINIMUM_KEYS}, ()),
     }
     draft = "http://json-schema.org/draft-07/schema#"
     return {"$schema": draft, "title": "A scenario of Fencepost", **_object(fields, ("time_limit", "workload"))}

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
 from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.rules import attainable, complaints
@@ -37,12 +38,20 @@ def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
     changed = replace(changed, nemesis=tuple(fault for place, fault in enumerate(faults) if place not in unfit))
     most = attainable(changed)
     coverage = {
-        name: min(demand if name in LASTING else int(demand * share), most[name].most if name in most else demand)
+        name: min(_scaled(name, demand, share), most[name].most if name in most else demand)
         for name, demand in scenario.coverage.items()
     }
     if coverage != scenario.coverage:
         notes.append(f"coverage of {', '.join(f'{name} {demand}' for name, demand in coverage.items())}")
     return replace(changed, coverage=coverage, adjusted=tuple(notes))
+
+
+def _scaled(name: str, minimum: int, share: float) -> int:
+    """Scale a coverage minimum to the shorter run, but not down to a 0 that would waive the coverage floor."""
+    if name in LASTING:
+        return minimum
+    waives_floor = name == "faults" or name in FAULT_KINDS or name in FLOOR_KEYS
+    return max(int(minimum * share), min(minimum, 1) if waives_floor else 0)
 
 
 def _earlier(fault: FaultSpec, share: float, time_limit_ns: int, notes: list[str]) -> FaultSpec:

@@ -134,7 +134,7 @@ class Shrinker:
 
     def shrink(self, scenario: Scenario) -> Simulated:
         """Raises NothingToShrinkError."""
-        plan = replace(scenario, place="sim", coverage={})
+        plan = replace(scenario, place="sim", coverage=scenario.waived_coverage())
         # Where there are workers, this process only waits: so an interrupt ends it, and not the simulated run.
         first = simulate(plan) if self.pool is None else self.pool.submit(simulate, plan).result()
         if first.failure is not None:

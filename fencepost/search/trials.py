@@ -64,7 +64,7 @@ class Trials:
 
     def shrink(self, shrinker: Shrinker, scenario: Scenario) -> Simulated:
         """With `attempt` as the shrinker's `try_out`. Raises NothingToShrinkError, UserError, KeyboardInterrupt."""
-        runs = self._sample(replace(scenario, coverage={}), least=1)
+        runs = self._sample(replace(scenario, coverage=scenario.waived_coverage()), least=1)
         violated = [claim for run in runs for claim in run.violated if shrinker.claim in (None, claim)]
         if not violated:
             failures = [run.failure for run in runs if run.failure is not None]

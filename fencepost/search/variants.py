@@ -51,7 +51,7 @@ SHORT_FROM = 2 * UNUSUAL_FROM
 def variant(scenario: Scenario, seed: int) -> Scenario:
     """The scenario that `seed` stands for, at the place `sim`. Demands for coverage are gone: one run need not show
     everything. The same for the same seed everywhere."""
-    plain = replace(scenario, place="sim", seed=seed, coverage={})
+    plain = replace(scenario, place="sim", seed=seed, coverage=scenario.waived_coverage())
     draws = random.Random(f"{seed}/variant/{scenario.name}")
     if is_short(plain):
         return short_variants.short(scenario, seed, draws)

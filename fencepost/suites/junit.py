@@ -67,6 +67,8 @@ def _case(suite: str, entry: Entry) -> TestCase:
         folder = RunFolder(entry.folder)
         again = invocation.command(["repro", str(folder.repro)])
         case.system_out = _plain(f"seed {seed}\nreport {folder.report}\nagain {again}")
+    if entry.caveats:
+        case.system_err = _plain("\n".join(f"caveat: {caveat}" for caveat in entry.caveats))
     return case
 
 

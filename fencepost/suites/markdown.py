@@ -38,6 +38,8 @@ def _lines(summary: Summary, found: Found) -> Iterator[str]:
         first = entry.message.partition("\n")[0]
         symbol = _SYMBOLS.get(entry.status, "⚠️")
         yield f"| {_text(entry.name)} | {symbol} {entry.status} | {entry.seconds:.0f} | {_text(first)} |"
+    if caveats := [f"- {_text(entry.name)}: {_text(line)}" for entry in summary.entries for line in entry.caveats]:
+        yield from ("", "### Caveats", "", *dict.fromkeys(caveats))
 
 
 def _text(text: str) -> str:

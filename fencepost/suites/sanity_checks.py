@@ -1,8 +1,7 @@
-"""Whether a suite's green means anything.
+"""Checks that a green suite means something.
 
-A suite that runs nothing, whose faults are all skipped, or that would not see a bug if there were one, is green every
-night. So it is red for that alone: when nothing came to a verdict, when faults were planned and none took effect, and
-when a bug that was planted (a scenario that expects a violation) did not show.
+A suite fails as not trustworthy if no run reached a verdict, a run never granted or never released a lock, none of the
+planned faults took effect, or a planted bug (a scenario that expects a violation) was not found.
 """
 
 from __future__ import annotations
@@ -10,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from cluster.plurals import counted
+from fencepost.runs.caveats import below_floor
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 
@@ -17,10 +17,17 @@ _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.UNMET, Status.COV
 
 
 def doubts(entries: Sequence[Entry]) -> Iterator[str]:
-    """Each reason not to trust what the suite says, in words."""
+    """Yield each reason not to trust the suite's result."""
     if not any(entry.status in _VERDICTS for entry in entries):
         yield "no run came to a verdict"
         return
+    unusable = {
+        entry.name: cause
+        for entry in entries
+        for key, cause in below_floor(entry.results).items()
+        if entry.status is Status.COVERAGE and key in ("grants", "releases")
+    }
+    yield from (f"{name}: {cause}" for name, cause in unusable.items())
     planned = [entry for entry in entries if entry.disturbed is not None]
     if planned and not any(entry.disturbed for entry in planned):
         yield f"no fault took effect in {counted(len(planned), 'run')} that planned some"

@@ -149,9 +149,13 @@ def describe(outcome: Outcome) -> str:
         found = f"interrupted by {outcome.interrupted}, and until then {found}"
         if outcome.cut_short:
             return found
+    if results.below_floor and not results.violated:
+        return "; ".join(results.below_floor)
     expected = outcome.scenario.expect.invalid
     if expected:
         return found if outcome.expected else f"expected a violation of {', '.join(expected)}, but {found}"
+    if results.nothing_judged:
+        return "no claim was exercised"
     first = [
         finding.message.splitlines()[0]
         for result in results.claims.values()
@@ -159,4 +163,5 @@ def describe(outcome: Outcome) -> str:
         for finding in result.findings[:1]
         if finding.message
     ]
-    return "; ".join([*([found] if results.violated else []), *first]) or "every claim held"
+    idle = any(result.verdict is Verdict.NOT_JUDGED for result in results.claims.values())
+    return "; ".join([*([found] if results.violated else []), *first]) or f"every {'exercised ' * idle}claim held"

@@ -24,6 +24,7 @@ _STATUS_STYLES = {
 }
 #: Lines of one entry in a suite's summary.
 LINES_MAX = 4
+CAVEATS_MAX = 6
 
 
 def summary_table(summary: Summary) -> RenderableType:
@@ -37,12 +38,18 @@ def summary_table(summary: Summary) -> RenderableType:
             Text(harmless(entry.name)),
             entry_status(entry),
             f"{entry.seconds:.1f}",
-            Text(_shortened(harmless(entry.message))),
+            Text.assemble(_shortened(harmless(entry.message)), *((f"\n{line}", "yellow") for line in _caveats(entry))),
         )
     counts = ", ".join(f"{summary.count(status)} {status}" for status in Status if summary.count(status))
     doubts = [Text("not trustworthy: ", "bold red").append(harmless(reason)) for reason in summary.distrust]
     last = f"{summary.name}: {counts}; its runs add up to {summary.seconds:.0f} s"
     return Group(Text(), table, Text(), row("suite", last), *doubts)
+
+
+def _caveats(entry: Entry) -> list[str]:
+    lines = [harmless(caveat) for caveat in entry.caveats if caveat not in entry.message]
+    more = len(lines) - CAVEATS_MAX
+    return lines if more <= 1 else [*lines[:CAVEATS_MAX], f"and {more} more caveats in the run's report"]
 
 
 def _shortened(message: str) -> str:

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from checker import CLAIMS, COVERAGE_KEYS
-from checker.claims.coverage import FAULT_KINDS
+from checker import CLAIMS
+from checker.claims.coverage import FAULT_KINDS, MINIMUM_KEYS
 from cluster import places, quantities, systems
 from cluster.places.base import Capability, usable
 from cluster.systems.base import Feature
@@ -82,7 +82,7 @@ def test_the_suite_can_be_loaded(tmp_path: Path) -> None:
         (FAULTS, "Shapes", SHAPES),
         (FAULTS, "Moments", MOMENT_FIELDS),
         (GUIDE, "Checks", CLAIMS),
-        (GUIDE, "Coverage", COVERAGE_KEYS),
+        (GUIDE, "Coverage", MINIMUM_KEYS),
         (DOCS / "kill-matrix.md", "The kill matrix", [*SUITED]),
         (PLACES, "Places", places.names()),
         (SERVERS, "Systems", [name for name in systems.names() if name != "lockd"]),

@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from checker import CLAIMS, COVERAGE_KEYS
+from checker import CLAIMS
+from checker.claims.coverage import MINIMUM_KEYS
 from cluster import mutants, places, systems
 from fencepost.scenario import ScenarioError, load
 from fencepost.scenario.nemesis import FAULT_FIELDS, FAULT_OPTIONS
@@ -43,7 +44,7 @@ def test_a_mistake_is_named_with_line_field_and_remedy(path: Path) -> None:
     expected = [
         line.removeprefix("#! ")
         .replace("{claims}", ", ".join(CLAIMS))
-        .replace("{coverage}", ", ".join(COVERAGE_KEYS))
+        .replace("{coverage}", ", ".join(MINIMUM_KEYS))
         .replace("{fields}", ", ".join(FIELDS))
         .replace("{every_workloads_fields}", ", ".join(WORKLOAD_FIELDS))
         .replace("{workload_fields}", ", ".join(WORKLOAD_FIELDS + RESOURCE_FIELDS))

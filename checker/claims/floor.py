@@ -1,0 +1,131 @@
+"""The coverage floor: the least that a run must exercise before `valid` says anything about the lock.
+
+The run granted and released a lock, its clients competed, and every planned kind of fault took effect. An explicit
+coverage minimum replaces the default of the same name.
+
+Grants and contention of the final phase do not count: it probes a healed cluster, and would lift a run over the floor
+whose workload never got a lock. Its releases count, because a workload may leave every lease to expire. So do its
+grants after scripted steps, because a script may be about acquires that fail.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from checker import incidents
+from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
+from checker.events import NEMESIS, Event
+from checker.operations import OPEN, Operation
+from checker.options import ANY_FAULT, Options, Plan
+from checker.timeline import Timeline
+from checker.verdict import BELOW_FLOOR, COVERAGE, Finding, Verdict
+
+
+def applies(options: Options) -> bool:
+    """Return whether the check needs the floor's counts."""
+    return options.plan is not None or not FLOOR_KEYS.keys().isdisjoint(options.coverage)
+
+
+def measure(
+    by_key: Iterable[Sequence[Operation]], events: Sequence[Event], timeline: Timeline, options: Options
+) -> dict[str, int]:
+    """Return a count for each of `FLOOR_KEYS`. `events` must include the nemesis's."""
+    plan = options.plan or Plan()
+    final = OPEN if plan.scripted else _final_phase(events)
+    expires = options.promises is None or options.promises.lease == "ends"
+    found = dict.fromkeys(FLOOR_KEYS, 0)
+    for operations in by_key:
+        workload = [one for one in operations if one.index < final]
+        found["grants"] += sum(one.f == "acquire" and one.outcome == "ok" for one in workload)
+        found["releases"] += sum(one.f == "release" and one.outcome == "ok" for one in operations)
+        found["contended"] += _contended(workload, plan.clients, expires=expires)
+    found["fault_kinds"] = len(_effective_kinds(timeline))
+    return found
+
+
+def shortfalls(
+    found: Mapping[str, int],
+    operations: Sequence[Operation],
+    events: Sequence[Event],
+    timeline: Timeline,
+    options: Options,
+) -> list[Finding]:
+    """Return a finding for each part of the floor that the run missed, the root cause first."""
+    plan = options.plan
+    if plan is None:
+        return []
+
+    def missed(name: str) -> bool:
+        return not found[name] and options.coverage.get(name, 1) > 0
+
+    causes = []
+    if missed("grants"):
+        causes.append(("grants", f"no lock was granted: {_most_frequent_error(operations, 'acquire')}"))
+    # Without a grant there is nothing to release or to compete for.
+    if found["grants"] and missed("releases"):
+        causes.append(("releases", f"no lock was released: {_most_frequent_error(operations, 'release')}"))
+    if found["grants"] and missed("contended") and plan.clients != 1 and not plan.scripted:
+        causes.append(
+            ("contended", "no two clients competed for a lock: use fewer keys, longer holds or a higher rate")
+        )
+    causes += [("fault_kinds", cause) for cause in _missing_faults(plan, options.coverage, events, timeline)]
+    return [
+        Finding(
+            COVERAGE,
+            Verdict.UNKNOWN,
+            f"{cause}\nIf this is intended, add `coverage: {{{name}: {found[name]}}}` to the scenario.",
+            data={"kind": BELOW_FLOOR, "demand": name, "found": found[name], "needed": found[name] + 1},
+        )
+        for name, cause in causes
+    ]
+
+
+def _final_phase(events: Sequence[Event]) -> int:
+    """Return the position at which the final phase starts, or OPEN."""
+    phases = (event for event in reversed(events) if event.process == NEMESIS and event.f == "phase")
+    return next((event.index for event in phases if (event.value or {}).get("name") == "final"), OPEN)
+
+
+def _contended(operations: Sequence[Operation], clients: int | None, *, expires: bool) -> int:
+    """Count the acquires of one key that started while another client was acquiring, holding or releasing it."""
+    busy_until: dict[int, int] = {}
+    count = 0
+    for one in operations:
+        # A call that failed for another reason, such as a missing leader, never reached the lock.
+        if one.outcome == "fail" and one.error not in ("held", "not-held"):
+            continue
+        client = one.process % clients if clients else one.process
+        ended = OPEN if one.completion is None else one.completion.time
+        if one.f == "acquire":
+            busy_until = {other: until for other, until in busy_until.items() if until > one.invoke.time}
+            count += len(busy_until) > (client in busy_until)
+            busy_until[client] = max(ended, busy_until.get(client, 0))
+        if one.f == "release":
+            busy_until[client] = ended
+        elif one.f in ("acquire", "renew") and one.outcome == "ok":
+            busy_until[client] = ended + one.lease_ns if expires and one.lease_ns is not None else OPEN
+    return count
+
+
+def _most_frequent_error(operations: Sequence[Operation], f: str) -> str:
+    errors = incidents.frequent_errors(one for one in operations if one.f == f and one.outcome != "ok")
+    return errors[0][0] if errors else f"the workload never called {f}"
+
+
+def _effective_kinds(timeline: Timeline) -> set[str]:
+    return {fault.kind for fault in timeline.faults if fault.took_effect}
+
+
+def _missing_faults(
+    plan: Plan, minimums: Mapping[str, int], events: Sequence[Event], timeline: Timeline
+) -> Iterator[str]:
+    """Describe each planned kind of fault that never took effect, unless an explicit minimum waives it."""
+    if "fault_kinds" in minimums or minimums.get("faults") == 0:
+        return
+    effective = _effective_kinds(timeline)
+    waived = {kind for name, kinds in FAULT_KINDS.items() if minimums.get(name) == 0 for kind in kinds}
+    for kind in plan.faults:
+        if kind in effective or kind in waived or (kind == ANY_FAULT and effective):
+            continue
+        reasons = (reason for _, skipped, reason in incidents.skipped_faults(events) if kind in (skipped, ANY_FAULT))
+        yield f"no {kind} fault took effect: {next(reasons, 'the run ended before one was injected')}"
