@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Callable, Iterable
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -13,7 +14,7 @@ import typer
 from rich.console import Console
 
 from cluster.mutants import MUTANTS
-from fencepost import executors, invocation
+from fencepost import invocation
 from fencepost import scenario as scenario_files
 from fencepost.commands.app import JsonOption, QuietOption, StoreOption, expect_writable, make_console, print_json
 from fencepost.commands.search_options import JobsOption, engine_named, known_mutant, with_mutant
@@ -126,10 +127,10 @@ def mutants_matrix(
     console = make_console(False)
     hunted = names or matrix.all_names()
     rows = {name: matrix.Row(name, ()) for name in hunted} | (_rows_in(data, seeds, repeats) if resume else {})
-    pool = engine_named(None, jobs).open()
+    results = matrix.rows([rows[name] for name in hunted], seeds, repeats, engine_named(None, jobs))
     try:
-        with terminable():
-            for row in matrix.rows([rows[name] for name in hunted], seeds, repeats, pool):
+        with terminable(), closing(results):
+            for row in results:
                 console.print(row.words(), markup=False, highlight=False, soft_wrap=True)
                 rows[row.mutant] = row
                 told = [row for _, row in sorted(rows.items()) if row.hunts]
@@ -139,8 +140,6 @@ def mutants_matrix(
     except KeyboardInterrupt:
         console.print("interrupted: --resume goes on from here")
         raise Finished(Exit.UNKNOWN) from None
-    finally:
-        executors.abandon(pool)
     console.print(f"written     {out} and {data}", markup=False, soft_wrap=True)
     raise Finished(Exit.VALID if all(rows[name].found for name in hunted) else Exit.UNKNOWN)
 

@@ -10,20 +10,20 @@ harness.
 from __future__ import annotations
 
 import hashlib
-import itertools
 import math
 import random
 import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
-from dataclasses import dataclass, field, replace
+from concurrent.futures import Executor
+from dataclasses import dataclass, field
 
 import msgspec
 
 from checker.verdict import Results, Verdict
 from cluster.plurals import counted
-from fencepost.executors import LOST, WorkerCrashError, abandon
+from fencepost.dispatch import Dispatcher
+from fencepost.executors import WorkerCrashError, abandon
 from fencepost.exits import Exit
 from fencepost.scenario import Scenario
 from fencepost.search.simulation import simulate
@@ -32,8 +32,6 @@ from fencepost.search.variants import changed, variant
 #: One seed in so many is run twice and compared.
 TWICE_EVERY = 50
 
-#: How often a seed is given to the executor again when its worker died.
-ATTEMPTS_MAX = 3
 
 #: Of the runs that reached something new, so many are remembered; the best of so many that are drawn is changed.
 KEPT_MAX, RIVALS = 200, 3
@@ -44,15 +42,17 @@ COUNTED = ("operations", "leader_changes", "expiries", "ghosts", "faults")
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One seed of one scenario, and how often it was tried before. `exact`: the scenario as it is, seed and all;
+    """One seed of one scenario. `exact`: the scenario as it is, seed and all;
     otherwise the variant that the seed stands for. `edges`: whether what it reaches is noted."""
 
     scenario: Scenario
     seed: int
     twice: bool = False
-    attempt: int = 0
     exact: bool = False
     edges: bool = True
+
+    def __str__(self) -> str:
+        return f"seed {self.seed} of {self.scenario.name}"
 
     def variant(self) -> Scenario:
         return self.scenario if self.exact else variant(self.scenario, self.seed)
@@ -270,48 +270,28 @@ def fuzz(
     tally = Tally()
     started = clock()
     queue = iter(planned)
-    running: dict[Future[Ran], Job] = {}
-    pool = executor()
+    dispatcher = Dispatcher[Job](executor, lambda pool: 2 * workers(pool), lambda pool, job: pool.submit(work, job))
+
+    def late() -> bool:
+        return for_s is not None and clock() - started >= for_s
+
     try:
-        while True:
-            over = for_s is not None and clock() - started >= for_s
-            over = over or (bool(tally.failed or tally.found) and not keep_going)
-            if not over:
-                for job in itertools.islice(queue, max(0, 2 * workers(pool) - len(running))):
-                    running[pool.submit(work, job)] = job
-            if not running or (over and (tally.failed or tally.found)):
+        for job, future in dispatcher.results(lambda: None if late() else next(queue, None)):
+            try:
+                ran = future.result()
+            except WorkerCrashError as problem:
+                plan = job.variant()
+                ran = Ran(plan.name, job.seed, (), "failed", 0.0, {}, failure=str(problem), plan=plan)
+            tally.add(ran, twice=job.twice)
+            if isinstance(planned, Guide):
+                planned.learn(ran)
+            tally.seconds = clock() - started
+            observe(tally, ran)
+            if (tally.failed or tally.found) and (not keep_going or late()):
                 break
-            done, _ = wait(running, timeout=1.0, return_when=FIRST_COMPLETED)
-            for future in sorted(done, key=lambda one: running[one].seed):
-                job = running.pop(future)
-                try:
-                    ran = future.result()
-                except WorkerCrashError as problem:
-                    plan = job.variant()
-                    ran = Ran(plan.name, job.seed, (), "failed", 0.0, {}, failure=str(problem), plan=plan)
-                except LOST:
-                    pool.shutdown(wait=False)
-                    pool = executor()
-                    lost, running = [job, *running.values()], {}
-                    for one in lost:
-                        running |= _again(pool, one)
-                    break
-                tally.add(ran, twice=job.twice)
-                if isinstance(planned, Guide):
-                    planned.learn(ran)
-                tally.seconds = clock() - started
-                observe(tally, ran)
     except KeyboardInterrupt:
         tally.interrupted = True
     finally:
-        abandon(pool)
+        abandon(dispatcher.pool)
     tally.seconds = clock() - started
     return tally
-
-
-def _again(pool: Executor, job: Job) -> dict[Future[Ran], Job]:
-    """Give a job that was lost with its worker to another one. Raises RuntimeError when that happened too often."""
-    if job.attempt + 1 >= ATTEMPTS_MAX:
-        raise RuntimeError(f"the workers that ran seed {job.seed} of {job.scenario.name} died {ATTEMPTS_MAX} times")
-    next_job = replace(job, attempt=job.attempt + 1)
-    return {pool.submit(work, next_job): next_job}

@@ -13,9 +13,9 @@ import statistics
 import textwrap
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Executor, Future, as_completed
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from importlib import resources
 from pathlib import Path
 from types import MappingProxyType
@@ -23,6 +23,8 @@ from typing import Any
 
 from cluster.mutants import MUTANTS
 from cluster.plurals import counted
+from fencepost.dispatch import Dispatcher
+from fencepost.executors import Engine, abandon
 from fencepost.scenario import Scenario, load
 from fencepost.search import exploring, scenario_schedule
 from fencepost.search.fuzz import Job, Ran, work
@@ -268,23 +270,26 @@ class Row:
         return replace(self, hunts=tuple(sorted((*self.hunts, result), key=lambda one: one.first_seed)))
 
 
-def rows(known: Iterable[Row], seeds: int, repeats: int, pool: Executor) -> Iterator[Row]:
+def rows(known: Iterable[Row], seeds: int, repeats: int, engine: Engine) -> Generator[Row]:
     """What the rows lack, as it comes: first each mutant once, then each once more. Every result gives its row anew."""
     table = {row.mutant: row for row in known}
-    running: dict[Future[Any], str] = {}
+    jobs: list[Callable[[], Hunt | Trace | None]] = []
     for name, row in table.items():
         if name in exploring.SHOWS and row.trace is None:
-            running[pool.submit(trace, name)] = name
+            jobs.append(partial(trace, name))
     for repeat in range(repeats):
         for name, row in table.items():
             first = first_seed(name, repeat * SEED_STRIDE + 1)
             if all(hunt.first_seed != first for hunt in row.hunts):
-                running[pool.submit(hunt, name, scenarios_for(name), seeds, first)] = name
-    for future in as_completed(running):
-        result, name = future.result(), running[future]
-        if result is not None:
-            table[name] = table[name].with_result(result)
-            yield table[name]
+                jobs.append(partial(hunt, name, scenarios_for(name), seeds, first))
+    dispatcher = Dispatcher[Callable[[], object]](engine.open, engine.width, lambda pool, job: pool.submit(job))
+    try:
+        for _, future in dispatcher.results(partial(next, iter(jobs), None)):
+            if (result := future.result()) is not None:
+                table[result.mutant] = table[result.mutant].with_result(result)
+                yield table[result.mutant]
+    finally:
+        abandon(dispatcher.pool)
 
 
 def weights(found: Iterable[Row]) -> dict[str, int]:

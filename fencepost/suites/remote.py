@@ -14,16 +14,19 @@ import sys
 import tempfile
 import threading
 from collections.abc import Callable, Mapping
-from concurrent.futures import FIRST_COMPLETED, Future, wait
+from concurrent.futures import Executor, Future
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 
 from markupsafe import escape
+from rich.console import Console
 
-from fencepost.executors import Engine
+from fencepost.dispatch import Dispatcher
+from fencepost.executors import Engine, EngineError
 from fencepost.files import write_json
 from fencepost.run_folder import RunFolder
+from fencepost.runs import runner
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import Scenario, ScenarioError
@@ -36,8 +39,6 @@ from fencepost.terminal import quoted
 #: What became of a run, and the files of its folder.
 Ran = tuple[Entry, Mapping[str, bytes]]
 
-#: How often workers are counted at least: some may come while others are busy.
-LOOK_S = 2.0
 #: In the folder of a worker's run, beside the store.
 _ENTRY = "entry.pickle"
 
@@ -47,38 +48,41 @@ def run(
 ) -> bool:
     """As many runs at a time as there are workers, until the plan has none; whether an interrupt ended that early: then
     nobody waits for those that are on their way. Raises EngineError."""
-    running: dict[Future[Ran], Job] = {}
-    with engine.open() as pool:
-        try:
-            while True:
-                while len(running) < engine.width(pool) and (job := plan.next(spent_s())) is not None:
-                    try:
-                        running[pool.submit(_there, job.entry, job.entry.load())] = job
-                    except ScenarioError as problem:
-                        ended(job, Entry(job.entry.file, job.entry.file.stem, Status.BAD_FILE, str(problem)))
-                if not running:
-                    return False
-                for future in wait(running, LOOK_S, FIRST_COMPLETED).done:
-                    job = running.pop(future)
-                    ended(job, _here(job, future, store))
-        except KeyboardInterrupt:
-            pool.shutdown(cancel_futures=True)
-            for job in running.values():
-                ended(job, Entry(job.entry.file, job.entry.file.stem, Status.NOT_RUN, "interrupted"))
-            return True
+    dispatcher = Dispatcher(engine.open, engine.width, _submit)
+    try:
+        for job, future in dispatcher.results(lambda: plan.next(spent_s())):
+            ended(job, _receive(job, future, store))
+    except (KeyboardInterrupt, EngineError) as problem:  # the finished runs still count
+        lost = isinstance(problem, EngineError)
+        status, message = (Status.HARNESS, f"the run was lost: {problem}") if lost else (Status.NOT_RUN, "interrupted")
+        for job, _ in dispatcher.running.values():
+            ended(job, Entry(job.entry.file, job.entry.file.stem, status, message))
+        return True
+    finally:
+        dispatcher.pool.shutdown(cancel_futures=True)
+    return False
 
 
-def _here(job: Job, future: Future[Ran], store: Path) -> Entry:
+def _submit(pool: Executor, job: Job) -> Future[Ran]:
+    try:
+        return pool.submit(_run_on_worker, job.entry, job.entry.load())
+    except ScenarioError as problem:
+        refused: Future[Ran] = Future()
+        refused.set_result((Entry(job.entry.file, job.entry.file.stem, Status.BAD_FILE, str(problem)), {}))
+        return refused
+
+
+def _receive(job: Job, future: Future[Ran], store: Path) -> Entry:
     """Its entry, with a folder in this store."""
     file = job.entry.file
     try:
         entry, files = future.result()
-        return entry if entry.folder is None else _kept(entry, entry.folder, files, store)
+        return entry if entry.folder is None else _store(entry, entry.folder, files, store)
     except Exception as problem:  # whatever became of worker, cluster or disk says nothing of the service
         return Entry(file, file.stem, Status.HARNESS, f"the run was lost: {type(problem).__name__}: {problem}")
 
 
-def _kept(entry: Entry, there: Path, files: Mapping[str, bytes], store: Path) -> Entry:
+def _store(entry: Entry, there: Path, files: Mapping[str, bytes], store: Path) -> Entry:
     began = datetime.strptime(there.name[:20], folders.STAMP).replace(tzinfo=UTC)
     folder = folders.create(store, entry.name, began)
     for name, content in files.items():
@@ -93,7 +97,7 @@ def _kept(entry: Entry, there: Path, files: Mapping[str, bytes], store: Path) ->
     return replace(entry, results=results)
 
 
-def _there(one: SuiteEntry, scenario: Scenario) -> Ran:
+def _run_on_worker(one: SuiteEntry, scenario: Scenario) -> Ran:
     """On a worker."""
     with tempfile.TemporaryDirectory(prefix="fencepost-", ignore_cleanup_errors=True) as name:
         folder = Path(name)
@@ -121,10 +125,6 @@ def _files(folder: RunFolder) -> Mapping[str, bytes]:
 
 def _main(folder: Path) -> None:
     """In the process of a run, which says nothing by itself: its log has it all."""
-    from rich.console import Console
-
-    from fencepost.runs import runner
-
     one, scenario = pickle.load(sys.stdin.buffer)
     threading.Thread(target=_end_with_worker, daemon=True).start()
     entry, _ = run_entry(one, lambda _: runner.run(scenario, folder / "store", Console(quiet=True)))

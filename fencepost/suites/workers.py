@@ -12,11 +12,17 @@ import multiprocessing
 import os
 import time
 from collections.abc import Callable, Sequence
-from multiprocessing.connection import Connection, wait
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Protocol
 
+from rich.console import Console
+
+from checker.jobs import end_with_parent
+from fencepost.dispatch import Dispatcher
+from fencepost.runs import runner
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import ScenarioError
@@ -50,46 +56,49 @@ def run(plan: Supply, width: int, store: Path, spent_s: Callable[[], float], end
     """Up to `width` runs at a time until the plan has none; whether an interrupt ended that early."""
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(["cluster.places.local", "fencepost.runs.runner", "fencepost.suites.workers"])
-    running: dict[Connection, tuple[Job, BaseProcess, float]] = {}
+    processes: dict[int, tuple[BaseProcess, float]] = {}
     interrupted = False
-    while True:
-        try:
-            while not interrupted and len(running) < width and (job := plan.next(spent_s())) is not None:
-                ours, theirs = context.Pipe(duplex=False)
-                process = context.Process(target=_work, args=(theirs, job, store))
-                process.start()
-                theirs.close()
-                running[ours] = job, process, time.monotonic()
-            if not running:
+
+    def submit(pool: Executor, job: Job) -> Future[Entry | None]:
+        ours, theirs = context.Pipe(duplex=False)
+        with theirs:
+            process = context.Process(target=_work, args=(theirs, job, store))
+            process.start()
+        processes[id(job)] = process, time.monotonic()
+        return pool.submit(_receive, ours)
+
+    def next_job() -> Job | None:
+        return None if interrupted else plan.next(spent_s())
+
+    dispatcher = Dispatcher(lambda: ThreadPoolExecutor(width), lambda _: width, submit)
+    with dispatcher.pool:
+        while True:
+            try:
+                for job, future in dispatcher.results(next_job):
+                    process, began = processes.pop(id(job))
+                    process.join()
+                    ended(job, future.result() or _crashed(job, process, time.monotonic() - began))
                 return interrupted
-            for pipe in wait(list(running)):
-                assert isinstance(pipe, Connection)
-                done, its, began = running.pop(pipe)
-                ended(done, _entry(pipe, done, its, time.monotonic() - began))
-        except KeyboardInterrupt:
-            interrupted = True
-            for _, other, _ in running.values():
-                other.terminate()
+            except KeyboardInterrupt:
+                interrupted = True
+                for process, _ in processes.values():
+                    process.terminate()
 
 
-def _entry(pipe: Connection, job: Job, process: BaseProcess, seconds: float) -> Entry:
+def _receive(pipe: Connection) -> Entry | None:
     entry: Entry | None = None
     with contextlib.suppress(EOFError), pipe:
         entry = pipe.recv()
-    process.join()
-    if entry is not None:
-        return entry
+    return entry
+
+
+def _crashed(job: Job, process: BaseProcess, seconds: float) -> Entry:
     message = f"the process of this run ended by itself, with exit code {process.exitcode}"
     return Entry(job.entry.file, job.entry.file.stem, Status.HARNESS, message, seconds=seconds)
 
 
 def _work(pipe: Connection, job: Job, store: Path) -> None:
     """In the process of a run, which says nothing by itself: its log has it all."""
-    from rich.console import Console
-
-    from checker.jobs import end_with_parent
-    from fencepost.runs import runner
-
     # Linux shares the processors out by sessions, and each node and client has its own. In one session all runs
     # together would get as much as a single client, and be late for their steps.
     os.setsid()

@@ -498,7 +498,7 @@ def test_a_matrix_goes_on_with_the_hunts_that_it_lacks() -> None:
     row = matrix.Row("every-node-grants", (kept,), matrix.Trace("every-node-grants", "election safety", 2, 6, 0.1))
     assert matrix.Row.from_dict(row.to_dict()) == row
     with ThreadPoolExecutor(1) as pool:
-        (done,) = matrix.rows([row], seeds=1, repeats=2, pool=pool)
+        (done,) = matrix.rows([row], seeds=1, repeats=2, engine=Engine(pool))
     assert done.hunts[0] == kept
     assert done.hunts[1].first_seed == 1 + matrix.SEED_STRIDE
     assert "2 events, 6 states: election safety" in matrix.table([done], 1)

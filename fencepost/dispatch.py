@@ -1,0 +1,60 @@
+"""The loop that keeps an executor busy, shared by suites, fuzzing and the kill matrix."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
+from typing import Any, Generic, TypeVar
+
+from fencepost.executors import LOST
+
+Job = TypeVar("Job")
+
+#: How often a job is submitted at most, if its pool keeps breaking.
+ATTEMPTS_MAX = 3
+#: Workers can join a cluster while the others are busy, so the width is read again at this interval.
+POLL_S = 1.0
+
+
+class Dispatcher(Generic[Job]):
+    """Runs jobs in `pool`, at most `width(pool)` at a time. The caller shuts `pool` down.
+
+    `submit` starts one job. If the pool breaks, a new one is opened and the unfinished jobs are submitted again.
+    """
+
+    def __init__(
+        self,
+        open_pool: Callable[[], Executor],
+        width: Callable[[Executor], int],
+        submit: Callable[[Executor, Job], Future[Any]],
+    ) -> None:
+        self._open, self._width, self._submit = open_pool, width, submit
+        self.pool = open_pool()
+        #: Each unfinished job with the number of its attempt, in order of submission.
+        self.running: dict[Future[Any], tuple[Job, int]] = {}
+
+    def results(self, next_job: Callable[[], Job | None]) -> Iterator[tuple[Job, Future[Any]]]:
+        """Yield finished jobs until none is running and `next_job` returns None.
+
+        After an interrupt, another call continues with the running jobs. Raises RuntimeError after `ATTEMPTS_MAX`.
+        """
+        while True:
+            while len(self.running) < self._width(self.pool) and (job := next_job()) is not None:
+                self.running[self._submit(self.pool, job)] = job, 1
+            if not self.running:
+                return
+            wait(self.running, POLL_S, FIRST_COMPLETED)
+            for future in [one for one in self.running if one.done()]:
+                if future.cancelled() or isinstance(future.exception(), LOST):
+                    self._resubmit()
+                    break
+                yield self.running.pop(future)[0], future
+
+    def _resubmit(self) -> None:
+        self.pool.shutdown(wait=False)
+        self.pool = self._open()
+        for future, (job, attempt) in list(self.running.items()):
+            if attempt >= ATTEMPTS_MAX:
+                raise RuntimeError(f"the workers that ran {job} died {attempt} times")
+            del self.running[future]
+            self.running[self._submit(self.pool, job)] = job, attempt + 1
