@@ -29,7 +29,7 @@ MODULES = (
 def names(module: str) -> dict[str, Any]:
     """The public names of a module, with the members of classes and the parameters of all that can be called."""
     found = importlib.import_module(module)
-    return {name: _described(value) for name, value in vars(found).items() if _public(found, name, value)}
+    return {name: described(value) for name, value in vars(found).items() if _public(found, name, value)}
 
 
 def _public(module: ModuleType, name: str, value: object) -> bool:
@@ -40,20 +40,20 @@ def _public(module: ModuleType, name: str, value: object) -> bool:
     return not name.startswith("_") and here and not inspect.ismodule(value)
 
 
-def _described(value: object) -> dict[str, Any]:
-    described: dict[str, Any] = {}
+def described(value: object) -> dict[str, Any]:
+    shape: dict[str, Any] = {}
     if inspect.isclass(value):
         fields = getattr(value, "__annotations__", {})
-        described["members"] = sorted(name for name in {*dir(value), *fields} if not name.startswith("_"))
+        shape["members"] = sorted(name for name in {*dir(value), *fields} if not name.startswith("_"))
     if callable(value):
         try:
             signature = inspect.signature(value)
         except (TypeError, ValueError):
-            return described
-        described["parameters"] = {
+            return shape
+        shape["parameters"] = {
             name: parameter.default is parameter.empty for name, parameter in signature.parameters.items()
         }
-    return described
+    return shape
 
 
 @functools.cache
@@ -76,3 +76,12 @@ def _options(path: str, command: Any) -> Any:
     if isinstance(command, TyperGroup):
         for name, sub in command.commands.items():
             yield from _options(f"{path} {name}".strip(), sub)
+
+
+def keys(document: Any, path: str = "") -> set[str]:
+    """Return the path of every key in a JSON document."""
+    if isinstance(document, list):
+        return {key for item in document for key in keys(item, path)}
+    if isinstance(document, dict):
+        return {key for name, item in document.items() for key in {f"{path}/{name}", *keys(item, f"{path}/{name}")}}
+    return set()

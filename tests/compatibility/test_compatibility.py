@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import lzma
-import os
 import shutil
 import subprocess
 import sys
@@ -27,30 +26,18 @@ from fencepost.scenario.workload import RESOURCE_FIELDS, WORKLOAD_FIELDS
 from nemesis.kinds import KINDS
 from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS
 from tests.compatibility import interface
+from tests.compatibility.commands import ROOT, STORED, fencepost, python
 from tests.patience import PATIENCE_S, until
 from tests.ports import free_ports
 from tests.tinylock_runs import long_enough
 from workloads import kinds
 
-ROOT = Path(__file__).parents[2]
-STORED = Path(__file__).parent / "stored"
 THEN = json.loads((STORED / "interface.json").read_text())
 
 
 @pytest.fixture
 def run(tmp_path: Path) -> Path:
     return Path(shutil.copytree(STORED / "run", tmp_path / "store" / "stored" / "run"))
-
-
-def fencepost(*words: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:
-    return python("-c", "from fencepost.cli import main; main()", *words, cwd=cwd)
-
-
-def python(*words: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:
-    env = {**os.environ, "PYTHONPATH": str(ROOT)}
-    return subprocess.run(
-        [sys.executable, *map(str, words)], capture_output=True, text=True, cwd=cwd, env=env, check=False
-    )
 
 
 #: Those of `checker.formats`.

@@ -238,8 +238,8 @@ def test_what_was_found_is_told_also_where_it_can_not_be_kept(tmp_path: Path) ->
 
 @pytest.mark.parametrize("command", [[], ["image"], ["mutants"]])
 def test_what_commands_do_is_told_in_whole_sentences(command: list[str]) -> None:
-    lines = fencepost(*command, "--help").stdout.partition("Commands:")[2].partition("Exit codes")[0].splitlines()
-    told = [line for line in lines if line.strip()]
+    lines = fencepost(*command, "--help").stdout.partition("and exit.")[2].partition("Exit codes")[0].splitlines()
+    told = [line for line in lines if line.strip() and line.startswith(" ")]
     assert told
     assert [line for line in told if not line.endswith((".", "?"))] == []
     assert [line for line in told if line.endswith("...")] == []
