@@ -186,6 +186,8 @@ class Results:
     coverage: Mapping[str, int]
     seconds: float
     warnings: tuple[str, ...] = ()
+    #: Of logs: the number of lines that each rule of the field map matched.
+    matched: Mapping[str, int] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "claims", {name: _earned(result) for name, result in self.claims.items()})
@@ -235,4 +237,5 @@ class Results:
             "coverage": dict(self.coverage),
             "seconds": self.seconds,
             "warnings": list(self.warnings),
+            **({"matched": dict(self.matched)} if self.matched else {}),
         }

@@ -55,6 +55,8 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     yield ""
     yield row("operations", ", ".join(f"{name} {count:,}" for name, count in results.operations.items()))
     yield from _settled(results)
+    for rule, count in results.matched.items():
+        yield row("matched", harmless(f"{count:,} line{'s' * (count != 1)}: {rule}"))
     names = [*minimums, *(name for name, found in results.coverage.items() if found and name not in minimums)]
     if names:
         yield row("coverage", ", ".join(_covered(results, name, minimums.get(name)) for name in names))
