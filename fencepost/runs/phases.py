@@ -88,6 +88,8 @@ class Run:
 
         self.origin_ns = round(started_s * 1e9)
         node_evidence.begin(self._folder.path, self.service.place, self.origin_ns)
+        if self.service.wiretap.proxies:
+            self.service.wiretap.log.open(self._folder.wire, clock)
         with (
             closing(HistoryWriter(self._folder.history, clock) if self._keeps else Recorder(clock)) as writer,
             closing(Ledger(self._folder.ledger)) as ledger,

@@ -6,14 +6,14 @@ import logging
 
 from cluster import places, systems
 from cluster.errors import PlaceError
-from cluster.places.base import Capability, CutsClients, Equippable, KnowsVersion, Place
+from cluster.places.base import CutsClients, Equippable, KnowsVersion, Place
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
 from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
 from cluster.systems.contract import Contract
 from cluster.systems.server import serving
 from fencepost.run_folder import RunFolder
-from fencepost.runs import client_providers
+from fencepost.runs import client_providers, wiretap
 from fencepost.runs.budgets import (
     READY_BUDGET_S,
     PhaseError,
@@ -25,6 +25,7 @@ from fencepost.runs.budgets import (
 from fencepost.runs.shared_connections import Open, Sharing
 from fencepost.scenario import Scenario, fault_plan, hosts_file
 from fencepost.scenario.model import addresses
+from nemesis.kinds import LOSE_REPLY
 
 logger = logging.getLogger(__name__)
 
@@ -63,6 +64,7 @@ class Service:
             self._connect = Sharing(self.clients.connect, len(nodes), shared).connect
         #: What clients go through, where replies are to be lost.
         self.doors: ClientProxies | None = None
+        self.wiretap = wiretap.Wiretap()
 
     def version(self) -> str:
         there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None
@@ -78,12 +80,15 @@ class Service:
             problems = [f"the cluster did not get ready: {ready.describe()}", *self.contract.breaches()]
             raise PhaseError("; ".join(problems))
         self.serving = await serving(self.system, self.place.address(self.place.nodes[0]))
-        if Capability.LOSE_REPLIES in fault_plan.needs(self._scenario):
+        if any(fault.fault == LOSE_REPLY for fault in fault_plan.faults(self._scenario)):
             doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
             await doors.open()
             self.doors = doors
+        if wiretap.wanted(self._scenario):
+            nodes = {node: self.client_address(node) for node in self.place.nodes}
+            await self.wiretap.open(self._scenario.workload.clients, nodes)
         # Clients on their own hosts would bypass the proxies, which are on this host.
-        await self.clients.start(self.place if self.doors is None else None)
+        await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None)
 
     def client_address(self, node: str) -> Address:
         """Where clients find the node."""
@@ -92,7 +97,7 @@ class Service:
         return self.place.client_address(node) if isinstance(self.place, CutsClients) else self.place.address(node)
 
     def _route(self, thread: int, node: str) -> Address:
-        return self.client_address(node)
+        return self.wiretap.address(thread, node) or self.client_address(node)
 
     async def connect(self, node: str, thread: int) -> LockClient:
         """A client for one of the workload's threads. Raises what the system raises."""
@@ -101,6 +106,7 @@ class Service:
     async def close(self) -> list[str]:
         """End all of it; says what went wrong."""
         problems: list[str] = []
+        self.wiretap.close()
         if self.doors is not None:
             self.doors.close()
         for part, who in ((self.clients, "clients"), (self.place, "nodes")):
