@@ -80,7 +80,7 @@ class HistoryWriter(Recorder):
 
     def __init__(self, path: Path, clock: Callable[[], int]) -> None:
         super().__init__(clock)
-        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND | os.O_CLOEXEC, 0o644)
+        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND, 0o644)
         self._encoder = msgspec.json.Encoder()
 
     def append(

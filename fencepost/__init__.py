@@ -26,7 +26,10 @@ def __getattr__(name: str) -> object:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     import importlib
 
-    found = getattr(importlib.import_module(_HOMES[name]), name)
+    from fencepost.own_packages import own_packages
+
+    with own_packages():
+        found = getattr(importlib.import_module(_HOMES[name]), name)
     globals()[name] = found
     return found
 

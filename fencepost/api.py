@@ -21,6 +21,7 @@ from checker import COVERAGE, Finding, Results, Verdict, read
 from fencepost import invocation
 from fencepost.exits import Exit, UserError
 from fencepost.invocation import CALLED, NAME
+from fencepost.own_packages import own_packages
 from fencepost.report import plain, story
 from fencepost.run_folder import RunFolder
 from fencepost.runs.caveats import caveats
@@ -64,6 +65,7 @@ class Result:
     def history(self) -> Path:
         return self.folder / "history.jsonl"
 
+    @own_packages()
     def explain(self, width: int = 100) -> str:
         """The violation that says most, told step by step, and how to see more; or what is missing."""
         return "\n".join(self._told(width))
@@ -115,9 +117,11 @@ def called(words: Sequence[str], variables: Mapping[str, str] | None = None) -> 
         about = document["run"]
     except (ValueError, KeyError):  # there was no run
         raise UserError(complaints.strip() or f"{NAME} ended with {code}") from None
+    with own_packages():  # msgspec resolves annotations by module name
+        results = msgspec.convert(document, Results)
     return Result(
         Verdict(document["verdict"]),
-        msgspec.convert(document, Results),
+        results,
         about["expected"],
         about["failure"],
         Exit(about["exit_code"]),

@@ -24,6 +24,7 @@ from multiprocessing import active_children, get_context
 from typing import Any, Protocol
 
 from checker.jobs import end_with_parent
+from cluster.extras import install_command
 
 #: What a future raises whose worker, or whose whole pool, was lost; the work may be given to a newly opened pool.
 LOST: tuple[type[BaseException], ...] = (BrokenExecutor, CancelledError)
@@ -83,6 +84,8 @@ class _Workers(ProcessPoolExecutor):
     """Processes that leave Ctrl-C to the one that starts them, from their first moment: they inherit what it blocks."""
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
+        if not hasattr(signal, "pthread_sigmask"):
+            return super().submit(fn, *args, **kwargs)
         before = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
         try:
             return super().submit(fn, *args, **kwargs)
@@ -114,7 +117,7 @@ class Dask:
             distributed: Any = importlib.import_module("distributed")
         except ModuleNotFoundError as missing:
             raise EngineError(
-                f"Dask isn't installed here ({missing.name} is missing): pip install 'fencepost[dask]'"
+                f"Dask isn't installed here ({missing.name} is missing): {install_command('distributed')}"
             ) from None
         try:
             client = distributed.Client(self.address, timeout=CONNECT_S, set_as_default=False)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from fencepost.own_packages import own_packages
 from fencepost.terminal import harmless
 
 if TYPE_CHECKING:
@@ -52,9 +53,20 @@ def pytest_configure(config: pytest.Config) -> None:
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
     if file_path.suffix not in (".yaml", ".yml"):
         return None
-    if file_path in _asked_for(parent.config):
+    if file_path in _asked_for(parent.config) or (parent.session.isinitpath(file_path) and _is_scenario(file_path)):
         return ScenarioFile.from_parent(parent, path=file_path)
     return None
+
+
+def _is_scenario(path: Path) -> bool:
+    """Return whether a file has a scenario's fields. Other plugins collect YAML files too."""
+    text = path.read_bytes().replace(b"\0", b"")  # UTF-16 has these between ASCII letters
+    return re.search(rb"\b(workload|nemesis|time_limit|library|mutant)[\"']?\s*:", text) is not None
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    if any(name.startswith("fencepost_") for name in getattr(item, "fixturenames", ())):
+        item.add_marker(MARK)
 
 
 _files = pytest.StashKey[frozenset[Path]]()
@@ -153,9 +165,10 @@ def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
         coverage: Mapping[str, int] | None = None,
         **workload: Any,
     ) -> Result:
-        from fencepost.api import called
-        from fencepost.exits import UserError
-        from fencepost.libraries import chaos
+        with own_packages():
+            from fencepost.api import called
+            from fencepost.exits import UserError
+            from fencepost.libraries import chaos
 
         path = tmp_path / "scenario.yaml"
         words = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]

@@ -40,7 +40,7 @@ def unfinished(path: Path) -> list[Entry]:
 
 class Ledger:
     def __init__(self, path: Path) -> None:
-        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
+        self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
 
     def write(self, entry: Entry) -> None:
         line = msgspec.json.encode(entry) + b"\n"

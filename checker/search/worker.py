@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
 import pickle
-import resource
 import sys
 from dataclasses import replace
 from multiprocessing.connection import Connection
@@ -17,7 +17,10 @@ def main() -> None:
     reports = Connection(int(sys.argv[1]), readable=False)
     sys.path[:], megabytes = pickle.load(sys.stdin.buffer)
     keys, name, settings = pickle.load(sys.stdin.buffer)
-    resource.setrlimit(resource.RLIMIT_AS, (megabytes << 20, megabytes << 20))
+    with contextlib.suppress(ImportError, ValueError):  # Windows and macOS have no such limit
+        import resource
+
+        resource.setrlimit(resource.RLIMIT_AS, (megabytes << 20, megabytes << 20))
     try:
         for number, found in in_turns(keys, create(name, settings)):
             # A state may be of a class that the parent doesn't know, and is only shown.

@@ -2,7 +2,7 @@
 
 The libraries are those of the environment that runs the testbed, so nothing has to be downloaded and a node in a
 container is the node that runs here. Only where they can't run in the image (another Python, another system, another
-processor) pip fetches the same versions for it.
+processor) uv fetches the same versions for it.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ import ast
 import hashlib
 import platform
 import re
-import subprocess
 import sys
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
@@ -19,6 +18,7 @@ from importlib import metadata
 from pathlib import Path
 
 from cluster.errors import PlaceError
+from cluster.venvs.installer import InstallError, uv
 
 #: Parts of `cluster` that run where the testbed runs. What they import, nodes need not have; the agent, which is among
 #: the places, uses the standard library alone.
@@ -150,17 +150,14 @@ def _copy(libraries: Iterable[str], site: Path) -> None:
 
 
 def _fetch(libraries: Mapping[str, str], site: Path, target: Target) -> None:
-    tags = ("manylinux2014", "manylinux_2_17", "manylinux_2_28")
+    python = ".".join(map(str, target.python))
     command = [
-        *(sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"),
-        *("--target", str(site), "--only-binary=:all:", "--implementation", "cp"),
-        *("--python-version", ".".join(map(str, target.python))),
-        *(part for tag in tags for part in ("--platform", f"{tag}_{target.machine}")),
+        *("pip", "install", "--quiet", "--no-deps", "--only-binary=:all:", "--link-mode=copy"),
+        *("--python", sys.executable, "--target", str(site.absolute())),
+        *("--python-version", python, "--python-platform", f"{target.machine}-manylinux_2_28"),
         *(f"{name}=={version}" for name, version in libraries.items()),
     ]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        raise PlaceError(
-            f"the image runs Python {'.'.join(map(str, target.python))} for {target.machine}, this is another one, and"
-            f" pip could not fetch the node's libraries for it: {done.stderr.strip()}"
-        )
+    try:
+        uv(command, f"could not fetch the node's libraries for Python {python} on {target.machine}")
+    except InstallError as problem:
+        raise PlaceError(str(problem)) from problem

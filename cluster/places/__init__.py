@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from types import MappingProxyType
 from typing import Protocol, runtime_checkable
 
+from cluster.errors import PlaceError
 from cluster.places.base import Place, PlaceFactory
 from cluster.places.ssh.hosts import Host
 from cluster.registry import UnknownNameError, resolve
@@ -168,6 +170,8 @@ def prepare(
     """See that there is what the place needs, to run `system` if one is given; may take minutes the first time.
     Raises UnknownNameError, PlaceError."""
     factory = load(name)
+    if not hasattr(os, "fork") and not isinstance(factory, Simulation):
+        raise PlaceError(f"the place {name} needs Linux (on Windows, use WSL); --place sim runs anywhere")
     if isinstance(factory, OnHosts):
         factory.prepare_hosts(hosts, say, accept_new=accept_new_host_keys)
     if isinstance(factory, Preparable):

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.errors import PlaceError
+from cluster.extras import install_command
 from cluster.places import host_script
 from cluster.places.networks import privileges as namespaces
 from cluster.places.networks.process import TalkingProcess, talking_process
@@ -47,7 +48,7 @@ def unsupported(*, hosts: bool = False) -> str | None:
     """Why there can be no such mounts here, and what would help; None if there can. `hosts`: those that are seen on
     hosts by namespaces alone are enough."""
     if not installed():
-        return "the library for FUSE is missing: pip install 'fencepost[fuse]'"
+        return f"the library for FUSE is missing: {install_command('mfusepy')}"
     if not (ctypes.util.find_library("fuse3") or ctypes.util.find_library("fuse")):
         return "libfuse is missing: apt-get install fuse3"
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import hashlib
 import json
 import os
 from collections.abc import Iterator
 from pathlib import Path
+
+with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
+    import fcntl
 
 
 def cache_folder() -> Path:

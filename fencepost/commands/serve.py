@@ -43,8 +43,8 @@ def serve(
     except OSError as problem:
         raise UserError(f"--host {host} --port {port}: {problem.strerror or problem}") from None
     number = listening.getsockname()[1]
-    names = ["localhost", "127.0.0.1", "[::1]"] if local else ["*"]
     shown = f"[{host}]" if ":" in host else host
+    names = [shown, "localhost", "127.0.0.1", "[::1]"] if local else ["*"]
     print(f"http://{shown}:{number}/{f'?token={token}' if token else ''}", flush=True)
     config = uvicorn.Config(
         make(folder, findings or folder / "findings", names, token, decided), log_level="warning", access_log=False

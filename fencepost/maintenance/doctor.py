@@ -25,6 +25,7 @@ from rich.text import Text
 import workloads
 from cluster import systems
 from cluster.errors import PlaceError
+from cluster.extras import install_command
 from cluster.places import mount
 from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
 from cluster.places.docker import build
@@ -237,7 +238,7 @@ def _memory() -> Check:
 
 
 def _faketime() -> Check:
-    use, remedy = "wall clocks of local nodes where memory can't be written", "pip install 'fencepost[faketime]'"
+    use, remedy = "wall clocks of local nodes where memory can't be written", install_command("libfaketime")
     if faketime.installed():
         version = metadata.version("libfaketime")
         if faketime.library() is None:
@@ -261,7 +262,7 @@ def _paramiko() -> Check:
     try:
         return Check("paramiko", True, metadata.version("paramiko"), use)
     except metadata.PackageNotFoundError:
-        return Check("paramiko", False, "not installed", use, "pip install 'fencepost[ssh]'")
+        return Check("paramiko", False, "not installed", use, install_command("paramiko"))
 
 
 def _servers() -> Check:

@@ -22,7 +22,7 @@ from typing import Any
 from fencepost.exits import Exit
 from fencepost.invocation import CALLED
 
-SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
 
 logger = logging.getLogger(__name__)
 
@@ -131,7 +131,7 @@ def terminable() -> Iterator[None]:
     def interrupt(number: int, frame: object) -> None:  # noqa: ARG001
         raise KeyboardInterrupt(signal.Signals(number).name)
 
-    before = {number: signal.signal(number, interrupt) for number in (signal.SIGTERM, signal.SIGHUP)}
+    before = {number: signal.signal(number, interrupt) for number in SIGNALS if number != signal.SIGINT}
     try:
         yield
     finally:

@@ -24,7 +24,7 @@ LOOK_S = 1.0
 #: stopped meanwhile, with all its threads, has not stalled.
 LOOKS = 15
 #: Nobody needs it, and a stray one does no harm: ignoring it is the default.
-SIGNAL = signal.SIGURG
+SIGNAL = getattr(signal, "SIGURG", signal.SIGABRT)  # Windows runs only simulations, which never send it
 
 
 class StallWatch:

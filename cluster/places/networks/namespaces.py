@@ -30,8 +30,8 @@ _CAP_DAC_OVERRIDE, _CAP_SYS_ADMIN = 1, 21
 _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, _PR_CAP_AMBIENT_CLEAR_ALL = 47, 2, 4
 _PR_SET_PDEATHSIG = 1
 _CAPABILITIES_V3 = 0x2008_0522
-
-_libc = ctypes.CDLL(None, use_errno=True)
+#: The same on all architectures.
+_SYS_PIDFD_OPEN = 434
 
 
 def leave(kinds: Kind) -> None:
@@ -91,7 +91,14 @@ def rights_handed_on() -> Iterator[None]:
         hand_on_no_rights()
 
 
-def _call(name: str, *arguments: int | ctypes.Array[ctypes.c_uint32]) -> None:
-    if getattr(_libc, name)(*arguments) != 0:
+def pidfd_open(pid: int) -> int:
+    """Do what `os.pidfd_open` does, which Pythons built against old kernel headers (conda-forge's, uv's) lack."""
+    return _call("syscall", _SYS_PIDFD_OPEN, pid, 0)
+
+
+def _call(name: str, *arguments: int | ctypes.Array[ctypes.c_uint32]) -> int:
+    result: int = getattr(ctypes.CDLL(None, use_errno=True), name)(*arguments)
+    if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, f"{name}: {os.strerror(number)}")
+    return result

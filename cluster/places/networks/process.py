@@ -10,6 +10,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
+from cluster.places.networks.namespaces import pidfd_open
+
 
 class HostProcess:
     def __init__(self, process: subprocess.Popen[bytes]) -> None:
@@ -24,7 +26,7 @@ class HostProcess:
         loop = asyncio.get_running_loop()
         while (code := self._process.poll()) is None:
             # Nobody else waits for the process, so the number is still its own.
-            ended, file = asyncio.Event(), os.pidfd_open(self.pid)
+            ended, file = asyncio.Event(), pidfd_open(self.pid)
             loop.add_reader(file, ended.set)
             try:
                 await ended.wait()

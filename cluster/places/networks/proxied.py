@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import resource
 import socket
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -22,6 +21,10 @@ from cluster.places.networks.process import TalkingProcess, talking_process
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import MAIN_PORT, Address, Port
+
+with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
+    import resource
+
 
 T = TypeVar("T")
 P = ParamSpec("P")

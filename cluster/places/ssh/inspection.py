@@ -8,21 +8,16 @@ from concurrent.futures import ThreadPoolExecutor
 from cluster.errors import PlaceError
 from cluster.image import wheel
 from cluster.places.processes import vdso
+from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_info import HostInfo
 from cluster.places.ssh.hosts import Host
+from cluster.places.ssh.remote import Remote
 
 THREADS = 32
 
-NO_PARAMIKO = "the library paramiko is missing: pip install 'fencepost[ssh]'"
-
 
 def look(hosts: Sequence[Host], *, accept_new: bool = False) -> list[HostInfo | str]:
-    """At all hosts at once: what each has, or why that can't be told. Raises PlaceError without paramiko."""
-    try:
-        from cluster.places.ssh.connection import Connection
-        from cluster.places.ssh.remote import Remote
-    except ImportError as problem:
-        raise PlaceError(f"{NO_PARAMIKO} ({problem})") from problem
+    """At all hosts at once: what each has, or why that can't be told."""
 
     def look_at(host: Host) -> HostInfo | str:
         connection = Connection(host, accept_new=accept_new)

@@ -168,4 +168,4 @@ import fencepost.pytest_plugin
 print(*set(sys.modules) - before)
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
-    assert set(done.stdout.split()) <= {"fencepost", "fencepost.pytest_plugin", "glob"}
+    assert {name.partition(".")[0] for name in done.stdout.split()} - sys.stdlib_module_names == {"fencepost"}
