@@ -9,13 +9,15 @@ from dataclasses import dataclass
 
 import msgspec
 
-from cluster.places.base import Place
+from cluster.places.base import Place, ProcessState, SeesNodes
 from cluster.systems.base import NodeStatus, NodeUnreachable
 from nemesis.shapes import majority, minority
 from nemesis.spec import ROLES
 
 #: A node that is alive answers in milliseconds; a paused one never.
 STATUS_TIMEOUT_S = 0.3
+#: For running nodes that missed that limit, as one behind TLS or on a busy machine does.
+SLOW_STATUS_TIMEOUT_S = 3.0
 #: Electing a leader takes about a second; without a majority there will be none for as long as another fault lasts.
 LEADER_BUDGET_S = 3.0
 LEADER_POLL_S = 0.1
@@ -69,7 +71,10 @@ async def playing(
     clock = asyncio.get_running_loop().time
     deadline = clock() + budget_s
     while True:
-        found = {status.id for status in await ask_all(place, candidates) if status.role == target}
+        answers = await ask_all(place, candidates)
+        found = {status.id for status in answers if status.role == target}
+        if not found:
+            found = {status.id for status in await _ask_slow(place, candidates, answers) if status.role == target}
         if found or clock() >= deadline:
             return [node for node in candidates if node in found]
         await asyncio.sleep(LEADER_POLL_S)
@@ -82,6 +87,8 @@ async def find_leader(place: Place, nodes: Collection[str], budget_s: float = LE
     deadline = clock() + budget_s
     while True:
         answers = await ask_all(place, nodes)
+        if not any(answer.leads for answer in answers):
+            answers += await _ask_slow(place, nodes, answers)
         leading = [answer for answer in answers if answer.leads]
         best = max(leading, key=lambda answer: answer.term, default=None)
         settled = best is not None and best.term >= max(answer.term for answer in answers)
@@ -96,12 +103,21 @@ async def ask_node(place: Place, node: str, timeout: float) -> NodeStatus:
     return status if status.id else msgspec.structs.replace(status, id=node)
 
 
-async def ask_all(place: Place, nodes: Collection[str]) -> list[NodeStatus]:
+async def _ask_slow(place: Place, nodes: Collection[str], answers: Sequence[NodeStatus]) -> list[NodeStatus]:
+    """Ask the running nodes that are missing from `answers` again, with a longer timeout."""
+    if isinstance(place, SeesNodes):  # a simulation, whose stored seeds must replay identically
+        return []
+    answered = {answer.id for answer in answers}
+    silent = [node for node in nodes if node not in answered and await place.state(node) is ProcessState.RUNNING]
+    return await ask_all(place, silent, SLOW_STATUS_TIMEOUT_S)
+
+
+async def ask_all(place: Place, nodes: Collection[str], timeout_s: float | None = None) -> list[NodeStatus]:
     """The statuses of those nodes that answer in time; all are asked at once."""
 
     async def ask(node: str) -> NodeStatus | None:
         try:
-            return await ask_node(place, node, STATUS_TIMEOUT_S)
+            return await ask_node(place, node, timeout_s or STATUS_TIMEOUT_S)
         except NodeUnreachable:
             return None
 

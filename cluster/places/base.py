@@ -289,6 +289,25 @@ class ClockSetting:
     rate: float = 1.0
 
 
+class ClockOffset(NamedTuple):
+    """How far a wall clock was ahead of the true time, at the true time `at_ns`."""
+
+    at_ns: int
+    offset_ns: int
+
+
+@runtime_checkable
+class SupportsClockReadback(Protocol):
+    async def wall_clock_offset(self, node: str) -> ClockOffset | None:
+        """Return the offset without asking the node; None if only the node can report it. Raises PlaceError."""
+
+
+@runtime_checkable
+class SupportsHealthChecks(Protocol):
+    async def unhealthy(self, node: str) -> str | None:
+        """Return why the node's own health check has not passed yet; None once it has, or if there is none."""
+
+
 @runtime_checkable
 class SupportsClockSkew(Protocol):
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:

@@ -23,6 +23,7 @@ from cluster.places import mount, ownership
 from cluster.places.base import (
     Capability,
     Clock,
+    ClockOffset,
     ClockSetting,
     DiskReport,
     Limits,
@@ -245,6 +246,9 @@ class LocalPlace(Linked):
             self._controls.skew_clock(node, setting)
         else:
             await self._node(node).process.turn_wall_clock(setting)
+
+    async def wall_clock_offset(self, node: str) -> ClockOffset | None:
+        return await self._node(node).process.wall_clock_offset()
 
     async def reset_clock(self, node: str, clock: Clock) -> None:
         if clock is Clock.LEASE:

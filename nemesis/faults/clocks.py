@@ -1,8 +1,7 @@
-"""Clocks that are wrong: a step, steps to and fro, another rate.
+"""Clock faults: a jump, jumps back and forth (strobe), or another rate.
 
-Evidence comes from outside: a node is asked what its clock says, between two readings of our own, so the answer is
-known to within half of what the question took. Everything is a difference of two such readings, so it does not matter
-what a clock counts from.
+The evidence is the difference between two readings. A wall clock's offset is read back from the node's processes, so it
+works for any server. Other clocks are reported by the node, with an error of half the request's duration.
 
 A scenario declares how wrong the clocks that measure leases may be (`clock_error`, a share of any span of time; over
 the shortest lease, a step of so much). A fault beyond that says so (`breaks`): what the checker then finds is reported
@@ -17,7 +16,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cluster.concurrency import all_of
-from cluster.places.base import Clock, ClockSetting, Place, ProcessState, SupportsClockSkew
+from cluster.errors import PlaceError
+from cluster.places.base import Clock, ClockSetting, Place, ProcessState, SupportsClockReadback, SupportsClockSkew
 from cluster.systems.base import Feature, NodeUnreachable, features
 from nemesis.faults.background import Background, rest
 from nemesis.injector import Fault, Skipped
@@ -69,6 +69,7 @@ class Reading:
     at_ns: int
     ahead_ns: int
     error_ns: int
+    source: str = "as the nodes tell"
 
 
 async def read(place: Place, node: str, clock: Clock, timeout_s: float = ASK_TIMEOUT_S) -> Reading | None:
@@ -86,7 +87,14 @@ async def read(place: Place, node: str, clock: Clock, timeout_s: float = ASK_TIM
 
 
 async def read_closely(place: Place, node: str, clock: Clock) -> Reading:
-    """The best of a few readings. Raises Skipped when there is none."""
+    """Return the place's reading, or else the most precise of a few by the node. Raises Skipped if there is none."""
+    if clock is Clock.WALL and isinstance(place, SupportsClockReadback):
+        try:
+            offset = await place.wall_clock_offset(node)
+        except PlaceError as problem:
+            raise Skipped(str(problem)) from problem
+        if offset is not None:
+            return Reading(offset.at_ns, offset.offset_ns, 1, "as read back from the processes")
     time = asyncio.get_running_loop().time
     deadline = time() + SILENCE_BUDGET_S
     while (best := await read(place, node, clock)) is None:
@@ -186,7 +194,7 @@ class Clocks:
             if abs(moved_ns - step_ns) > slack_ns + abs(step_ns) // 10:
                 raise Skipped(f"the {clock} clock of {node} moved by {_s(moved_ns)} instead of {_s(step_ns)}")
             told.append(f"{node} by {_s(moved_ns)}")
-        return f"the {clock} clock moved, as the nodes tell: {', '.join(told)}"
+        return f"the {clock} clock moved, {after[fault.targets[0]].source}: {', '.join(told)}"
 
     async def _shown_rate(self, fault: Fault, rate: float, window_s: float = RATE_WINDOW_S) -> str:
         clock = _clock(fault)
@@ -202,7 +210,7 @@ class Clocks:
             if abs(found - rate) > abs(1 - rate) / 4 + slack:
                 raise Skipped(f"the {clock} clock of {node} runs at {found:.3f} instead of {rate:g}")
             told.append(f"{node} at {found:.3f}")
-        return f"over {window_s:g} s the {clock} clock ran, as the nodes tell: {', '.join(told)}"
+        return f"over {window_s:g} s the {clock} clock ran, {second[fault.targets[0]].source}: {', '.join(told)}"
 
     async def undo(self, fault: Fault) -> None:
         await self._background.stop(fault.id)

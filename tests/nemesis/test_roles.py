@@ -7,7 +7,7 @@ from typing import Any, cast
 
 import pytest
 
-from cluster.places.base import Place
+from cluster.places.base import Place, ProcessState
 from cluster.systems.base import Address, NodeStatus, NodeUnreachable
 from nemesis.spec import FaultSpec, validate
 from nemesis.targets import playing
@@ -19,6 +19,9 @@ class Asked:
     """A place and its system, of which only roles are known; n3 gives no answer."""
 
     system = cast(Any, property(lambda self: self))
+
+    async def state(self, node: str) -> ProcessState:
+        return ProcessState.RUNNING
 
     def address(self, node: str) -> Address:
         return Address(node, 1)

@@ -17,7 +17,8 @@ Where links are to be shaped, the agent also proxies what the node sends, as `cl
 local nodes: the node reaches its peers through listeners of the agent in the network that they share. What a link does
 to bytes is done by the agent of whoever opened the connection, in both directions; so both ends' agents are told of it.
     {"secret": ..., "do": "links", "node": ..., "targets": {port: {name: [host, number]}}, "framed": ...}
-        {"ok": {port: {name: number}}}
+        {"ok": {port: {name: number}}}; with "transparent": true, the packet filter redirects all TCP connections to
+        the peers through those listeners, so that the node can use its peers' real addresses
     {"secret": ..., "do": "shape", "shapings": [[source, target, {...}]]}    replaces them all
     {"secret": ..., "do": "reset", "links": [[source, target]]}    {"ok": how many connections there were}
     {"secret": ..., "do": "counts", "link": [source, target]}    {"ok": [...]}
@@ -33,18 +34,30 @@ import hmac
 import json
 import os
 import signal
+import socket
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from cluster.places.agents.packet_filter import FILTERS, PROBE_PORTS, Blocked, Filter, Step, SupportsPacketLoss
+from cluster.places.agents.packet_filter import (
+    NODE_PORT,
+    PROBE_PORTS,
+    PROXY_MARK,
+    Blocked,
+    Filter,
+    Step,
+    SupportsPacketLoss,
+)
+from cluster.places.agents.packet_filter import filters as known_filters
 from cluster.places.agents.probing import ProbePorts, pipe
 from cluster.places.base import LOOPBACK, Link, Shaping
 from cluster.places.proxies.port_links import PortLinks
-from cluster.systems.base import Address
+from cluster.systems.base import MAIN_PORT, Address
 
 AGENT_PORT = 7419
 SECRET_VARIABLE = "FENCEPOST_SECRET"
+#: The port at which the node serves clients, if it is not NODE_PORT.
+PORT_VARIABLE = "FENCEPOST_NODE_PORT"
 
 #: A rule set is replaced in milliseconds; a tool that hangs must not hang the agent.
 TOOL_BUDGET_S = 5.0
@@ -188,8 +201,14 @@ class Agent:
             port: {name: Address(host, number) for name, (host, number) in nodes.items()}
             for port, nodes in request["targets"].items()
         }
-        self._links = links = PortLinks(targets, framed=request["framed"])
-        await links.open([request["node"]])
+        node, transparent = request["node"], request.get("transparent", False)
+        self._links = links = PortLinks(targets, framed=request["framed"], sockets=_marked if transparent else None)
+        await links.open([node])
+        if transparent:
+            assert self._filter is not None
+            links.main.make_transparent()
+            proxies = {targets[MAIN_PORT][peer].host: proxy.port for peer, proxy in links.peers(node).items()}
+            await run_steps(self._filter.redirect(proxies))
         return {
             port: {peer: address.port for peer, address in links.peers(request["node"], port).items()}
             for port in targets
@@ -199,7 +218,7 @@ class Agent:
         self, request: dict[str, Any], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         host, port = request["host"], int(request["port"])
-        if self._links is None:
+        if self._links is None or len(set(request["link"])) == 1:  # no proxy stands between a node and itself
             await self._lead_to(host, port, reader, writer)
             return
 
@@ -232,6 +251,12 @@ class Agent:
         if greet:
             writer.write(_CONNECTED)
         await pipe((reader, writer), there)
+
+
+async def _marked(_node: str) -> socket.socket:
+    sock = socket.socket()
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, PROXY_MARK)
+    return sock
 
 
 def _shaping(fields: dict[str, Any]) -> Shaping:
@@ -272,7 +297,8 @@ async def run_step(step: Step) -> str:
 
 def main() -> None:
     wanted = sys.argv[1:]
-    filters = [one for one in FILTERS if not wanted or one.name in wanted]
+    known = known_filters(node_port=int(os.environ.get(PORT_VARIABLE, NODE_PORT)))
+    filters = [one for one in known if not wanted or one.name in wanted]
     try:
         asyncio.run(Agent(os.environ[SECRET_VARIABLE], filters).serve())
     except AgentError as problem:

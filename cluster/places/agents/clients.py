@@ -100,14 +100,18 @@ class Agents:
             self._renewal = asyncio.create_task(self._renew())
         await all_of(self._block(name) for name in self._agents)
 
-    async def proxy_links(self, name: str, *, framed: bool) -> dict[str, dict[str, Address]]:
-        """Have the agent proxy its node's links; under which addresses the node then reaches each port of the others.
-        Raises PlaceError."""
+    async def proxy_links(self, name: str, *, framed: bool, transparent: bool = False) -> dict[str, dict[str, Address]]:
+        """Proxy the node's links in its agent. Return the addresses at which the node reaches each port of its peers:
+        their real ones if `transparent`. Raises PlaceError."""
         targets = {
             port: {other: [agent.ports[port].host, agent.ports[port].port] for other, agent in self._agents.items()}
             for port in self._agents[name].ports
         }
-        opened = await self._ask(name, {"do": "links", "node": name, "targets": targets, "framed": framed})
+        opened = await self._ask(
+            name, {"do": "links", "node": name, "targets": targets, "framed": framed, "transparent": transparent}
+        )
+        if transparent:
+            return self.direct(name)
         return {
             port: {peer: Address(LOOPBACK, number) for peer, number in peers.items()} for port, peers in opened.items()
         }
@@ -180,6 +184,14 @@ class Agents:
         if target is None:
             raise PlaceError(f"there is no port {port} at {link.target}")
         return relay(partial(self._dial, link, port, target))
+
+    def route_from_inside(self, name: str) -> AbstractAsyncContextManager[Address]:
+        """Return an address on this machine that reaches the node from its own network, whatever is cut."""
+        return relay(partial(self._dial, Link(name, name), MAIN_PORT, self._agents[name].ports[MAIN_PORT]))
+
+    def ping(self) -> bytes:
+        """Return a harmless request that every agent answers."""
+        return self._line({"do": "blocked"})
 
     async def _dial(self, link: Link, port: str, target: Address) -> Streams:
         """Through the source's agent. Raises OSError."""

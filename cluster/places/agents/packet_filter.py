@@ -39,6 +39,9 @@ ROOTS_PROBE_PORTS = range(700, 1000)
 #: Where nodes listen.
 NODE_PORT = 7420
 
+#: Marks the link proxies' own connections, which must not be redirected to them again.
+PROXY_MARK = 0xFE
+
 #: What shares are told in.
 WHOLE = 10_000
 
@@ -105,6 +108,10 @@ class Filter(Protocol):
     def replace(self, blocked: Blocked, seconds: float | None) -> Sequence[Step]:
         """Block exactly these; None: until they are replaced."""
 
+    def redirect(self, proxies: Mapping[str, int]) -> Sequence[Step]:
+        """Redirect new TCP connections to each IPv4 address to a loopback port, except those of probes and proxies.
+        `remove` does not undo it: use it only in a network namespace that ends with the run."""
+
     def remove(self) -> Sequence[Step]:
         """Leave nothing behind. Also works where nothing was installed."""
 
@@ -158,6 +165,18 @@ class Nft:
             source = f"{'ip6' if ':' in address else 'ip'} saddr {address}"
             drawn = f"numgen random mod {WHOLE} < {share} " if share < WHOLE else ""
             yield f"add rule {chain} {source} {drawn}counter name {_counter(address)} drop"
+
+    def redirect(self, proxies: Mapping[str, int]) -> Sequence[Step]:
+        rules = [
+            "type nat hook output priority -100",
+            f"meta mark {PROXY_MARK} accept",
+            f"tcp sport {self._probes} accept",
+            *(f"ip daddr {address} meta l4proto tcp redirect to :{port}" for address, port in proxies.items()),
+        ]
+        nat = f"table ip {self._table} {{ chain output {{ {'; '.join(rules)}; }}; }}\n"
+        # What a proxy passes to its own node carries the peer's address, and must not be thinned a second time.
+        spared = f"insert rule inet {self._table} input iif lo ip saddr @thinned4 accept\n"
+        return [Step(("nft", "-f", "-"), nat + spared)]
 
     def tell_lost(self) -> Step:
         return Step(("nft", "-j", "list", "counters", "table", "inet", self._table))
@@ -244,6 +263,7 @@ class Iptables:
     ) -> None:
         self.name = "iptables-legacy" if legacy else "iptables"
         self._suffix = "-legacy" if legacy else ""
+        self._probes = f"{probes[0]}:{probes[-1]}"
         self._chains = _Chains(f"{TABLE}-{run}".upper() if run else TABLE.upper(), node_port, probes)
 
     def install(self) -> Sequence[Step]:
@@ -270,6 +290,11 @@ class Iptables:
                 *((action, chain) for action in ("-F", "-X") for chain in self._chains.names),
             )
         ]
+
+    def redirect(self, proxies: Mapping[str, int]) -> Sequence[Step]:
+        match = f"-p tcp ! --sport {self._probes} -m mark ! --mark {PROXY_MARK}"
+        rules = "".join(f"-A OUTPUT -d {to} {match} -j REDIRECT --to-ports {port}\n" for to, port in proxies.items())
+        return [Step((f"iptables{self._suffix}-restore", "-w", "--noflush"), f"*nat\n{rules}COMMIT\n")]
 
     def _tools(self) -> tuple[tuple[str, bool], tuple[str, bool]]:
         """For IPv4, and for IPv6, which a host need not have."""

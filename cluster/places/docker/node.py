@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import Path, PurePosixPath
-from typing import Any, TypeVar
+from typing import Any
 
 import psutil
 from docker.errors import APIError
@@ -16,7 +16,7 @@ from docker.models.containers import Container
 from docker.types import Mount
 
 from cluster.errors import PlaceError
-from cluster.places.base import ClockSetting, Limits, ProcessState, Usage
+from cluster.places.base import ClockOffset, ClockSetting, Limits, ProcessState, Usage
 from cluster.places.docker.containers import (
     NODE_MEMORY_BYTES,
     NODE_PROCESSES_MAX,
@@ -28,10 +28,8 @@ from cluster.places.docker.containers import (
 from cluster.places.docker.engine import NODE_ROLE
 from cluster.places.docker.networks import NodeNetwork
 from cluster.places.processes.node_log import TAIL_LINES, NodeLog
-from cluster.places.processes.vdso import VdsoClock, VdsoError
+from cluster.places.processes.tree_clock import TreeClock, patching
 from cluster.systems.base import Launch, NodeView, System, steps_down
-
-T = TypeVar("T")
 
 #: The node's folder of the run, as its container sees it.
 HOME = PurePosixPath("/node")
@@ -65,7 +63,7 @@ class DockerNode:
         self._home = home
         self._user = user
         self._container: Container | None = None
-        self._wall: VdsoClock | None = None  # of the current process
+        self._wall: TreeClock | None = None  # of the current process
         self._limits = Limits()
         self._started = False
         self._doomed = False  # told to end; it may be alive for a moment yet
@@ -207,15 +205,18 @@ class DockerNode:
         async with self._lock:
             if await self.state() is ProcessState.DEAD:
                 raise PlaceError(f"{self._name} is dead, and has no clock")
-            if self._wall is None:
-                self._wall = await _patching(partial(VdsoClock, await self._pid()))
-            await _patching(partial(self._wall.turn, setting.step_ns, setting.rate))
+            self._wall = self._wall or TreeClock(await self._pid())
+            await patching(partial(self._wall.shift, setting.step_ns, setting.rate))
+
+    async def wall_clock_offset(self) -> ClockOffset:
+        async with self._lock:
+            return await patching(TreeClock(await self._pid()).offset)
 
     async def true_wall_clock(self) -> None:
         async with self._lock:
             # A process that was started since then has the true time.
             if self._wall is not None and await self.state() is not ProcessState.DEAD:
-                await _patching(self._wall.right)
+                await patching(self._wall.reset)
 
     async def _pid(self) -> int:
         """The node's process as this machine numbers it. Raises PlaceError when it can't be seen from here."""
@@ -254,11 +255,3 @@ class DockerNode:
         except PlaceError:
             if await self.state() is not ProcessState.DEAD:
                 raise
-
-
-async def _patching(step: Callable[[], T]) -> T:
-    """Do it in a thread, since processes are stopped and waited for; to its end whoever is cancelled meanwhile."""
-    try:
-        return await asyncio.shield(asyncio.to_thread(step))
-    except VdsoError as problem:
-        raise PlaceError(str(problem)) from problem

@@ -39,6 +39,7 @@ from cluster.places.base import (
     SHAPING,
     Capability,
     Clock,
+    ClockOffset,
     ClockSetting,
     DiskReport,
     Limits,
@@ -201,7 +202,9 @@ class DockerPlace(Linked):
     async def _peers(self, node: str) -> dict[str, dict[str, Address]]:
         """Where a node reaches each port of the others: through its agent, if the run is going to shape links."""
         if self._equipment & SHAPING:
-            return await self._agents.proxy_links(node, framed=Capability.SHAPE_FRAMES in self._equipment)
+            return await self._agents.proxy_links(
+                node, framed=Capability.SHAPE_FRAMES in self._equipment, transparent=True
+            )
         return self._agents.direct(node)
 
     def _home(self, node: str) -> Path:
@@ -266,6 +269,9 @@ class DockerPlace(Linked):
             self._controls.skew_clock(node, setting)
         else:
             await self._node(node).turn_wall_clock(setting)
+
+    async def wall_clock_offset(self, node: str) -> ClockOffset | None:
+        return await self._node(node).wall_clock_offset()
 
     async def reset_clock(self, node: str, clock: Clock) -> None:
         if clock is Clock.LEASE:

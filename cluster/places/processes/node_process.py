@@ -13,17 +13,17 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import psutil
 
 from cluster.concurrency import to_its_end
 from cluster.errors import PlaceError
-from cluster.places.base import ClockSetting, Limits, Process, ProcessState, Usage
+from cluster.places.base import ClockOffset, ClockSetting, Limits, Process, ProcessState, Usage
 from cluster.places.processes.cpu_quota import CpuQuota, cpu_time_ns
 from cluster.places.processes.faketime import FaketimeClock
 from cluster.places.processes.node_log import NodeLog
-from cluster.places.processes.vdso import VdsoClock, VdsoError
+from cluster.places.processes.tree_clock import TreeClock, descendants, patching
 from cluster.systems.base import Launch
 
 #: SIGTERM asks a node to stop cleanly; one that takes longer than this is killed.
@@ -32,8 +32,6 @@ STOP_BUDGET_S = 3.0
 SIGNAL_BUDGET_S = 5.0
 #: The kernel shows a stop in /proc a moment after the signal was sent.
 STATE_POLL_S = 0.002
-
-T = TypeVar("T")
 
 
 class NodeProcess:
@@ -57,7 +55,8 @@ class NodeProcess:
         self._process: Process | None = None
         self._identity: psutil.Process | None = None
         self._doomed = False  # told to end; it may be alive for a moment yet
-        self._wall: VdsoClock | None = None  # of the current process, once it was turned
+        self._wall: TreeClock | None = None  # of the current process, once it was shifted
+        self._detached: list[psutil.Process] = []  # paused descendants that have left the process group
         self._paused = False
         self._halted = False  # by its quota
         self._limits = Limits()
@@ -139,6 +138,16 @@ class NodeProcess:
             await self._until(lambda: self.state() is not ProcessState.RUNNING, "did not stop on SIGSTOP")
             if self.state() is ProcessState.DEAD:
                 raise PlaceError(f"a dead node can't be paused: {await self.account()}")
+            self._pause_detached()
+
+    def _pause_detached(self) -> None:
+        """Stop descendants outside the group: each PostgreSQL backend has its own session, and would keep serving."""
+        assert self._process is not None
+        for pid in descendants(self._process.pid):
+            with contextlib.suppress(ProcessLookupError, psutil.Error):
+                if os.getpgid(pid) != self._process.pid:
+                    self._detached.append(psutil.Process(pid))
+                    self._detached[-1].suspend()
 
     async def resume(self) -> None:
         async with self._lock:
@@ -190,6 +199,9 @@ class NodeProcess:
         if self.state() is not ProcessState.DEAD and self._process is not None:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(self._process.pid, number)
+        while self._detached and number in (signal.SIGCONT, signal.SIGKILL):
+            with contextlib.suppress(psutil.Error):
+                self._detached.pop().send_signal(number)
 
     async def turn_wall_clock(self, setting: ClockSetting) -> None:
         async with self._lock:
@@ -198,9 +210,15 @@ class NodeProcess:
             if self._faketime is not None:
                 self._faketime.turn(setting.step_ns, setting.rate)
                 return
-            if self._wall is None:
-                self._wall = await _patching(partial(VdsoClock, self._process.pid))
-            await _patching(partial(self._wall.turn, setting.step_ns, setting.rate))
+            self._wall = self._wall or TreeClock(self._process.pid)
+            await patching(partial(self._wall.shift, setting.step_ns, setting.rate))
+
+    async def wall_clock_offset(self) -> ClockOffset | None:
+        """Read the offset back from the process tree. Return None with libfaketime, which a program may bypass."""
+        async with self._lock:
+            if self._process is None or self.state() is ProcessState.DEAD:
+                raise PlaceError(f"{self._node} is dead, and has no clock")
+            return None if self._faketime is not None else await patching(TreeClock(self._process.pid).offset)
 
     async def true_wall_clock(self) -> None:
         async with self._lock:
@@ -208,7 +226,7 @@ class NodeProcess:
             if self._faketime is not None:
                 self._faketime.right()
             if self._wall is not None and self.state() is not ProcessState.DEAD:
-                await _patching(self._wall.right)
+                await patching(self._wall.reset)
 
     async def starve(self, limits: Limits) -> None:
         """Replace what the process may use. Memory is a limit on its address space: it gets no more than what is
@@ -300,16 +318,3 @@ class NodeProcess:
         if code < 0:
             return f"was ended by {signal.Signals(-code).name} (pid {self._process.pid})"
         return f"exited with code {code} (pid {self._process.pid})"
-
-
-async def _patching(step: Callable[[], T]) -> T:
-    """Do it in a thread, since processes are stopped and waited for. Ends when it is done, also when cancelled: nobody
-    else may turn the clock meanwhile."""
-    task = asyncio.ensure_future(asyncio.to_thread(step))
-    try:
-        return await asyncio.shield(task)
-    except asyncio.CancelledError:
-        await asyncio.wait({task})
-        raise
-    except VdsoError as problem:
-        raise PlaceError(str(problem)) from problem

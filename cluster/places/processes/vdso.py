@@ -52,8 +52,9 @@ _PAYLOAD = bytes.fromhex(
 #: Where each function's replacement begins in the payload.
 _ENTRIES = {"clock_gettime": 0x00, "gettimeofday": 0x60, "time": 0xA8}
 #: Behind the payload: mask, anchor, drift, ahead.
-_VARIABLES = struct.Struct("<QqqQ")
+_VARIABLES = struct.Struct("<Qqqq")
 _VARIABLES_AT = len(_PAYLOAD)
+_DRIFT_AT = _VARIABLES_AT + 16
 _AHEAD_AT = _VARIABLES_AT + 24
 _PAYLOAD_BYTES = _VARIABLES_AT + _VARIABLES.size
 
@@ -77,7 +78,7 @@ STOP_BUDGET_S = 2.0
 STOP_POLL_S = 0.0005
 ATTEMPTS_MAX = 100
 
-_U64 = (1 << 64) - 1
+_SIGNED_WORD = struct.Struct("<q")
 
 
 class VdsoError(Exception):
@@ -108,72 +109,77 @@ def refusal() -> str | None:
         child.communicate()
 
 
-@dataclass(slots=True)
-class _State:
-    """What the variables say; `ahead_ns` counts everything up to the anchor."""
+@dataclass(frozen=True, slots=True)
+class Skew:
+    """The payload's variables. `ahead_ns` is the offset at the true time `anchor_ns`."""
 
-    ahead_ns: int = 0
     anchor_ns: int = 0
     drift: int = 0
+    ahead_ns: int = 0
 
-    def says(self, real_ns: int) -> int:
-        return real_ns + self.ahead_ns + ((real_ns - self.anchor_ns) * self.drift >> 20)
+    def offset_ns(self, real_ns: int) -> int:
+        """Return how far the clock is ahead at the true time `real_ns`."""
+        return self.ahead_ns + ((real_ns - self.anchor_ns) * self.drift >> 20)
+
+    def changed(self, step_ns: int, rate: float) -> Skew:
+        """Return the skew after a step, running at `rate` from now on."""
+        now_ns, drift = time.time_ns(), round((rate - 1.0) * _DRIFT_UNIT)
+        return Skew(now_ns if drift else 0, drift, self.offset_ns(now_ns) + step_ns)
 
     def pack(self) -> bytes:
-        return _VARIABLES.pack(_WALL_CLOCKS, self.anchor_ns, self.drift, self.ahead_ns & _U64)
+        return _VARIABLES.pack(_WALL_CLOCKS, self.anchor_ns, self.drift, self.ahead_ns)
 
 
 class VdsoClock:
-    """The wall clock of process `pid`, which must stay the same process: the caller sees to that. Raises VdsoError."""
+    """The wall clock of process `pid`. With `adopt`, an existing patch is taken over, and `skew` is read from it.
+    Raises VdsoError."""
 
-    def __init__(self, pid: int) -> None:
+    def __init__(self, pid: int, *, adopt: bool = False) -> None:
         if not supported():
             raise VdsoError(f"the vDSO can only be patched on Linux on x86-64, not on {platform.machine()}")
         self.pid = pid
         self._base, image = _image(pid)
-        self._payload = self._base + _room(image)
-        self._functions = {name: self._base + at for name, at in _functions(image).items()}
-        self._state = _State()
-        self._installed = False
+        room, functions = _room(image), _functions(image)
+        self._payload = self._base + room
+        #: By the address of each function, the jump that replaces its start.
+        self._jumps = {
+            self._base + at: _JUMP.pack(_JUMP_OPCODE, room + _ENTRIES[name] - at - _JUMP.size)
+            for name, at in functions.items()
+        }
+        self._installed = all(image.startswith(jump, at - self._base) for at, jump in self._jumps.items())
+        if self._installed and not adopt:
+            raise VdsoError(f"the vDSO of process {pid} is patched already")
+        self.skew = Skew(*_VARIABLES.unpack_from(image, room + _VARIABLES_AT)[1:]) if self._installed else Skew()
 
     def turn(self, step_ns: int, rate: float = 1.0) -> None:
-        """Add `step_ns` to what the clock says, and let it run at `rate` from now on. Raises VdsoError."""
+        """Add `step_ns` to the clock, and let it run at `rate` from now on."""
         self._install()
-        drift = round((rate - 1.0) * _DRIFT_UNIT)
-        if drift == 0 and self._state.drift == 0:
-            self._state.ahead_ns += step_ns
-            self._write(self._payload + _AHEAD_AT, struct.pack("<Q", self._state.ahead_ns & _U64))
-            return
-        with self._stopped():
-            now = time.time_ns()
-            ahead_ns = self._state.says(now) - now + step_ns
-            self._set(_State(ahead_ns, now, drift))
+        self.apply(self.skew.changed(step_ns, rate))
 
     def right(self) -> None:
-        """The true time again. Idempotent."""
-        if not self._installed:
-            return
-        if self._state.drift == 0:
-            self._state = _State()
-            self._write(self._payload + _AHEAD_AT, bytes(_WORD))
-            return
-        with self._stopped():
-            self._set(_State())
+        """Restore the true time. Idempotent."""
+        self.apply(Skew())
 
-    def _set(self, state: _State) -> None:
-        self._state = state
-        self._write(self._payload + _VARIABLES_AT, state.pack())
+    def apply(self, skew: Skew) -> None:
+        """Replace the skew. Steps and healing need no stop, so they also work in a frozen container."""
+        if skew == self.skew:
+            return
+        self._install()
+        if skew.drift == 0 and (self.skew.drift == 0 or skew == Skew()):
+            self._write(self._payload + _DRIFT_AT, bytes(_WORD))
+            self._write(self._payload + _AHEAD_AT, _SIGNED_WORD.pack(skew.ahead_ns))
+        else:
+            with self._stopped():
+                self._write(self._payload + _VARIABLES_AT, skew.pack())
+        self.skew = skew
 
     def _install(self) -> None:
         if self._installed:
             return
-        self._write(self._payload, _PAYLOAD + _State().pack())
-        with self._stopped(clear_of=tuple(self._functions.values())):
-            for name, address in self._functions.items():
-                target = self._payload + _ENTRIES[name]
-                word = self._read(address, _WORD)
-                jump = _JUMP.pack(_JUMP_OPCODE, target - (address + _JUMP.size))
-                self._write(address, jump + word[_JUMP.size :])
+        self._write(self._payload, _PAYLOAD + Skew().pack())
+        with self._stopped(clear_of=tuple(self._jumps)):
+            for address, jump in self._jumps.items():
+                self._write(address, jump + self._read(address, _WORD)[_JUMP.size :])
         self._installed = True
 
     @contextlib.contextmanager
@@ -203,7 +209,7 @@ class VdsoClock:
         except OSError as problem:
             raise VdsoError(f"process {self.pid} can't be stopped: {problem.strerror}") from problem
         deadline = time.monotonic() + STOP_BUDGET_S
-        while not _states(self.pid) <= {"T", "t"}:
+        while not _states(self.pid) <= {"T", "t", "Z"}:
             if time.monotonic() > deadline:
                 raise VdsoError(f"process {self.pid} did not stop within {STOP_BUDGET_S:g} s")
             time.sleep(STOP_POLL_S)
@@ -234,6 +240,8 @@ def _memory(pid: int) -> Iterator[int]:
         raise VdsoError(f"the memory of process {pid} can't be opened: {problem.strerror}; {remedy}") from problem
     try:
         yield memory
+    except OSError as problem:
+        raise VdsoError(f"the memory of process {pid} can't be read: {problem.strerror}") from problem
     finally:
         os.close(memory)
 
@@ -249,7 +257,19 @@ def _image(pid: int) -> tuple[int, bytes]:
         raise VdsoError(f"process {pid} has no vDSO (a kernel thread, or one that has ended?)")
     start, end = (int(part, 16) for part in line.split()[0].split("-"))
     with _memory(pid) as memory:
-        return start, os.pread(memory, end - start, start)
+        image = os.pread(memory, end - start, start)
+    if not image:
+        raise VdsoError(f"process {pid} has ended")
+    return start, image
+
+
+def exited(pid: int) -> bool:
+    """Return whether the process has no address space any more."""
+    try:
+        with open(f"/proc/{pid}/statm") as sizes:
+            return sizes.read().startswith("0 ")
+    except OSError:
+        return True
 
 
 def _room(image: bytes) -> int:
@@ -260,9 +280,7 @@ def _room(image: bytes) -> int:
         *struct.unpack_from("<HH", image, 58),
     )
     here = image[at:]
-    if at < sections_at + section_size * section_count or here.strip(b"\0") not in (b"", _PAYLOAD.strip(b"\0")):
-        if here.startswith(_PAYLOAD):
-            raise VdsoError("the vDSO of this process is patched already, by another one of us")
+    if at < sections_at + section_size * section_count or (any(here) and not here.startswith(_PAYLOAD)):
         raise VdsoError("the vDSO of this kernel has no room for a payload")
     return at
 

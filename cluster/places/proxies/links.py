@@ -60,6 +60,11 @@ class Links:
         for node, door in self._doors.items():
             self._door_addresses[node] = await door.open()
 
+    def make_transparent(self) -> None:
+        """Forward each connection between nodes to the port that it was redirected from."""
+        for listener in self._entrances.values():
+            listener.transparent = True
+
     async def add_source(self, name: str) -> None:
         """Links between the nodes and somebody who only opens connections. Raises OSError."""
         for node, target in self._targets.items():

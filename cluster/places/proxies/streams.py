@@ -56,6 +56,9 @@ DIAL_TIMEOUT_S = 5.0
 
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 
+#: From linux/netfilter_ipv4.h; the value is a sockaddr_in.
+_SO_ORIGINAL_DST = 80
+
 _now = time.monotonic
 
 
@@ -288,6 +291,12 @@ class _End(asyncio.Protocol):
             fcntl.ioctl(self._transport.get_extra_info("socket").fileno(), termios.FIONREAD, answer)
         return int.from_bytes(answer, "little")
 
+    def dialled_port(self) -> int:
+        """Return the port that the peer connected to before the packet filter redirected it. Raises OSError."""
+        assert self._transport is not None
+        original = self._transport.get_extra_info("socket").getsockopt(socket.SOL_IP, _SO_ORIGINAL_DST, 16)
+        return int.from_bytes(original[2:4], "big")
+
     def hung_up(self) -> bool:
         """Whether the peer of this socket has closed it, which reading can't tell while bytes wait."""
         if self._transport is None or self._transport.is_closing():
@@ -338,7 +347,7 @@ class Connection:
     async def _dial(self) -> None:
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
-                sock = await self._entrance.dial()
+                sock = await self._entrance.dial(self.front.dialled_port() if self._entrance.transparent else None)
                 await asyncio.get_running_loop().create_connection(lambda: self.back, sock=sock)
         except OSError:  # a time-out among them
             self.close()
@@ -384,6 +393,8 @@ class ProxyListener:
         observe: Callable[[Connection], Observer] | None = None,
     ) -> None:
         self.target = target
+        #: Connections are redirected here by the packet filter, and go on to the port that they were meant for.
+        self.transparent = False
         self._make = make
         self.observe = observe
         self.refusing = False
@@ -402,12 +413,12 @@ class ProxyListener:
         self._server = await loop.create_server(lambda: Connection(self).front, sock=listener)
         return Address(*listener.getsockname()[:2])
 
-    async def dial(self) -> socket.socket:
+    async def dial(self, port: int | None = None) -> socket.socket:
         """A connection to the target. Raises OSError."""
         sock = await self._socket()
         try:
             sock.setblocking(False)
-            await asyncio.get_running_loop().sock_connect(sock, (self.target.host, self.target.port))
+            await asyncio.get_running_loop().sock_connect(sock, (self.target.host, port or self.target.port))
         except BaseException:
             sock.close()
             raise

@@ -11,6 +11,7 @@ Beside the requests of `cluster.places.agents.agent` it takes these, about the n
     {"do": "kill"}, "stop", "pause", "resume", "state", "account"
     {"do": "starve", "cpu": ... | null, "memory": ... | null}    {"do": "usage"}    {"ok": [cpu_ns, cpu, memory]}
     {"do": "turn", "clock": "lease" | "wall", "step_ns": ..., "rate": ...}    {"do": "right", "clock": ...}
+    {"do": "offset"}    {"ok": [the true time, the wall clock's offset]}, in ns
     {"do": "disk", "mode": ... | null, "slow_ms": ...}    {"do": "disk-report"}
     {"do": "log", "offset": ...}    {"ok": [the bytes in base64, the offset behind them]}
     {"do": "data"}    {"do": "fill", "files": {path: bytes in base64}}
@@ -165,6 +166,8 @@ class HostAgent(Agent):
                     self._controls.skew_clock(node, setting)
                 else:
                     await process.turn_wall_clock(setting)
+            case "offset":
+                return await process.wall_clock_offset()
             case "right":
                 if request["clock"] == Clock.LEASE:
                     self._controls.reset_clock(node)

@@ -34,6 +34,7 @@ from cluster.places.base import (
     SHAPING,
     Capability,
     Clock,
+    ClockOffset,
     ClockSetting,
     DiskReport,
     Limits,
@@ -361,6 +362,9 @@ class SshPlace(Linked):
 
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
         await self._ask(node, "turn", clock=clock, step_ns=setting.step_ns, rate=setting.rate)
+
+    async def wall_clock_offset(self, node: str) -> ClockOffset | None:
+        return ClockOffset(*await self._ask(node, "offset"))
 
     async def reset_clock(self, node: str, clock: Clock) -> None:
         await self._ask(node, "right", clock=clock)

@@ -1,0 +1,90 @@
+"""The wall clock of a process and all its descendants.
+
+A server is often several processes: PostgreSQL has one per connection, and an entrypoint script may run the server as
+its child. A fork inherits its parent's patched vDSO, so it is shifted from birth and must be healed too. `exec` maps a
+fresh vDSO, so a program started during a fault has the true time until the next change.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+import psutil
+
+from cluster.concurrency import to_its_end
+from cluster.errors import PlaceError
+from cluster.places.base import ClockOffset
+from cluster.places.processes import vdso
+from cluster.places.processes.vdso import Skew, VdsoClock, VdsoError
+
+T = TypeVar("T")
+
+#: A process can fork just before it is patched; the next pass finds that child.
+PASSES = 3
+
+
+def descendants(pid: int) -> list[int]:
+    """Return the process IDs of all descendants; none if the process has exited."""
+    try:
+        return [child.pid for child in psutil.Process(pid).children(recursive=True)]
+    except psutil.Error:
+        return []
+
+
+class TreeClock:
+    """Applies one skew to process `pid` and its descendants. Methods block, and raise VdsoError."""
+
+    def __init__(self, pid: int) -> None:
+        self._pid = pid
+        self._skew = Skew()
+
+    def shift(self, step_ns: int, rate: float = 1.0) -> None:
+        """Add `step_ns` to the clock, and let it run at `rate` from now on."""
+        self._apply(self._skew.changed(step_ns, rate))
+
+    def reset(self) -> None:
+        """Restore the true time."""
+        if self._skew != Skew():
+            self._apply(Skew())
+
+    def offset(self) -> ClockOffset:
+        """Return the offset that is read back from the processes' memory; the largest, if they differ."""
+        skews = [VdsoClock(self._pid, adopt=True).skew]
+        for pid in descendants(self._pid):
+            _unless_exited(pid, lambda clock: skews.append(clock.skew))
+        now_ns = time.time_ns()
+        return ClockOffset(now_ns, max((skew.offset_ns(now_ns) for skew in skews), key=abs))
+
+    def _apply(self, skew: Skew) -> None:
+        VdsoClock(self._pid, adopt=True).apply(skew)
+        self._skew = skew
+        done: set[int] = set()
+        for _ in range(PASSES):
+            fresh = [pid for pid in descendants(self._pid) if pid not in done]
+            if not fresh:
+                return
+            for pid in fresh:
+                _unless_exited(pid, lambda clock: clock.apply(skew))
+            done.update(fresh)
+
+
+def _unless_exited(pid: int, work: Callable[[VdsoClock], object]) -> None:
+    for last_attempt in (False, True):  # the first may coincide with an exec
+        try:
+            work(VdsoClock(pid, adopt=True))
+        except VdsoError:
+            if last_attempt and not vdso.exited(pid):
+                raise
+        else:
+            return
+
+
+async def patching(step: Callable[[], T]) -> T:
+    """Run a clock operation in a thread, to completion even if cancelled. Raises PlaceError."""
+    try:
+        return await to_its_end(asyncio.to_thread(step))
+    except VdsoError as problem:
+        raise PlaceError(str(problem)) from problem

@@ -1,0 +1,46 @@
+"""Keeps a run's secrets out of messages and stored files.
+
+Secrets are registered for the whole process, because they can surface anywhere: in a server's log, in a library's
+exception, in Compose's error output.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Iterable
+from pathlib import Path
+from urllib.parse import quote
+
+MASK = "***"
+
+#: Longest first, so that a secret that contains another is masked whole. Replaced, never mutated: threads read it.
+_spellings: tuple[str, ...] = ()
+
+
+def register(secret: str) -> None:
+    """Mask `secret` from now on, also where it is escaped for a URL, JSON or Python."""
+    global _spellings
+    if secret:
+        forms = {secret, quote(secret, safe=""), json.dumps(secret)[1:-1], repr(secret)[1:-1]}
+        _spellings = tuple(sorted({*_spellings, *forms, repr(secret.encode())[2:-1]}, key=len, reverse=True))
+
+
+def redact(text: str) -> str:
+    """Return the text with every registered secret masked."""
+    for spelling in _spellings:
+        text = text.replace(spelling, MASK)
+    return text
+
+
+def redact_bytes(data: bytes) -> bytes:
+    return redact(data.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+
+
+def redact_files(paths: Iterable[Path]) -> None:
+    """Mask secrets in logs that other processes wrote directly."""
+    for path in paths if _spellings else ():
+        with contextlib.suppress(FileNotFoundError):
+            content = path.read_bytes()
+            if (masked := redact_bytes(content)) != content:
+                path.write_bytes(masked)
