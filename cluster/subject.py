@@ -85,7 +85,7 @@ class Subject:
 
 @runtime_checkable
 class SupportsSubjects(Protocol):
-    """A place or a system that can identify the code it runs."""
+    """A place that can identify the code it runs."""
 
     def subjects(self) -> Sequence[Subject]:
         """Return what ran, the most important first. Called before the start and again after the run."""

@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.subject import Subject
 from fencepost.files import document
 
 
@@ -51,11 +52,37 @@ class RunFolder(msgspec.Struct, frozen=True):
     def versions(self) -> Path:
         return self.path / "versions.json"
 
+    @property
+    def code(self) -> Path:
+        """Copies of the adapter, the user's system module and the wheels of local packages."""
+        return self.path / "code"
+
+    @property
+    def requirements(self) -> Path:
+        return self.path / "requirements.txt"
+
+    @property
+    def issue(self) -> Path:
+        return self.path / "issue.md"
+
     def is_run(self) -> bool:
-        """Whether a run has left anything in it."""
+        """Return whether a run has written anything here."""
         own = (self.log, self.scenario, self.versions, self.ledger, self.history)
         return any(file.exists() for file in own)
 
     def recorded(self) -> dict[str, Any]:
-        """What `versions.json` says; nothing where there is none."""
+        """Return the content of `versions.json`, or {} if it is missing or damaged."""
         return document(self.versions)
+
+    def section(self, name: str) -> dict[str, Any]:
+        found = self.recorded().get(name)
+        return found if isinstance(found, dict) else {}
+
+    def subject(self) -> Subject | None:
+        """Return what the run tested. None for a run that did not start, or that predates subjects."""
+        return Subject.parse(self.section("subject"))
+
+    def components(self) -> list[Subject]:
+        """Return all the code that took part in the run, including its subject."""
+        found = self.recorded().get("components")
+        return [*filter(None, map(Subject.parse, found))] if isinstance(found, list) else []

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import shutil
+import tarfile
 import tempfile
 import zipfile
 from collections.abc import Callable
@@ -58,6 +59,22 @@ def of(source: Path, python: Interpreter, cache: Path, say: Callable[[str], obje
     # A folder is identified by what it builds, so that unrelated files in it do not make it another release.
     identity = subject.combined(members.items()) if source.is_dir() else digest
     return Wheel(file, Subject(kind, str(name), str(version), identity, commit, modified, code))
+
+
+def is_distribution(path: Path) -> bool:
+    """Return whether a file is a wheel or a Python source archive."""
+    if path.suffix == ".whl":
+        return True
+    try:
+        if path.suffix == ".zip":
+            with zipfile.ZipFile(path) as archive:
+                names = archive.namelist()
+        else:
+            with tarfile.open(path, "r:gz") as tar:
+                names = tar.getnames()
+    except (OSError, EOFError, tarfile.TarError, zipfile.BadZipFile):
+        return False
+    return any(Path(name).parts[1:] in (("pyproject.toml",), ("setup.py",)) for name in names)
 
 
 def is_code(member: str) -> bool:

@@ -25,7 +25,7 @@ async def opened(
 ) -> AsyncIterator[LibraryClients]:
     """The fewest nodes that the system has, on this machine, and clients that have connected; all gone afterwards.
     Raises PlaceError, UnknownName, EnvironmentProblem."""
-    python = venvs.prepare(library.packages, say)
+    python = venvs.build(library.packages, say, python=library.python).python
     system = systems.create(system_name)
     if (lacking := missing(system)) is not None:
         raise PlaceError(lacking)

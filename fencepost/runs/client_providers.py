@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 from cluster import venvs
 from cluster.libraries import cpu_contention
@@ -13,6 +14,7 @@ from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import Place
 from cluster.systems.base import Address, LockClient, System, client_nodes
 from fencepost.runs.budgets import LIBRARY_BUDGET_S, PhaseError, bounded
+from fencepost.runs.provenance import Provenance
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from nemesis.monitor import INTERVAL_S, LONE_INTERVAL_S
@@ -40,6 +42,10 @@ class ClientProvider:
         """Return the version of the code under test."""
         return server_version
 
+    def record(self, provenance: Provenance) -> dict[str, Any] | None:
+        """Store the clients' code and return the `library` section of versions.json."""
+        return None
+
     def facts(self) -> dict[str, int]:
         """Return what the checker must know about the clients, for the event that begins the main phase."""
         return {}
@@ -65,16 +71,21 @@ class LibraryProvider(ClientProvider):
     def __init__(self, scenario: Scenario, system: System, route: Route, adapter: Adapter, folder: Path) -> None:
         super().__init__(scenario, system, route)
         try:
-            python = venvs.prepare(adapters.packages(scenario), logger.info)
+            self._environment = adapters.environment(scenario, logger.info)
         except venvs.InstallError as problem:
             raise PhaseError(str(problem)) from problem
-        self.processes = LibraryClients(adapter, python, folder)
+        self.processes = LibraryClients(adapter, self._environment.python, folder)
         self.call_timeout_s = None  # a process's own limit excludes the time for which it is paused
         if len(scenario.node_names()) == 1:
             self.monitor_interval_s = LONE_INTERVAL_S
 
     def version(self, server_version: str) -> str | None:
-        return self.processes.version()
+        wanted = self._scenario.version
+        # A list of requirements, or "installed", says more than the first package's version.
+        return wanted if wanted and not wanted[0].isdigit() else self.processes.version()
+
+    def record(self, provenance: Provenance) -> dict[str, Any] | None:
+        return provenance.add_library(self.processes.adapter, self._environment)
 
     def facts(self) -> dict[str, int]:
         return {"clients": self._scenario.workload.clients}

@@ -28,10 +28,11 @@ from fencepost.console.progress import Progress, shown
 from fencepost.exits import UserError
 from fencepost.files import NO_ROOM, unwritable, write_json, write_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis, budgets, event_loop, node_evidence, phases, plan, tables, userns_fork
+from fencepost.runs import analysis, budgets, event_loop, issue, node_evidence, phases, plan, tables, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.outcome import Outcome
+from fencepost.runs.provenance import Provenance, differences
 from fencepost.runs.stalls import StallWatch
 from fencepost.runs.versions import versions
 from fencepost.scenario import Scenario, adapters, hosts_file, shipped
@@ -155,7 +156,12 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
             results = checker.check(history, analysis.claims(scenario, found), options)
             if sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
                 results = with_parts(results, history, options)
-            warnings = (*analysis.other_version(scenario, end.version), *end.breaches, *analysis.busy(history.events))
+            warnings = (
+                *analysis.other_version(scenario, end.version),
+                *differences(scenario, folder),
+                *end.breaches,
+                *analysis.busy(history.events),
+            )
             results = replace(results, warnings=(*results.warnings, *warnings))
         except (HistoryError, checker.OptionsError, UserError) as problem:
             return replace(outcome, failure=f"{end.failure}; {problem}" if end.failure else str(problem))
@@ -166,6 +172,8 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         outcome = replace(outcome, results=results)
         progress.enter("drawing")
         try:
+            with _harmless("issue.md could not be written"):
+                issue.write(folder, outcome.to_dict(), history.events, scenario.clock_error)
             warning = analysis.write_report(folder.report, history.events, outcome.to_dict(), analysis.about(outcome))
         except KeyboardInterrupt as signal:
             outcome = replace(outcome, late_signal=str(signal) or "SIGINT")
@@ -227,7 +235,7 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
             logger.info("network %s", network)
             console.print(Text.assemble((f"{'network':<12}", "dim"), network), soft_wrap=True)
         if scenario.library is not None:
-            venvs.prepare(adapters.packages(scenario), tell)
+            adapters.environment(scenario, tell)
         places.prepare(
             scenario.place,
             say,
@@ -293,8 +301,10 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
             watcher = _watcher(scenario, folder, spans, interrupts)
         about = _system(scenario, served_by, spans)
         network = places.network(scenario.place, scenario.network)
-        told = versions(about, scenario.place, adapters.recorded(scenario), network=network)
-        write_json(folder.versions, told)
+        provenance = Provenance(scenario, folder)
+        provenance.add_system(run.service.system)
+        told = versions(about, scenario.place, run.service.clients.record(provenance), network=network)
+        write_json(folder.versions, told | provenance.to_dict(served_by, run.service.place))
         try:
             if new_loop is None:
                 with stalls:
@@ -304,9 +314,9 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         finally:
             if watcher is not None:
                 watcher.close()
-            if run.service.serving is not None:
-                about["version"] = run.service.serving
-                write_json(folder.versions, told | {"system": about})
+            about["version"] = served_by = run.service.serving or served_by
+            with _harmless("versions.json could not be updated"):
+                write_json(folder.versions, told | {"system": about} | provenance.to_dict(served_by, run.service.place))
             resolved = run.resolved
             node_evidence.collect(folder.path, run.service.place, run.origin_ns)
     except asyncio.CancelledError:

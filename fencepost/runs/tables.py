@@ -28,6 +28,8 @@ _STYLES = {
 def outcome_table(outcome: Outcome) -> RenderableType:
     """The whole end of a run."""
     parts: list[RenderableType] = [Text()]
+    if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
+        parts.insert(0, row("subject", subject.label))
     results = outcome.results
     if results is not None:
         if outcome.failure is not None:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import logging
-from collections.abc import Mapping
+import contextlib
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import workloads
 from checker import DEFAULT_CLAIMS, PromiseError, Promises
@@ -26,8 +26,12 @@ from cluster import systems, venvs
 from cluster.libraries import adapter
 from cluster.libraries.adapter import Adapter
 from cluster.registry import UnknownNameError
+from cluster.requirements import INSTALLED, is_folder, located
 from cluster.systems.base import promises_of
+from cluster.venvs import interpreters
+from cluster.venvs.wheels import is_distribution
 from fencepost.run_folder import RunFolder
+from fencepost.scenario import replay
 from fencepost.scenario.model import Scenario
 
 #: Those that come with Fencepost.
@@ -76,15 +80,49 @@ def words(scenario: Scenario) -> str:
     return ", ".join([scenario.library or "none", *packages(scenario)])
 
 
-def recorded(scenario: Scenario) -> dict[str, Any] | None:
-    """What a run's folder has to know of the library, also where its adapter is not at hand. Raises
-    UnknownNameError."""
-    found, promised = of(scenario), promises(scenario)
-    if found is None or promised is None:
-        return None
-    installed = venvs.installed(venvs.prepare(packages(scenario), logger.info))
-    said = {"promises": promised.to_dict(), "packages": installed}
-    return {"name": found.name, "folder": str(found.root), **said}
+def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Environment:
+    """Build the clients' environment, with the recorded versions if the scenario repeats a run.
+
+    Raises InstallError, UnknownNameError.
+    """
+    found, earlier = of(scenario), replayed(scenario)
+    assert found is not None
+    python = scenario.python or found.python
+    if scenario.python is None and earlier is not None and (used := earlier.section(replay.LIBRARY).get("python")):
+        minor = str(used).rpartition(".")[0]
+        allowed = None if python is None else interpreters.specifier(python)
+        with contextlib.suppress(venvs.InstallError):  # the run then warns that its Python differs
+            available = interpreters.find(minor).version
+            python = minor if allowed is None or available in allowed else python
+    replacement = substitute(scenario)
+    wanted = found.packages if replacement and found.packages and scenario.version == INSTALLED else packages(scenario)
+    pins = () if earlier is None else replay.pins(earlier)
+    return venvs.build(wanted, say, python=python, pins=pins, substitute=replacement)
+
+
+def replayed(scenario: Scenario) -> RunFolder | None:
+    """Return the run directory or finding that the scenario was read from."""
+    run = None if scenario.path is None else RunFolder(scenario.path.parent)
+    return run if run is not None and run.section(replay.SYSTEM) else None
+
+
+def substitute(scenario: Scenario) -> str | None:
+    """Return the path of the Python package that `--subject` names, or named in the run being repeated."""
+    if scenario.subject is not None:
+        path = Path(scenario.subject)
+        project = any((path / name).is_file() for name in ("pyproject.toml", "setup.py"))
+        return scenario.subject if project or is_distribution(path) else None
+    earlier = replayed(scenario)
+    stored = earlier and earlier.section(replay.LIBRARY).get("substitute")
+    return located(stored, earlier.path) if earlier and isinstance(stored, str) else None
+
+
+def uses_stored_code(scenario: Scenario) -> bool:
+    """Return whether the library comes from a run directory instead of a working copy. Raises UnknownNameError."""
+    found = of(scenario)
+    if found is None or scenario.subject is not None:
+        return False
+    return substitute(scenario) is not None or replay.run_containing(found.root) is not None
 
 
 def packages(scenario: Scenario) -> tuple[str, ...]:
@@ -94,15 +132,22 @@ def packages(scenario: Scenario) -> tuple[str, ...]:
 
 
 def find(name: str, scenario: Path | None) -> Adapter:
-    """Looked for in the scenario's folder, where the run found it if that is a run's, in the current folder, and among
-    the shipped ones. Raises UnknownNameError."""
+    """Look for an adapter beside the scenario, in the current directory and among the shipped ones.
+
+    `fencepost.scenario.replay` has the rules for a scenario in a run directory. Raises UnknownNameError.
+    """
     folders = [Path.cwd(), SHIPPED]
     if scenario is not None:
-        recorded = RunFolder(scenario.parent).recorded().get("library")
-        found = recorded.get("folder") if isinstance(recorded, dict) else None
-        folders[:0] = [scenario.parent, *([Path(found)] if isinstance(found, str) else [])]
+        run = RunFolder(scenario.parent)
+        recorded = run.section(replay.LIBRARY)
+        earlier = [run.path, *replay.source_folders(run, replay.LIBRARY)]
+        if recorded.get("name") == name and "adapter" in recorded:
+            for folder in [SHIPPED, *earlier] if recorded.get("shipped") else earlier:
+                with contextlib.suppress(UnknownNameError):  # an unrelated file can have the same name
+                    return _with_stored_wheels(replace(adapter.find(str(recorded["adapter"]), [folder]), name=name))
+        folders[:0] = earlier
     try:
-        return adapter.find(name, folders)
+        return _with_stored_wheels(adapter.find(name, folders))
     except UnknownNameError:
         moved = MOVED.get(name.replace("_", "-"))
         if moved is None or adapter.find(name.partition(":")[0], folders).root != SHIPPED.resolve():
@@ -110,7 +155,14 @@ def find(name: str, scenario: Path | None) -> Adapter:
         return replace(adapter.find(moved, [SHIPPED]), name=name)
 
 
-logger = logging.getLogger(__name__)
+def _with_stored_wheels(found: Adapter) -> Adapter:
+    """Point a stored adapter's local packages at the wheels that were stored with it."""
+    if (run := replay.run_containing(found.root)) is None:
+        return found
+    wheels = iter(run.section(replay.LIBRARY).get("wheels") or ())
+    stored = (located(next(wheels, None) or one, run.path) if is_folder(one) else one for one in found.packages)
+    return replace(found, packages=tuple(stored))
+
 
 #: What a library owes its users. Their answers are judged by themselves: many a release says nothing of a lost lock.
 CLAIMS = (

@@ -114,6 +114,10 @@ class Scenario:
     #: Minimums that a run must reach to be accepted.
     coverage: Mapping[str, int] = field(default_factory=dict)
     expect: Expectation = Expectation()
+    #: The Python versions that a library's clients may run on; None: as the adapter says.
+    python: str | None = None
+    #: The value of `--subject`: an artefact that runs instead of its namesake. It is not part of the file.
+    subject: str | None = field(default=None, compare=False)
     path: Path | None = field(default=None, compare=False)
     #: What is different from what its file says, since it has less time than that gives it; in words.
     adjusted: tuple[str, ...] = field(default=(), compare=False)

@@ -17,8 +17,9 @@ from cluster.node.progress import USUAL_SIZES
 from cluster.places.networks.choice import NAMES as NETWORKS
 from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.plurals import counted
+from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, hosts_file, values
+from fencepost.scenario import adapters, hosts_file, replay, values
 from fencepost.scenario.model import (
     OVERTAKING_NS,
     PROGRESS_NS,
@@ -53,6 +54,7 @@ FIELDS = (
     "system",
     "library",
     "version",
+    "python",
     "mutant",
     "place",
     "servers",
@@ -113,9 +115,7 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     """
     scenario, document = _read(path)
     if registry.is_own(scenario.system) or registry.is_own(scenario.place):
-        system = RunFolder(path.parent).recorded().get("system")
-        found = system.get("folder") if isinstance(system, dict) else None
-        registry.look_in(path.parent, Path.cwd(), *([Path(found)] if isinstance(found, str) else []))
+        registry.look_in(path.parent, Path.cwd(), *replay.source_folders(RunFolder(path.parent), replay.SYSTEM))
     scenario = _counted(scenario)
     _judge(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_lasting(path))
@@ -252,6 +252,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         library=library,
         version=versions.library,
         server_version=versions.server,
+        python=fields.get("python", lambda item: _python(item, library), None),
         mutant=fields.get("mutant", _mutant, None),
         place=fields.get("place", values.known(places.names(), "the name of a place"), anywhere),
         servers=fields.get("servers", lambda item: item.each("addresses", _server), ()),
@@ -277,6 +278,14 @@ def _scenario(root: Item, path: Path) -> Scenario:
         expect=fields.get("expect", _expectation, Expectation()),
         path=path,
     )
+
+
+def _python(item: Item, library: str | None) -> str:
+    if library is None:
+        raise InvalidValueError(item.found(), "no python, because only the clients of a library have their own")
+    if specifier(request := item.text(A_PYTHON)) is None:
+        raise InvalidValueError(item.found(), A_PYTHON)
+    return request
 
 
 def _versions(item: Item) -> _Versions:

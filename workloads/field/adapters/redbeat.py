@@ -8,6 +8,7 @@ from redbeat import RedBeatScheduler
 class Redbeat:
     server = "redis"
     packages = ["celery-redbeat==2.1.0", "celery==5.2.7", "redis==5.3.1"]
+    python = "<3.12"  # celery 5.2 uses an entry point API that 3.12 removed
     unpromised = ["answers", "timely"]
 
     def __init__(self, server):

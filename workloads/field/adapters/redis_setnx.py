@@ -7,6 +7,7 @@ from redis.lock import Lock
 class SetNx:
     server = "redis"
     packages = ["redis==2.10.6"]
+    python = "<3.12"  # redis 2.10 imports distutils, a module that 3.12 removed
 
     def __init__(self, server):
         self.redis = redis.StrictRedis(server.host, server.port)
