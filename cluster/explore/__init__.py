@@ -1,29 +1,28 @@
-"""Every state of a small cluster, within bounds: what no number of random runs can say.
+"""A bounded model checker for lockd, which visits every state of a small cluster.
 
-Problem. Simulation tries what its dice give. A sequence of ten particular steps among thousands it may never meet; and
-when it meets one, a fault lies at the end of a long story. The core of a node is pure, so for a cluster of two or three
-nodes, two clients and one key *all* orders of a bounded number of things that may happen can be walked through.
+Problem. Random simulation may never hit one particular sequence of ten steps, and when it does, the bug is at the end
+of a long trace. A node's core is pure, so for two or three nodes, two clients and one key, *all* orderings of a bounded
+number of events can be enumerated.
 
-How. Breadth first (`search`), so that all shorter ones are done when a depth is reached, and the first violation has
-the shortest trace. The nodes are the very cores of `lockd`, or of a mutant; what is nondeterministic around them is
-explicit (`space`): deliveries, losses, crashes, restarts, time-outs, ends of leases, disks, clients. After each step
-the invariants of Raft and of the lock are checked (`promises`).
+Method. The search is breadth-first (`search`), so the first violation has the shortest trace. The nodes are the real
+cores of `lockd` or a mutant. All nondeterminism around them is explicit (`space`): deliveries, losses, crashes,
+restarts, timeouts, lease expiries, disks and clients. The Raft and lock invariants are checked after each step
+(`invariants`).
 
-Why so few states are enough, and none is missed by that:
+These reductions keep the state space small without missing states:
 
-1. *States are hashed.* Two ways to the same state are continued once. A state is compared in full, never by a digest,
-   and `frozen` compares all attributes of a core, so different states are never taken for the same.
-2. *Time is relative.* A core compares deadlines with now and nothing else, so only their order matters. Which deadline
-   is over is an event; a node's own time stands at 0 (`nodes`). States that differ only in when they happen are one.
-3. *A node's step depends on nothing but that node.* Steps of single nodes are computed once and put together.
-4. *Silence waits for a question.* That a follower has heard nothing of its leader for long is looked at only when a
-   vote is asked of it, and hearing of the leader undoes it. So it is tried only where the next message is such a
-   question: any other order of the same events leads to the same states.
-5. *Answers reach clients at once,* and clients act when they like: one that hears late acts late.
+1. *States are deduplicated.* A state reached by two paths is expanded once. States are compared in full, never by
+   digest, and `frozen` compares all attributes of a core, so distinct states are never merged.
+2. *Time is relative.* A core compares deadlines only with the current time, so only their order matters. The expiry of
+   a deadline is an event, and a node's clock stays at 0 (`nodes`). States that differ only in absolute time are equal.
+3. *A node's step depends only on that node.* Single-node steps are computed once and composed.
+4. *Leader silence is deferred.* That a follower has not heard from its leader matters only when it is asked to vote,
+   and hearing from the leader resets it. The event is therefore tried only when the next message is a vote request: any
+   other order leads to the same states.
+5. *Replies reach clients immediately.* Clients act at any time, so a late reply is equivalent to a slow client.
 
-What it does not cover: more than the bounds; clocks that are so wrong that they break what leases rest on; torn writes
-(the log's format is the simulation's matter); the liveness of anything. `Bounds` and the depth that was completed are
-what a result says, and it says nothing beyond them.
+Not covered: anything beyond the bounds, clock errors that break the lease assumptions, torn writes (the simulation
+tests the log format), and liveness. A result holds only for its `Bounds` and the completed depth.
 """
 
 from cluster.explore.invariants import Violation

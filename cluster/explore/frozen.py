@@ -1,10 +1,10 @@
-"""Copies of a core, and what makes two cores the same.
+"""Copying and comparing cores.
 
-A copy is a pickle. A request handler keeps closures (what to answer once a read is served), which pickle refuses: they
-are taken apart into their code and their cells, and put together again around the copies of what they refer to.
+Copies are pickles. A request handler holds closures for its pending reads, which pickle rejects, so they are split into
+code and cells and rebuilt around the copied objects.
 
-Two cores are the same when everything that they are made of is: `freeze` walks over all attributes, of mutants too, so
-none can be forgotten. It leaves out only `LEFT_OUT`, which no decision of a core looks at.
+Two cores are equal if all their attributes are. `freeze` discovers attributes by reflection, including those of
+mutants, so none can be forgotten. It skips only `LEFT_OUT`, which no decision depends on.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 
 from cluster.node.message import Message
 
-#: Attributes that tell of the past and decide nothing; and those that are the same in all cores of one exploration.
+#: Statistics that affect no decision, and attributes that are constant within an exploration.
 LEFT_OUT = frozenset({"counters", "draw", "timing"})
 
 _ATOMS = frozenset({int, str, bytes, bool, float, type(None)})
@@ -36,7 +36,7 @@ def pack(thing: object) -> bytes:
 
 
 def unpack(data: bytes) -> Any:
-    """A copy of what was packed; only for what this very process has packed."""
+    """Return a copy of a packed object. Works only in the process that packed it."""
     return pickle.loads(data)
 
 
@@ -49,7 +49,7 @@ class _Pickler(pickle.Pickler):
             _known[code] = len(_codes)
             _codes.append(code)
         cells = tuple(cell.cell_contents for cell in thing.__closure__)
-        # The cells lead back to who holds the closure, so they can be filled only when that one is there.
+        # The cells refer back to the closure's owner, so they can be filled only after it has been rebuilt.
         return _hollow, (_known[code], thing.__module__), cells, None, None, _fill
 
 
@@ -64,7 +64,7 @@ def _fill(function: types.FunctionType, contents: tuple[object, ...]) -> None:
 
 
 def freeze(thing: object) -> Hashable:
-    """A value that is equal for equal things only, and can be hashed."""
+    """Return a hashable value that is equal only for structurally equal objects."""
     return _freeze(thing, {})
 
 
@@ -75,7 +75,7 @@ def _freeze(thing: Any, met: dict[int, int]) -> Hashable:
     if kind is tuple or kind is list or kind is deque:
         return tuple([part if type(part) in _ATOMS else _freeze(part, met) for part in thing])
     if kind is dict:
-        # In its order: queues are dictionaries, and the first to come is the first to be served.
+        # Keep the insertion order, because dicts serve as FIFO queues.
         return tuple([(_freeze(key, met), _freeze(value, met)) for key, value in thing.items()])
     shape = _shapes.get(kind)
     if shape is None:
@@ -105,8 +105,8 @@ def _freeze(thing: Any, met: dict[int, int]) -> Hashable:
 
 
 class _Shape(NamedTuple):
-    """What `_freeze` has to know of a class. `itself`: its objects never change, and are equal when their parts are;
-    `immutable`: it is no matter which of several equal ones something refers to."""
+    """How to freeze a class. `itself`: instances are immutable and compare by value. `immutable`: the identity of equal
+    instances does not matter."""
 
     name: str
     itself: bool

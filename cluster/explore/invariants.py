@@ -1,6 +1,6 @@
-"""What the cluster has shown to anybody so far, and what it must therefore never do.
+"""The safety invariants, and the history variables that are needed to check them.
 
-The explorer carries this along with the nodes' states, so that an invariant about two moments ("the same entry is
+The explorer carries these along with the nodes' states, so that an invariant about two moments ("the same entry is
 applied everywhere", "a token is confirmed, and later gone") becomes a check of one step. The invariants are those of
 Raft (Ongaro 2014, figure 3.2) and of the lock:
 
@@ -12,8 +12,8 @@ state machine safety   all nodes apply the same commands in the same order, with
 causes                 a confirmed grant ends by its client's release, or by the end of its lease
 acknowledged grants    what a client was told of is in the applied log
 one holder             no two clients believe that they hold the key at the same time
-no orphans             with nothing on its way and nobody waiting, a client was told of each grant that holds a lock
-reads                  an answer about the lock was true at some moment between the question and the answer
+no orphans             once the cluster is quiescent, a client was told of each grant that holds a lock
+reads                  a reply about the lock was true at some moment between the request and the reply
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from cluster.node.raftlog import Entry
 
 
 class Violation(Exception):
-    """`claim` is the invariant's name."""
+    """A violated invariant, named by `claim`."""
 
     def __init__(self, claim: str, message: str) -> None:
         super().__init__(f"{claim}: {message}")
@@ -36,8 +36,8 @@ class Violation(Exception):
 
 
 class Committed(NamedTuple):
-    """An entry that some node has applied. `entry_term` None: that node's log had it no more; `in_term` is the term of
-    the first node to apply it, by then."""
+    """An entry that some node has applied. `entry_term` is None if that node had already compacted it. `in_term` is the
+    term that the first node to apply it was in."""
 
     command: Command
     result: Result
@@ -55,13 +55,13 @@ class Promises(NamedTuple):
 
 
 class Ledger:
-    """All promises that were met, by number."""
+    """Interns `Promises` values as numbers, and checks each transition between them."""
 
     def __init__(self, key: str) -> None:
         self._key = key
         self._numbers: dict[Promises, int] = {}
         self._all: list[Promises] = []
-        #: By the applied log: who held the key before its first entry, and after each; and the table after the last.
+        #: For each applied log: the key's holder initially and after each entry, and the final table.
         self._holders: dict[tuple[Committed, ...], tuple[tuple[int | None, ...], LockTable]] = {}
         self._holders[()] = (None,), LockTable()
         self.nothing = self.number(Promises())
@@ -83,7 +83,7 @@ class Ledger:
     def holders(self, number: int) -> tuple[int | None, ...]:
         return self._holders[self._all[number].committed][0]
 
-    # ---- what nodes do. All raise Violation.
+    # ---- node events; all may raise Violation
 
     def applied(self, number: int, node: str, term: int, log: tuple[int, Sequence[Entry]], one: Applied) -> int:
         promises = self._all[number]
@@ -98,7 +98,9 @@ class Ledger:
                 )
             return number
         if at > len(promises.committed):
-            raise Violation("state machine safety", f"{node} applied {one.index}, and nobody has the one before")
+            raise Violation(
+                "state machine safety", f"{node} applied entry {one.index} before any node applied the previous one"
+            )
         return self._new(promises, node, term, log, one)
 
     def _new(self, promises: Promises, node: str, term: int, log: tuple[int, Sequence[Entry]], one: Applied) -> int:
@@ -108,7 +110,7 @@ class Ledger:
         if one.result != expected:
             raise Violation("state machine safety", f"{node} got {one.result} for {one.command}, not {expected}")
         if isinstance(one.result, Released) and held in promises.confirmed and held not in promises.asked_back:
-            raise Violation("causes", f"token {held} was released, and its client has not asked for that")
+            raise Violation("causes", f"token {held} was released without a request from its client")
         if isinstance(one.command, Expire) and one.result == Expired(True) and held not in promises.over:
             raise Violation("causes", f"token {held} expired before its lease was over")
         base, entries = log
@@ -137,7 +139,7 @@ class Ledger:
                 )
         return self.number(promises._replace(leaders=tuple(sorted({*promises.leaders, (term, node)}))))
 
-    # ---- what clients learn and do
+    # ---- client events
 
     def told(self, number: int, token: int) -> int:
         promises = self._all[number]
@@ -147,9 +149,11 @@ class Ledger:
         promises = self._all[number]
         if token not in promises.over:
             if not any(one.result == Granted(token) for one in promises.committed):
-                raise Violation("acknowledged grants", f"token {token} was confirmed, and nobody has applied its grant")
+                raise Violation(
+                    "acknowledged grants", f"token {token} was confirmed, but no node has applied its grant"
+                )
             if self.holders(number)[-1] != token and token not in promises.asked_back:
-                raise Violation("acknowledged grants", f"token {token} was confirmed, and no longer holds the key")
+                raise Violation("acknowledged grants", f"token {token} was confirmed, but no longer holds the key")
         return self.number(promises._replace(confirmed=promises.confirmed | {token}))
 
     def asked_back(self, number: int, token: int) -> int:
@@ -161,14 +165,17 @@ class Ledger:
         return self.number(promises._replace(over=promises.over | {token}))
 
     def released(self, number: int, token: int) -> None:
-        """A client was told that its release was done."""
+        """Check a release that was reported as successful."""
         holders = self.holders(number)
         if holders[-1] == token or token not in holders:
-            raise Violation("acknowledged grants", f"the release of token {token} was answered, and it holds the key")
+            raise Violation(
+                "acknowledged grants",
+                f"the release of token {token} was reported as successful but did not take effect",
+            )
 
     def read(self, number: int, since: int, says: str, holder: int | None) -> None:
-        """An answer to a question that was asked when `since` entries were applied: `says` is holder, held, or not
-        (which token is not held)."""
+        """Check the reply to a read that started when `since` entries were applied. `says` is "holder", "held", or
+        "not" (token `holder` does not hold the key)."""
         possible = self.holders(number)[since:]
         true = {
             "holder": holder in possible,
@@ -179,13 +186,15 @@ class Ledger:
             words = {
                 "holder": f"the holder is {holder}",
                 "held": "the key is held",
-                "not": f"{holder} holds nothing",
+                "not": f"token {holder} does not hold the key",
             }
-            raise Violation("reads", f"an answer says that {words[says]}; meanwhile it was {_listed(possible)}")
+            raise Violation(
+                "reads", f"a reply says that {words[says]}, but during the read the key was {_listed(possible)}"
+            )
 
 
 def logs_match(one: tuple[int, Sequence[Entry]], other: tuple[int, Sequence[Entry]]) -> str | None:
-    """What contradicts log matching in two nodes' logs, each given as the index before it and its entries."""
+    """Describe a log-matching violation between two logs, each (base index, entries), or return None."""
     terms = {entry.index: entry for entry in other[1]}
     agree_at = None
     for entry in reversed(one[1]):
@@ -195,7 +204,7 @@ def logs_match(one: tuple[int, Sequence[Entry]], other: tuple[int, Sequence[Entr
         if twin.term == entry.term and agree_at is None:
             agree_at = entry
         if agree_at is not None and twin != entry:
-            return f"logs agree on entry {agree_at.index} of term {agree_at.term}, and not on entry {entry.index}"
+            return f"logs agree on entry {agree_at.index} of term {agree_at.term}, but not on entry {entry.index}"
     return None
 
 

@@ -1,13 +1,12 @@
-"""One node of an exploration: its core, its disk, and every step that it can take, each computed once.
+"""Single-node states and memoized steps for the model checker.
 
-The same node, in the same state, is part of very many states of the cluster; what an input does to it depends on
-nothing else. So states of a node are numbered, and a step (state, input) -> (state, outputs) is looked up when it was
-computed before. Copying and comparing cores, which is slow, is done once per step of one node instead of once per state
-of the cluster.
+One node state occurs in many cluster states, and the effect of an input depends on nothing else. Node states are
+therefore numbered, and each step (state, input) -> (state, outputs) is cached. Cores are copied and compared, which is
+slow, once per node step instead of once per cluster state.
 
-A node's own time stands still at 0. When a time-out is over is the explorer's choice, so what matters of a deadline is
-only whether it lies ahead; a step that lets time pass moves what it is about into the past (`_silence` and those below
-it), and everything else stays where it is: the very state that a node is in whose other times were renewed meanwhile.
+A node's clock stays at 0. The explorer chooses when a timeout fires, so all that matters is whether a deadline is in
+the future. A timer event moves its own deadline into the past (`_silence` and the functions after it) and leaves the
+others alone, as if they had been renewed meanwhile.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ from cluster.node.raft import Role, Timing
 from cluster.node.raftlog import Entry
 from cluster.node.storage import Contents, Record, log_anew
 
-#: In nanoseconds, so that no lease and no patience ends by itself; heartbeats come once in an election time-out.
+#: Only nanoseconds long, so that no lease or wait expires by itself. One heartbeat falls within an election timeout.
 TIMING = Timing(heartbeat=1, election=2)
 
 #: The value of a deadline that an event has moved to now.
@@ -37,12 +36,12 @@ LONG_AGO = -TIMING.election
 
 
 def _longest(below: int) -> int:
-    """How long a node waits for an election is the explorer's choice: nothing comes by itself."""
+    """Pick the longest election timeout, so that only the explorer starts elections."""
     return below - 1
 
 
 class Step(NamedTuple):
-    """What one input did to a node. `led` is the term that it began to lead; `failure` says why it is no more."""
+    """The effect of one input on a node. `led` is the term that it started to lead; `failure` is why it crashed."""
 
     after: int
     sends: tuple[tuple[str, int], ...]
@@ -53,7 +52,7 @@ class Step(NamedTuple):
 
 
 class Held(NamedTuple):
-    """A lock in a node's table: its token, and whose it is. `direct`: granted by a leader to a client of its own."""
+    """A held lock's token and its client's node. `direct`: the client was connected to the granting leader."""
 
     token: int
     node: str
@@ -62,27 +61,27 @@ class Held(NamedTuple):
 
 
 class Look(NamedTuple):
-    """What the explorer asks of a node's state."""
+    """The summary of a node state that the explorer needs."""
 
     up: bool
     leads: bool
     term: int
-    #: Whether a leader holds it back from elections.
+    #: Whether it refuses to vote because it has recently heard from a leader.
     held_back: bool
     votes: bool
     counting: tuple[int, ...]  # tokens whose countdown isn't over
-    patient: bool  # somebody waits in a queue, or for an acknowledgement, or a leader to release what was disowned
+    patient: bool  # a queue wait, acknowledgement or disown timer is pending
     writing: int
     log: int  # the number of its log
     life: int
     applied: int
-    behind: bool  # its log has more than it has applied
+    behind: bool  # it has unapplied entries
     held: tuple[Held, ...]
 
 
 @dataclass(slots=True)
 class Node:
-    """`writing` is on its way to the disk, each batch with what may be sent when it is there."""
+    """A core and its disk. `writing` holds the pending batches, each with the messages that wait for it."""
 
     core: Core | None
     disk: Contents
@@ -91,8 +90,7 @@ class Node:
 
 
 class Nodes:
-    """All states that nodes were found in. With `slow_disks` a write is done when the explorer says so, otherwise at
-    once."""
+    """All node states seen so far. With `slow_disks`, completing a write is a separate event."""
 
     def __init__(self, names: tuple[str, ...], core_type: type[Core], *, slow_disks: bool, snapshot_every: int) -> None:
         self._members = Members.of_voters(dict.fromkeys(names, ""))
@@ -107,7 +105,7 @@ class Nodes:
         self.messages: list[PeerMessage] = []
 
     def first(self, name: str) -> int:
-        """The state of a node that never ran."""
+        """Return the state of a node that has never run."""
         return self._number(Node(None, Contents(node=name)))
 
     # ---- steps
@@ -129,7 +127,7 @@ class Nodes:
         return self._step(state, "start", run)
 
     def crash(self, state: int, kept: int) -> Step:
-        """All is lost but the disk, and of the writes on their way the first `kept` have come through."""
+        """Crash the node. Only the disk and the first `kept` pending writes survive."""
 
         def run(node: Node) -> None:
             for batch, _ in node.writing[:kept]:
@@ -149,27 +147,27 @@ class Nodes:
         return self._input(state, ("gone", number), lambda core: core.gone(NOW, number))
 
     def silence(self, state: int) -> Step:
-        """Nothing was heard of the leader for as long as that keeps a node from voting."""
+        """Let the leader be silent for long enough that the node will vote again."""
         return self._input(state, "silence", _silence)
 
     def timeout(self, state: int) -> Step:
-        """An election time-out is over."""
+        """Fire the election timeout."""
         return self._input(state, "timeout", _timeout)
 
     def beat(self, state: int) -> Step:
-        """A leader's next heartbeat is due."""
+        """Fire the leader's heartbeat timer."""
         return self._input(state, "beat", _beat)
 
     def lease_over(self, state: int, token: int) -> Step:
-        """This node's countdown of `token` is over."""
+        """Expire this node's countdown for `token`."""
         return self._input(state, ("lease over", token), lambda core: _lease_over(core, token))
 
     def patience_over(self, state: int) -> Step:
-        """Waiters, and grants that wait for their acknowledgement, are over their time."""
+        """Time out all waiters and unacknowledged grants."""
         return self._input(state, "patience over", _patience_over)
 
     def sync(self, state: int) -> Step:
-        """The disk has done the oldest write."""
+        """Complete the oldest pending write."""
 
         def run(node: Node) -> None:
             batch, sends = node.writing.pop(0)
@@ -201,7 +199,7 @@ class Nodes:
         try:
             run(node)
             self._flush(node)
-        except Exception as problem:  # a mutant's core may raise anything; a true one nothing
+        except Exception as problem:  # a mutant may raise anything
             return Step(state, (), (), (), failure=f"{type(problem).__name__}: {problem}")
         after = self._number(node)
         look = self.looks[after]
@@ -352,7 +350,7 @@ def _patience_over(core: Core) -> None:
 
 
 def _settle(core: Core) -> None:
-    """Give one value to what no input of this state looks at any more."""
+    """Normalize the fields that no longer affect behaviour, so that equivalent states compare equal."""
     raft = core.raft
     if raft.role is not Role.LEADER:
         raft.round = raft.term_start = 0

@@ -1,4 +1,4 @@
-"""Breadth first through all states within the bounds: the first violation has the shortest trace there is."""
+"""Breadth-first search of all states within the bounds. The first violation has the shortest trace."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from cluster.plurals import counted
 
 
 class InitialStateError(Exception):
-    """The bounds don't allow what the exploration was to begin with."""
+    """The requested initial state cannot be reached within the bounds."""
 
 
-#: How many states are expanded between two looks at the clock.
+#: The number of states expanded between checks of the time and state limits.
 LOOK_EVERY = 256
 
 
 @dataclass(slots=True)
 class Explored:
-    """What was covered. `depth`: every state that so many events lead to was seen, and checked; `complete`: no event is
-    left anywhere within the bounds. `trace` are the events of the violation, from the first state on."""
+    """The result of a search. Every state within `depth` events was checked. `complete` means that the bounds allow no
+    further state. `trace` lists the events from the initial state to the violation."""
 
     depth: int = 0
     states: int = 0
@@ -46,8 +46,8 @@ class Explored:
         if self.complete:
             return f"valid       in all {self.states:,} states within these bounds ({self.seconds:.1f} s)"
         return (
-            f"valid       in all states up to {self.depth} events from the beginning; {self.states:,} states seen,"
-            f" {self.seconds:.1f} s. Nothing is said of what lies beyond"
+            f"valid       in all states up to {self.depth} events from the beginning; {self.states:,} states seen, "
+            f"{self.seconds:.1f} s. Longer traces were not checked"
         )
 
     def to_dict(self) -> dict[str, object]:
@@ -73,8 +73,8 @@ def explore(
     observe: Callable[[Explored], None] = lambda _: None,
     clock: Callable[[], float] = time.monotonic,
 ) -> Explored:
-    """Explore from the state that the events `begin` lead to, up to `depth` events more, `for_s` seconds or
-    `states_max` states. `observe` hears of each depth that is done. Ctrl-C ends it with what is known by then."""
+    """Explore from the state after the events `begin`, for at most `depth` more events, `for_s` seconds or `states_max`
+    states. Call `observe` after each completed depth. On Ctrl-C, return the partial result."""
     explored = Explored()
     started = clock()
     first = space.first()
@@ -130,10 +130,10 @@ def _back(parents: Sequence[int], events: Sequence[Event], number: int) -> list[
 
 
 def elect(space: Space, node: int = 0) -> list[Event]:
-    """The events by which `node` comes to lead a new cluster, with its first entry applied everywhere and nothing on
-    its way. Raises InitialStateError, Violation."""
+    """Return the events that make `node` the leader of a new cluster, with its first entry applied everywhere and no
+    message in flight. Raises InitialStateError, Violation."""
     if not (space.bounds.timeouts and space.bounds.beats):
-        raise InitialStateError("to elect a leader takes a time-out and a heartbeat, at least")
+        raise InitialStateError("electing a leader takes at least one timeout and one heartbeat")
     events: list[Event] = [("timeout", node, 0)]
     state = space.step(space.first(), events[0])
     beats = 0
@@ -147,5 +147,5 @@ def elect(space: Space, node: int = 0) -> list[Event]:
         events.append(pending[0])
         state = space.step(state, pending[0])
     if state is None:
-        raise InitialStateError("to elect a leader more has to be on one link at once (in_flight)")
+        raise InitialStateError("electing a leader needs more messages per link; raise in_flight")
     return events

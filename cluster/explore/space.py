@@ -1,14 +1,14 @@
-"""The states of a whole cluster, what can happen in each, and what comes out.
+"""The cluster's state space: states, enabled events and transitions.
 
-A state is a flat tuple of numbers: one for each node, for what is on its way on each link, for each client, for what
-was promised so far, and for how much of each bound is used up. Each number stands for a value that is kept once.
+A state is a flat tuple of ids of interned values: one per node, link queue and client, one for the history variables,
+and one for how much of each bound is used.
 
-What is nondeterministic in reality is an event here, chosen by the explorer: which link delivers next, what a link or a
-crash loses, when a time-out, a lease or a patience is over, when a disk is done, what clients do. Links keep order, as
-TCP does. Answers reach their client at once: a client that hears late is one that acts late, and it may.
+Every source of nondeterminism is an event that the explorer chooses: which link delivers next, what a link or crash
+loses, when a timeout, lease or wait expires, when a write completes, and what clients do. Links preserve order, as TCP
+does. Replies reach clients immediately, since a late reply is equivalent to a client that acts late.
 
-Assumed of clocks is what the lock service assumes: a client that counts a lease from its request has stopped to believe
-in its lock when any node's countdown, which began with the grant, is over.
+The clock assumption is the lock service's own: a client that counts its lease from its request stops relying on the
+lock before any node's countdown, which starts at the grant, expires.
 """
 
 from __future__ import annotations
@@ -40,23 +40,26 @@ KEY = "k"
 LEASE_MS = 1_000
 WAIT_MS = 1_000
 
-#: A session's number is that of its client and how many it had before.
+#: A session's number is client * SESSIONS_MAX + the client's number of earlier sessions.
 SESSIONS_MAX = 100
 
 Thing = TypeVar("Thing", bound=Hashable)
 
-#: The numbers that a state is made of.
+#: Ids of interned values; see the module docstring.
 State = tuple[int, ...]
 
-#: What happens: its name, and where.
+#: The event's name and two arguments, such as a link's source and target.
 Event = tuple[str, int, int]
 
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """How far an exploration goes. All but the sizes and `in_flight` (messages on one link at once) are totals over a
-    run: of election time-outs, crashes, lost messages, heartbeats, clients' requests, ended leases, clients that go
-    away, and patiences that end. `wait`: acquires queue. `slow_disks`: a write takes until the explorer ends it."""
+    """The limits of an exploration.
+
+    `in_flight` limits the messages on one link. `timeouts` to `patience` are totals per trace: election timeouts,
+    crashes, lost messages, heartbeats, client requests, lease expiries, client disconnections and wait timeouts. With
+    `wait`, acquires queue. With `slow_disks`, completing a write is a separate event.
+    """
 
     nodes: int = 3
     clients: int = 2
@@ -82,7 +85,7 @@ class Bounds:
 
     @staticmethod
     def limits(name: str) -> tuple[int, int]:
-        """The least and the most that make sense."""
+        """Return the minimum and maximum of the bound `name`."""
         return _LIMITS.get(name, (0, 1_000))
 
 
@@ -102,9 +105,9 @@ TIMEOUTS, CRASHES, LOSSES, BEATS, REQUESTS, LEASES, GONE, PATIENCE = range(len(T
 
 
 class Client(NamedTuple):
-    """`phase`: idle, asked, granted, acknowledged, holds, releasing, retrying (its lease is over, or its
-    release of unknown fate), reading.
-    `since` is how much was applied when it asked what it waits for."""
+    """A client's state. `phase` is idle, asked, granted, acknowledged, holds, releasing, reading, or retrying (its
+    lease expired or its release has an unknown outcome). `since` is the applied index when it sent its pending
+    request."""
 
     phase: str = "idle"
     last: int = 0
@@ -114,7 +117,7 @@ class Client(NamedTuple):
 
 
 class Table(Generic[Thing]):
-    """Values by number."""
+    """Interns values as consecutive numbers."""
 
     def __init__(self) -> None:
         self._numbers: dict[Thing, int] = {}
@@ -129,11 +132,11 @@ class Table(Generic[Thing]):
 
 
 class _LinkFull(Exception):
-    """More is on its way on one link than the bounds allow."""
+    """A link has more messages in flight than the bounds allow."""
 
 
 class Space:
-    """All that can happen to a cluster of `core_type` within `bounds`."""
+    """The state space of a cluster of `core_type` nodes within `bounds`."""
 
     def __init__(self, bounds: Bounds, core_type: type[Core] = Core) -> None:
         self.bounds = bounds
@@ -171,7 +174,7 @@ class Space:
         }
 
     def first(self) -> State:
-        """All nodes have just started, clients are idle."""
+        """Return the initial state: all nodes have just started and all clients are idle."""
         state = [self.nodes.first(name) for name in self.names]
         state += [self.queues.number(())] * len(self._pairs)
         state += [self.clients.number(Client())] * self.bounds.clients
@@ -181,14 +184,14 @@ class Space:
         return tuple(state)
 
     def waiting(self, state: State, a: int, b: int) -> tuple[int, ...]:
-        """The numbers of the messages on their way from one node to another, the next one first."""
+        """Return the ids of the messages in flight from node `a` to node `b`, in delivery order."""
         return self.queues.values[state[self._link[a, b]]]
 
     def home(self, client: int) -> int:
-        """The node that a client is connected to."""
+        """Return the node that a client is connected to."""
         return client % self.bounds.nodes
 
-    # ---- what can happen
+    # ---- enabled events
 
     def events(self, state: State) -> Iterator[Event]:
         used, limits = self.used.values[state[self._used_at]], self.limits
@@ -226,8 +229,8 @@ class Space:
                 yield from self._client_events(state, number, used)
 
     def _asked_to_vote(self, state: State, node: int) -> bool:
-        """Whether the next message from somebody asks for a vote: nothing else cares how long a leader is silent, and
-        waiting with the silence until then leads to the same states."""
+        """Return whether a vote request is next on a link to `node`. Leader silence matters only then, so deferring it
+        loses no states."""
         for other in range(self.bounds.nodes):
             waiting = self.waiting(state, other, node) if other != node else ()
             if waiting and isinstance(self.nodes.messages[waiting[0]], VoteRequest):
@@ -249,10 +252,10 @@ class Space:
         if client.phase not in ("idle", "reading") and used[GONE] < self.limits[GONE]:
             yield "leave", number, 0
 
-    # ---- what comes out
+    # ---- transitions
 
     def step(self, state: State, event: Event) -> State | None:
-        """None: beyond the bound of messages in flight. Raises Violation."""
+        """Return the next state, or None if it exceeds `in_flight`. Raises Violation."""
         after = list(state)
         name, a, b = event
         try:
@@ -263,10 +266,11 @@ class Space:
         return tuple(after)
 
     def _nothing_orphaned(self, state: Sequence[int]) -> None:
-        """Where nothing is left to happen by itself, no lock is left either that no client knows of. Raises Violation.
+        """Check that a quiescent cluster holds no lock that no client knows about. Raises Violation.
 
-        Who holds a lock of a client whose node has died since is known to the leader that granted it; where that one
-        is gone too, nobody can know, unless it was the same node."""
+        Grants to clients of a node that has since died are exempt, unless that node was the granting leader: only that
+        leader knows whether they were acknowledged, and it may have died too.
+        """
         if any(state[at] != self._empty for at in self._link.values()):
             return
         looks = [self.nodes.looks[state[node]] for node in range(self.bounds.nodes)]
@@ -278,7 +282,7 @@ class Space:
         told = self.ledger[state[self._ledger_at]].told
         for token, node, life, direct in leader.held:
             if token not in told and (direct or looks[self._index[node]].life == life):
-                raise Violation("no orphans", f"token {token} holds the key, and no client was ever told of it")
+                raise Violation("no orphans", f"token {token} holds the key, but no client was ever told of it")
 
     def _use(self, state: list[int], what: int) -> None:
         used = list(self.used.values[state[self._used_at]])
@@ -286,10 +290,10 @@ class Space:
         state[self._used_at] = self.used.number(tuple(used))
 
     def _take(self, state: list[int], node: int, step: Step) -> None:
-        """Take in what a step of one node gave. Raises Violation."""
+        """Apply one node's step to the cluster state. Raises Violation."""
         name = self.names[node]
         if step.failure is not None:
-            raise Violation("no failure", f"{name} ended by itself: {step.failure}")
+            raise Violation("no failure", f"{name} crashed: {step.failure}")
         log_before = self.nodes.looks[state[node]].log
         state[node] = step.after
         look = self.nodes.looks[step.after]
@@ -340,7 +344,7 @@ class Space:
         self._take(state, node, self.nodes.start(state[node], self.names[node]))
 
     def _crash(self, state: list[int], node: int, kept: int) -> None:
-        """What is on its way to it is lost, and its clients lose their connections."""
+        """Crash a node, dropping the messages in flight to it and disconnecting its clients."""
         self._use(state, CRASHES)
         state[node] = self.nodes.crash(state[node], kept).after
         for other in range(self.bounds.nodes):
@@ -365,7 +369,7 @@ class Space:
         self._take(state, node, self.nodes.sync(state[node]))
 
     def _lease_over(self, state: list[int], node: int, token: int) -> None:
-        """Whoever believed in it has stopped to by now, and may still give it back, late."""
+        """Expire a lease. Its holder has stopped relying on it by now, but may still send a late release."""
         self._use(state, LEASES)
         state[self._ledger_at] = self.ledger.over(state[self._ledger_at], token)
         for number in range(self.bounds.clients):
@@ -420,7 +424,7 @@ class Space:
         self._ask(state, number, client._replace(phase="acknowledged"), Ack(client.last, client.token))
 
     def _leave(self, state: list[int], number: int, _: int) -> None:
-        """Its connection ends; it opens another one when it needs it."""
+        """Disconnect a client. It reconnects with its next request."""
         self._use(state, GONE)
         session = number * SESSIONS_MAX + self._client(state, number).session
         self._cut_off(state, number)
@@ -428,7 +432,7 @@ class Space:
         self._take(state, home, self.nodes.gone(state[home], session))
 
     def _cut_off(self, state: list[int], number: int) -> None:
-        """What it waits for has an unknown fate; who holds a lock holds it."""
+        """Start a new session. A pending request's outcome becomes unknown, and a held lock stays held."""
         client = self._client(state, number)
         anew = Client(session=client.session + 1)
         match client.phase:
@@ -439,7 +443,7 @@ class Space:
         self._put(state, number, anew)
 
     def _answer(self, state: list[int], session: int, answer: Answer) -> None:
-        """Raises Violation."""
+        """Deliver a reply to its client. Raises Violation."""
         number, which = divmod(session, SESSIONS_MAX)
         client = self._client(state, number)
         if client.session != which or answer.id != client.last or client.phase in ("idle", "holds", "retrying"):

@@ -1,4 +1,4 @@
-"""A trace in words, and as a Mermaid sequence diagram."""
+"""Formats a trace as text and as a Mermaid sequence diagram."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from cluster.node.messages import Append, AppendReply, TimeoutNow, VoteReply, Vo
 from cluster.node.protocol import Deliver, Forward, PeerMessage
 from cluster.node.raftlog import Entry
 
-#: What happens to a node by itself.
+#: Descriptions of node-local events.
 _OF_NODES = {
     "start": "starts",
-    "silence": "has not heard of a leader for long enough to vote",
-    "timeout": "begins an election: its time-out is over",
-    "beat": "is due to speak to its followers",
-    "sync": "has its oldest write on disk",
-    "patience-over": "waits no longer for clients",
+    "silence": "has not heard from a leader for long enough to vote",
+    "timeout": "times out and begins an election",
+    "beat": "sends a heartbeat",
+    "sync": "syncs its oldest pending write",
+    "patience-over": "times out its waiting clients",
 }
 _OF_CLIENTS = {
     "acquire": "acquires",
@@ -31,7 +31,7 @@ _OF_CLIENTS = {
 
 
 class Line(NamedTuple):
-    """One event: from whom, to whom (empty: it happens there), and in words."""
+    """One described event. `target` is empty if the event is local to `source`."""
 
     source: str
     target: str
@@ -39,7 +39,7 @@ class Line(NamedTuple):
 
 
 def lines(space: Space, trace: Sequence[Event]) -> Iterator[Line]:
-    """The trace from the first state on, with its violation, if it ends in one, as the last line."""
+    """Yield a line per event from the initial state, followed by the violation, if any."""
     state: State | None = space.first()
     for event in trace:
         assert state is not None, "a trace stays within the bounds"
@@ -61,7 +61,7 @@ def _line(space: Space, state: State, event: Event) -> Line:
         kept = f", with {b} of its writes on disk" if space.bounds.slow_disks else ""
         return Line(space.names[a], "", f"crashes{kept}")
     if name == "lease-over":
-        return Line(space.names[a], "", f"the lease of token {b} is over")
+        return Line(space.names[a], "", f"the lease of token {b} expires")
     if name in _OF_NODES:
         return Line(space.names[a], "", _OF_NODES[name])
     return Line(f"client_{a}", space.names[space.home(a)], _OF_CLIENTS[name])

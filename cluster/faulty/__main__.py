@@ -34,7 +34,7 @@ if sys.argv[1] != "serve":
 try:
     control = ControlFile(Path(path))
 except OSError as problem:
-    print(f"the control file {path} can't be used: {problem.strerror}; the testbed makes it", file=sys.stderr)
+    print(f"cannot use the control file {path}: {problem.strerror}; the testbed must create it first", file=sys.stderr)
     sys.exit(EXIT_USAGE)
 
 

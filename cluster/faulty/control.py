@@ -1,7 +1,7 @@
-"""The file by which a testbed and a node's disk talk: what the disk is to do, and what came of it.
+"""The control file through which the testbed requests disk faults and a node's disk reports their effect.
 
-Two records, each written by one side alone with a single `pwrite`, each with a CRC, so that a reader that catches one
-half-way looks again. The order carries a serial number, and the report the number of the order that it is about.
+It holds two records, the order and the report. Each has one writer, is written with a single `pwrite`, and has a CRC,
+so that a reader that sees a partial write retries. A report refers to an order by its serial number.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from typing import NamedTuple
 
 
 class DiskMode(StrEnum):
-    STALL = "stall"  # writes wait
+    STALL = "stall"  # writes block
     FULL = "full"  # ENOSPC
     ERROR = "error"  # EIO
-    VOLATILE = "volatile"  # what was written reaches the disk slowly, with the fsync, so that a kill loses it
-    HELD = "held"  # the same, and no fsync ends that has something left to bring there, however long a kill takes
+    VOLATILE = "volatile"  # writes reach the disk only during a slow fsync, so a kill can lose them
+    HELD = "held"  # like VOLATILE, but an fsync with unsynced data blocks, however late the kill comes
 
 
-#: A kill loses what was not synced.
+#: The modes in which a kill loses unsynced data.
 FORGETFUL = frozenset({DiskMode.VOLATILE, DiskMode.HELD})
 
 _ORDER = struct.Struct("<III")
@@ -35,32 +35,32 @@ _REPORT_AT = 64
 
 _MODES: tuple[DiskMode | None, ...] = (None, *DiskMode)
 
-#: A record that is being replaced is whole again within microseconds.
+#: Read retries. A concurrent write completes within microseconds.
 _ATTEMPTS_MAX = 1000
 
 
 class Order(NamedTuple):
-    """`mode` None: work. `slow_ms`: how long a sync takes while the disk is volatile."""
+    """A requested disk fault. `mode` None means healthy. `slow_ms` is the duration of a sync on a volatile disk."""
 
     serial: int = 0
     mode: DiskMode | None = None
     slow_ms: int = 0
 
     def draws(self, node: str) -> random.Random:
-        """For what chance decides on the node's disk under this order. The nemesis has drawn `slow_ms` from the run's
-        seed, so all of it comes from there, and the same again ends the same."""
+        """Return the random stream for this node and order. It is reproducible, because the nemesis draws `slow_ms`
+        from the run's seed."""
         return random.Random(f"{node}/{self.serial}/{self.slow_ms}")
 
     def sync_left_s(self, began: float, unsynced: int) -> float:
-        """How long a sync that began then, by `time.monotonic`, is still to last, with so many bytes not on disk."""
+        """Return the remaining seconds of a sync that started at `began` (`time.monotonic`) with `unsynced` bytes
+        pending."""
         if self.mode is DiskMode.HELD and unsynced:
             return math.inf
         return began - time.monotonic() + (self.slow_ms / 1000 if self.mode is DiskMode.VOLATILE else 0)
 
 
 class Report(NamedTuple):
-    """About order `serial`: the calls that met it, the bytes that were written and not synced, and whether a call is
-    being kept waiting."""
+    """The effect of order `serial`: the affected calls, the unsynced bytes, and whether a call is blocked."""
 
     serial: int = 0
     hits: int = 0
@@ -69,7 +69,7 @@ class Report(NamedTuple):
 
 
 class ControlFile:
-    """Either side's view. Raises OSError when the file can't be opened."""
+    """Access to the control file, for either side. Raises OSError if it cannot be opened."""
 
     def __init__(self, path: Path, *, create: bool = False) -> None:
         self._file = os.open(path, os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0), 0o644)
@@ -92,7 +92,7 @@ class ControlFile:
         os.close(self._file)
 
     def _read(self, layout: struct.Struct, offset: int) -> tuple[int, ...]:
-        """Zeros, if there is no record yet or it stays broken."""
+        """Return a record's fields, or zeros if it is absent or stays corrupt."""
         for _ in range(_ATTEMPTS_MAX):
             record = os.pread(self._file, layout.size + _CRC.size, offset)
             body = record[: layout.size]

@@ -1,12 +1,11 @@
-"""A disk that stalls, is full, fails, or forgets what was not synced.
+"""A disk that stalls, is full, fails, or loses unsynced data.
 
-The last one. Killing a process loses nothing that it has written: the kernel has it. So while the disk is volatile,
-writes stay in this process' memory until their file is synced, and a kill before that loses them, as a power failure
-does. To make that likely a sync takes its time; and where in it the bytes come to the disk is drawn: at its end, at its
-beginning, or a first part of them at the beginning, cut anywhere, and the rest at the end. So a kill in the middle of a
-sync finds nothing, everything, or a torn write.
+Killing a process normally loses no writes, because the kernel has them. A volatile disk therefore buffers writes in the
+process until their file is synced, so that a kill loses them as a power failure would. Syncs are slowed down to make
+that likely. At random, none, all or a prefix of the bytes are written at the start of a sync, and the rest at its end.
+A kill during a sync thus leaves nothing, everything, or a torn write.
 
-Names are not forgotten: a rename is on disk at once.
+Directory changes are never lost: a rename is durable immediately.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from dataclasses import dataclass
 from cluster.faulty.control import FORGETFUL, ControlFile, DiskMode, Order, Report
 from cluster.node.files import Files
 
-#: How often a call that is kept waiting looks whether it may go on.
+#: How often a blocked call checks whether it may continue.
 WAIT_POLL_S = 0.01
 
 
@@ -74,7 +73,7 @@ class FaultyFiles(Files):
         super().close(file)
 
     def _take_time(self, order: Order) -> Order:
-        """Wait until a sync that begins now may end, by the order that holds by then; returns that one."""
+        """Delay a sync for as long as the current order requires. Return the order in effect afterwards."""
         began = time.monotonic()
         while (left_s := order.sync_left_s(began, self._unsynced_bytes())) > 0:
             time.sleep(min(WAIT_POLL_S, left_s))
@@ -85,7 +84,7 @@ class FaultyFiles(Files):
         return order
 
     def _obey(self) -> Order:
-        """The order that holds now, once it lets calls through."""
+        """Block while the disk is stalled, then return the current order."""
         order = self._control.order()
         while order.mode is DiskMode.STALL:
             self._hit(order, waiting=True)
@@ -106,7 +105,7 @@ class FaultyFiles(Files):
         return sum(len(write.data) for writes in self._pending.values() for write in writes)
 
     def _flush(self, file: int, bytes_max: int | None = None) -> None:
-        """Bring what is kept to the disk, or the first so many bytes of it."""
+        """Write the file's buffered data, or only its first `bytes_max` bytes."""
         kept = self._pending.pop(file, [])
         left = sum(len(write.data) for write in kept) if bytes_max is None else bytes_max
         rest: list[_Write] = []

@@ -1,7 +1,8 @@
-"""A file system that fails on demand, for the disks of systems that are not ours.
+"""A FUSE file system that fails on demand, for the disks of systems other than lockd.
 
-unsynced   what was written and not synced, so that it can be taken back
-files      the file system itself: passes everything on to a folder, and does what a control file says
-__main__   the program that mounts it, by FUSE, and unmounts it when whoever started it is gone
-mount      the testbed's side: starts that program, and puts things right after it
+unsynced   the undo log of unsynced writes
+files      the file system, which passes calls to a backing directory and injects the control file's faults
+__main__   the program that mounts it, and unmounts it when its parent exits
+
+`cluster.places.mount` starts that program and cleans up after it.
 """

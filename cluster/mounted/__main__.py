@@ -1,8 +1,8 @@
-"""`python -m cluster.mounted CONTROL FOLDER MOUNTPOINT NAME`: mounts FOLDER at MOUNTPOINT, failing as CONTROL says.
+"""`python -m cluster.mounted CONTROL FOLDER MOUNTPOINT NAME`: mount FOLDER at MOUNTPOINT with the faults in CONTROL.
 
-NAME is what the mount is called in the list of mounts. Says "ready" on stdout; then reads lines from stdin: "lose"
-undoes what was written and not synced, answered by "lost" and how many bytes that was. The end of stdin unmounts,
-so that nothing stays mounted when whoever started this dies.
+NAME appears in the mount table. The program prints "ready" and then reads commands from stdin: "lose" undoes the
+unsynced writes and prints "lost" with their size in bytes. It unmounts at the end of stdin, so that nothing stays
+mounted if its parent dies.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from cluster.places.mount import FUSE_TYPE, restore, unmount
 
 USAGE = "usage: python -m cluster.mounted CONTROL FOLDER MOUNTPOINT NAME"
 
-#: Whoever still has files open keeps the file system alive after it is unmounted.
+#: Exit this long after unmounting, even if open files keep the file system alive.
 END_BUDGET_S = 3.0
 
 
@@ -38,8 +38,8 @@ def main() -> None:
             threading.Thread(target=begin, daemon=True).start()
 
     def begin() -> None:
-        # Until it has asked, the kernel takes the folder for root's; and where there is no root, as in other users'
-        # namespaces, it lets nobody write to what is his.
+        # Until the first stat, the kernel assumes that root owns the mount point. In a user namespace without a mapping
+        # for root, that makes it unwritable.
         os.stat(point)
         print("ready", flush=True)
 
@@ -55,11 +55,11 @@ def main() -> None:
         os._exit(0)
 
     def put_back() -> None:
-        with contextlib.suppress(PlaceError):  # then whoever heals the run does it
+        with contextlib.suppress(PlaceError):  # healing the run restores it later
             restore(Path(point))
 
     threading.Thread(target=listen, daemon=True).start()
-    # What is remembered of sizes is wrong after bytes were lost; names can't be.
+    # Cached sizes go stale when bytes are lost. Cached names cannot.
     forget = {"attr_timeout": 0, "entry_timeout": 3600, "negative_timeout": 3600}
     mfusepy.FUSE(files, point, foreground=True, fsname=name, subtype=FUSE_TYPE.removeprefix("fuse."), **forget)
     put_back()

@@ -1,12 +1,12 @@
-"""The file system: everything goes to a folder behind it, and fails as a control file says.
+"""A pass-through file system that injects the faults requested in a control file.
 
 Rules.
 
-1. Names are on disk at once: creating, renaming and removing files can't be lost. Contents can, until they are synced.
-2. While the disk stalls, whoever writes or syncs waits, and whoever makes names does not; a process that is killed
-   meanwhile gets its answer, as it could not end otherwise.
-3. Losing what was not synced is an order of its own (`lose`): a file system outlives the process that wrote, and can't
-   tell its death from a close.
+1. Creating, renaming and removing files is durable immediately. File contents can be lost until they are synced.
+2. A stall blocks writes and syncs, but not directory operations. A blocked call returns if its process is killed,
+   because the process could not exit otherwise.
+3. Losing unsynced data is a separate command (`lose`), because the file system cannot distinguish a writer's death from
+   a close.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ from typing import Any
 from cluster.faulty.control import FORGETFUL, ControlFile, DiskMode, Order, Report
 from cluster.mounted.unsynced import Unsynced
 
-#: How often a call that is kept waiting looks whether it may go on.
+#: How often a blocked call checks whether it may continue.
 WAIT_POLL_S = 0.01
 
-#: What utimensat(2) has for a time that is not told.
+#: UTIME_NOW and UTIME_OMIT from utimensat(2).
 _NOW, _AS_IT_IS = (1 << 30) - 1, (1 << 30) - 2
 
 _KILLED = 1 << (signal.SIGKILL - 1)
 
 
 class FaultyFolder:
-    """What FUSE asks of a file system: paths begin with a slash, file handles are descriptors of ours, and OSError says
-    what went wrong. `caller` tells the thread that asks, where a call may have to wait."""
+    """The FUSE operations. Paths start with a slash, file handles are this process's descriptors, and failures raise
+    OSError. `caller` returns the id of the requesting thread, for calls that may block."""
 
     use_ns = True
 
@@ -49,7 +49,7 @@ class FaultyFolder:
         self._lock = threading.Lock()
 
     def lose(self) -> int:
-        """What was written and not synced is gone; how many bytes that was."""
+        """Discard unsynced writes and return the number of bytes lost."""
         order = self._control.order()
         lost = self._unsynced.lose(order.draws(self._node))
         with self._lock:
@@ -64,7 +64,7 @@ class FaultyFolder:
         return os.open(self._real(path), os.O_CREAT | os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW, mode)
 
     def open(self, path: str, flags: int) -> int:
-        # The kernel says where each piece goes, and a file that is written must be read, too, to undo that.
+        # The kernel passes explicit offsets, and the undo log needs read access to written files.
         flags &= ~(os.O_APPEND | os.O_CREAT | os.O_EXCL | getattr(os, "O_DIRECT", 0))
         if flags & os.O_ACCMODE == os.O_WRONLY:
             flags = flags & ~os.O_ACCMODE | os.O_RDWR
@@ -124,7 +124,7 @@ class FaultyFolder:
         os.close(file)
         return 0
 
-    # ---- names
+    # ---- directories and metadata
 
     def getattr(self, path: str, file: int | None = None) -> dict[str, Any]:
         status = os.lstat(self._real(path)) if file is None else os.fstat(file)
@@ -189,19 +189,19 @@ class FaultyFolder:
     # ---- the control file
 
     def _find_room(self) -> None:
-        """There is no room for another name. (It need not wait: the kernel has locked the folder for it, and nobody
-        else would get at a file there, nor could be killed.)"""
+        """Raise ENOSPC if the disk is full. Never stall here: the kernel holds the directory lock, so other processes
+        would block on it and could not be killed."""
         order = self._control.order()
         if order.mode is DiskMode.FULL:
             self._tell(order, hits=1)
             raise _error(errno.ENOSPC)
 
     def _obey(self) -> Order:
-        """The order that holds now, once it lets calls through."""
+        """Block while the disk is stalled, then return the current order."""
         order = self._control.order()
         if order.mode is not DiskMode.STALL:
             if order.mode not in FORGETFUL and self._unsynced.total:
-                self._unsynced.keep()  # the fault is over, and nobody died of it
+                self._unsynced.keep()  # the fault ended without a kill
             return order
         caller = self._caller()
         self._tell(order, hits=1, waits=1)
@@ -214,7 +214,7 @@ class FaultyFolder:
         return now
 
     def _take_time(self, order: Order) -> Order:
-        """Wait until a sync that begins now may end, by the order that holds by then; returns that one."""
+        """Delay a sync for as long as the current order requires. Return the order in effect afterwards."""
         caller, began = self._caller(), time.monotonic()
         while (left_s := order.sync_left_s(began, self._unsynced.total)) > 0:
             _let_die(caller)
@@ -237,7 +237,7 @@ class FaultyFolder:
 
 
 def _let_die(thread: int) -> None:
-    """A thread that was killed waits for its answer all the same. Raises OSError for it."""
+    """Raise EINTR if the thread has SIGKILL pending, since it cannot exit until its call returns."""
     try:
         with open(f"/proc/{thread}/status") as status:
             pending = next((line.split()[1] for line in status if line.startswith("SigPnd:")), "0")

@@ -1,7 +1,7 @@
-"""What was written to files and not synced: kept as what it takes to undo it.
+"""An undo log of unsynced writes.
 
-Writes go to the files at once, so that whoever reads sees them, and before each the bytes that it replaces are noted. A
-sync forgets the notes of its file; losing what was not synced follows them backwards.
+Writes reach the files immediately, so readers see them, and the bytes that they replace are logged first. A sync
+discards its file's log. Losing unsynced data replays the log backwards.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ import random
 import threading
 from dataclasses import dataclass, field
 
-#: A file: its device and inode. Names come and go.
+#: Device and inode, which identify a file across renames.
 Key = tuple[int, int]
 
 
 @dataclass(frozen=True, slots=True)
 class _Note:
-    """Before a change: the bytes at `offset`, and how long the file was; `written` is how many bytes the change has."""
+    """An undo record: the old bytes at `offset`, the old file size, and the number of bytes `written`."""
 
     offset: int
     before: bytes
@@ -27,12 +27,12 @@ class _Note:
 
 @dataclass(slots=True)
 class _File:
-    descriptor: int  # our own
+    descriptor: int  # a duplicate owned by the undo log
     notes: list[_Note] = field(default_factory=list)
 
 
 class Unsynced:
-    """Safe for threads. Raises OSError as the files do."""
+    """The thread-safe undo log. File errors propagate as OSError."""
 
     def __init__(self) -> None:
         self._files: dict[Key, _File] = {}
@@ -44,7 +44,7 @@ class Unsynced:
             return sum(note.written for file in self._files.values() for note in file.notes)
 
     def write(self, descriptor: int, data: bytes, offset: int) -> int:
-        """Write, and be able to undo it. The descriptor has to be one that can be read, too."""
+        """Write with an undo record. The descriptor must also be readable."""
         with self._lock:
             self._note(descriptor, offset, len(data), len(data))
             return os.pwrite(descriptor, data, offset)
@@ -64,7 +64,7 @@ class Unsynced:
         file.notes.append(_Note(offset, before, status.st_size, written))
 
     def synced(self, descriptor: int) -> None:
-        """All that was written to the file is on disk."""
+        """Mark the file's writes as durable."""
         status = os.fstat(descriptor)
         with self._lock:
             self._forget((status.st_dev, status.st_ino))
@@ -75,14 +75,14 @@ class Unsynced:
             os.close(file.descriptor)
 
     def keep(self) -> None:
-        """All that was written to any file is as good as on disk."""
+        """Mark all writes as durable."""
         with self._lock:
             for key in tuple(self._files):
                 self._forget(key)
 
     def lose(self, draws: random.Random) -> int:
-        """Undo what was not synced, as a power failure does: of each file all of it, or all behind a moment that is
-        drawn, which may be in the middle of a write. How many bytes were lost, at least one if there were any."""
+        """Simulate a power failure. Each file loses all its unsynced data, or everything after a random point, possibly
+        within a write. Return the bytes lost, at least one if any were unsynced."""
         lost = 0
         with self._lock:
             for file in self._files.values():
@@ -93,7 +93,7 @@ class Unsynced:
 
 
 def _undo(file: _File, survives: int) -> int:
-    """Undo all but the first `survives` bytes that were written; how many were undone."""
+    """Undo all but the first `survives` written bytes. Return the number undone."""
     ends: list[int] = []
     for note in file.notes:
         ends.append((ends[-1] if ends else 0) + note.written)

@@ -1,7 +1,4 @@
-"""Mutants of the client library; the nodes are sound.
-
-Each is wrong about what it tells its caller, or about what it asks of the node for it.
-"""
+"""Client library mutants, which return wrong results or send wrong requests to correct nodes."""
 
 from __future__ import annotations
 
@@ -14,7 +11,7 @@ from msgspec.structs import replace
 from cluster.node.client import Client, Reply, _Call
 from cluster.node.protocol import Ack, LockRequest
 
-#: For so long a key that was held counts as held, in s.
+#: How long a "held" reply is cached.
 REFUSAL_LASTS_S = 0.1
 
 
@@ -23,14 +20,14 @@ def _now() -> float:
 
 
 class AsksItsNode(Client):
-    """What the own node has applied is taken for the truth, of which only the leader can be sure."""
+    """Reads its node's local state instead of asking the leader."""
 
     async def inspect(self, key: str, *, local: bool = False, forward: bool = True) -> Reply:
         return await super().inspect(key, local=True, forward=forward)
 
 
 class AnswersByKey(Client):
-    """An answer goes to the first call that asks the same of its key, and not to the call of its number."""
+    """Matches replies to calls by request type and key instead of by id."""
 
     def __init__(self, *parts: Any) -> None:
         super().__init__(*parts)
@@ -46,7 +43,7 @@ class AnswersByKey(Client):
 
 
 class OneTokenForAll(Client):
-    """The client remembers the token that it was told last, and not which call it was for."""
+    """Uses the most recently announced token for every pending call."""
 
     def _on_granted(self, id: int, token: int) -> None:
         super()._on_granted(id, token)
@@ -54,7 +51,7 @@ class OneTokenForAll(Client):
 
 
 class RepeatsReleases(Client):
-    """A release that wasn't answered in half of its time is sent again, as another request, whose answer counts."""
+    """Retries a release as a new request after half the timeout, and reports the retry's result."""
 
     def __init__(self, timeout_s: float, *parts: Any) -> None:
         super().__init__(timeout_s / 2, *parts)
@@ -67,7 +64,7 @@ class RepeatsReleases(Client):
 
 
 class SilenceIsRefusal(Client):
-    """What isn't known to have happened is told as something that did not."""
+    """Reports unknown outcomes as definite failures."""
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int = 0, *, forward: bool = True) -> Reply:
         return self._definite(await super().acquire(key, lease_ms, wait_ms, forward=forward))
@@ -81,7 +78,7 @@ class SilenceIsRefusal(Client):
 
 
 class AcknowledgesLate(Client):
-    """Every grant is acknowledged, also when its call is over and nobody will use the lock."""
+    """Acknowledges a grant even if its call has already returned."""
 
     def _on_granted(self, id: int, token: int) -> None:
         if id in self._calls:
@@ -91,7 +88,7 @@ class AcknowledgesLate(Client):
 
 
 class DropsToken(Client):
-    """Who isn't sure of a grant is not told the token either, though the lock may be held under it."""
+    """Omits the token when an acquire's outcome is unknown, although that token may hold the lock."""
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int = 0, *, forward: bool = True) -> Reply:
         reply = await super().acquire(key, lease_ms, wait_ms, forward=forward)
@@ -99,7 +96,7 @@ class DropsToken(Client):
 
 
 class CountsWhatItWaited(Client):
-    """A lock is called lost when its lease, counted from the call, is over; a call may have waited for longer."""
+    """Counts the lease from the start of the call, including the wait, and reports the lock lost too early."""
 
     def __init__(self, *parts: Any) -> None:
         super().__init__(*parts)
@@ -118,14 +115,14 @@ class CountsWhatItWaited(Client):
 
 
 class WholeSeconds(Client):
-    """Of a lease only the whole seconds are asked for, one at least."""
+    """Rounds leases down to whole seconds, with a minimum of one."""
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int = 0, *, forward: bool = True) -> Reply:
         return await super().acquire(key, max(1, lease_ms // 1000) * 1000, wait_ms, forward=forward)
 
 
 class RemembersRefusals(Client):
-    """A key that was held a moment ago is called held, without asking."""
+    """Caches "held" replies."""
 
     def __init__(self, *parts: Any) -> None:
         super().__init__(*parts)

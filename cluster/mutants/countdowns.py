@@ -19,14 +19,12 @@ from cluster.node.requests import Caller, RequestHandler
 
 
 class OnWallClock(Core):
-    """Leases end when the node's wall clock says so. `wall` gives nanoseconds."""
+    """Expires leases by the wall clock. `wall` returns nanoseconds."""
 
     needs_wall_clock = True
 
     def __init__(self, *, wall: Callable[[], int] = time.time_ns, **parts: Any) -> None:
         class WallLeases(Leases):
-            """Keeps its deadlines in the wall clock's time, and asks that one whether they are over."""
-
             def start(self, key: str, token: int, lease_ms: int, now: int) -> None:
                 super().start(key, token, lease_ms, wall())
 
@@ -42,12 +40,12 @@ class OnWallClock(Core):
         super().tick(now)
 
     def deadline(self) -> int:
-        """The countdowns' own is of the other clock: look again soon."""
+        """Poll, because the lease deadlines are on a different clock."""
         return min(self.raft.deadline, self._looked + 20 * MS)
 
 
 class RestartedByLeader(Core):
-    """Each new leader counts every lease from its own beginning."""
+    """Restarts every lease on becoming leader."""
 
     class handler_type(RequestHandler):
         @classmethod
@@ -60,7 +58,7 @@ class RestartedByLeader(Core):
 
 
 class OnlyOfOwnGrants(Core):
-    """A node counts down only what was granted while it led; what it knows from log or snapshot never ends."""
+    """Counts down only the leases granted while it is the leader. Others never expire."""
 
     def _restore(self, now: int) -> None:
         super()._restore(now)
@@ -92,7 +90,7 @@ class FollowerRemoves(Core):
 
 
 class FromQueueing(Core):
-    """A waiter's lease counts from when it queued: what it waited is taken off."""
+    """Subtracts a waiter's time in the queue from its lease."""
 
     @dataclass(slots=True)
     class handler_type(RequestHandler):
@@ -112,7 +110,7 @@ class FromQueueing(Core):
 
 
 class In16Bits(Core):
-    """Of a lease the lower 16 bits are counted, which are 65,535 ms at most."""
+    """Truncates lease durations to 16 bits, at most 65,535 ms."""
 
     class leases_type(Leases):
         def start(self, key: str, token: int, lease_ms: int, now: int) -> None:
@@ -120,14 +118,14 @@ class In16Bits(Core):
 
 
 class InTurn(Due):
-    """Stands where it began, and not where it ends."""
+    """A countdown that sorts by start order instead of by deadline."""
 
     def __lt__(self, other: tuple[Any, ...]) -> bool:
         return self.token < int(other[1])
 
 
 class ShortBehindLong(Core):
-    """Countdowns end in the order in which they began: a short one waits for all that are before it."""
+    """Expires leases in start order, so a short one waits for all earlier ones."""
 
     class leases_type(Leases):
         def start(self, key: str, token: int, lease_ms: int, now: int) -> None:
@@ -136,8 +134,7 @@ class ShortBehindLong(Core):
 
 
 class EndsByKey(Core):
-    """The countdowns of the locks that a batch has removed are ended behind it, by key: a lock that was granted in the
-    same batch loses its own."""
+    """Cancels countdowns by key after a batch, which also cancels that of a new grant in the same batch."""
 
     def _catch_up(self, now: int) -> None:
         before = len(self._applied)

@@ -1,4 +1,4 @@
-"""Mutants that break what leadership rests on."""
+"""Mutants that break the election and commit rules."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class VoteNotPersisted(Core):
 
 
 class TermNotPersisted(Core):
-    """What is written is the term that the node started with, so that is where it starts again."""
+    """Always persists the term that it started with, so a restart reverts to that term."""
 
     class raft_type(Raft):
         def __init__(self, *parts: Any, **named: Any) -> None:
@@ -38,7 +38,7 @@ class VotesTwice(Core):
 
 
 class CountsVotesTwice(Core):
-    """A copy of a vote counts like another node's."""
+    """Counts a duplicated vote as another node's."""
 
     class raft_type(Raft):
         def _campaign(self, *, pre: bool, transfer: bool = False) -> None:
@@ -67,7 +67,7 @@ class CommitWithMinority(Core):
 
 
 class NeverStepsDown(Core):
-    """A leader that hears of a later term, or from no majority, goes on; any answer counts as one to it."""
+    """Keeps leading despite a later term or a lost majority, and accepts replies from any term."""
 
     class raft_type(Raft):
         def _quorum_heard(self) -> bool:
@@ -79,7 +79,7 @@ class NeverStepsDown(Core):
 
 
 class DeafLeaderStays(Core):
-    """A leader that hears from no majority goes on. Where the others still hear it, nobody else is elected."""
+    """Keeps leading without hearing a majority. While the others still hear it, they elect no new leader."""
 
     class raft_type(Raft):
         def _quorum_heard(self) -> bool:
@@ -95,7 +95,7 @@ class NoPreVote(Core):
 
 
 class NoNoop(Core):
-    """A leader begins its term with no entry of its own, and believes that it knows what is committed."""
+    """Starts its term without a no-op and assumes that its commit index is current."""
 
     class raft_type(Raft):
         def _open_term(self) -> None:

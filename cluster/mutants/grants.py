@@ -1,4 +1,4 @@
-"""Mutants that grant too early, too often, or to nobody."""
+"""Mutants that grant too early, too often, or not at all."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from cluster.node.protocol import Acquire, Answer, Confirmed, LockRequest, Refus
 from cluster.node.raftlog import Entry
 from cluster.node.requests import Caller, RequestHandler, Waiter
 
-#: The deadline of a waiter who is gone.
+#: The deadline of a disconnected waiter.
 NEVER = 1 << 62
 
 
 class EveryNodeGrants(Core):
-    """Nobody else is asked: each node is a cluster of its own."""
+    """Runs each node as a single-node cluster."""
 
     def __init__(self, **parts: Any) -> None:
         super().__init__(**{**parts, "members": Members.of_voters({parts["id"]: ""})})
@@ -36,7 +36,7 @@ class GrantBeforeCommit(Core):
 
 
 class TwoGrantsInFlight(Core):
-    """Requests are judged on the applied state, and a grant does not look at what it meets."""
+    """Decides on the applied state, and applies a grant without checking that the key is free."""
 
     class table_type(LockTable):
         def grant(self, command: Grant) -> Result:
@@ -50,7 +50,7 @@ class TwoGrantsInFlight(Core):
 
 
 class BelievedUnconfirmed(Core):
-    """A grant is confirmed together with its announcement, whatever becomes of the acknowledgement."""
+    """Confirms a grant when announcing it, without waiting for the acknowledgement."""
 
     class handler_type(RequestHandler):
         def _granted(self, now: int, caller: Caller | None, entry: Entry, result: Result) -> None:
@@ -60,7 +60,7 @@ class BelievedUnconfirmed(Core):
 
 
 class DeadWaiterBlocks(Core):
-    """A waiter whose client is gone stays where it is, and nobody behind it is served."""
+    """Leaves a disconnected waiter in the queue, where it blocks those behind it."""
 
     class handler_type(RequestHandler):
         def _leave_queue(self, waiter: Waiter, answer: Answer | None) -> None:
@@ -87,7 +87,7 @@ class LastWaiterFirst(Core):
 
 
 class GrantAfterTimeout(Core):
-    """A waiter that is over its time is told so though its grant is on its way, of which nobody knows then."""
+    """Times out a waiter whose grant is already in flight, which orphans the grant."""
 
     @dataclass(slots=True)
     class handler_type(RequestHandler):
@@ -107,7 +107,7 @@ class GrantAfterTimeout(Core):
 
 
 class ForwardedTwice(Core):
-    """A copy of a request is taken for another one."""
+    """Serves a duplicate as a new request."""
 
     class handler_type(RequestHandler):
         def request(self, now: int, session: Session, request: LockRequest) -> None:
@@ -116,7 +116,7 @@ class ForwardedTwice(Core):
 
 
 class NumbersAsText(Core):
-    """Who comes for a key gets a number, and numbers are compared as text: the tenth is served before the second."""
+    """Sorts waiters by sequence number as text, so the tenth is served before the second."""
 
     @dataclass(slots=True)
     class handler_type(RequestHandler):
@@ -135,7 +135,7 @@ class NumbersAsText(Core):
 
 
 class WakesWhoLeaves(Core):
-    """A lock that comes free when the first waiter's time is over is offered to that one, and then to nobody."""
+    """Offers a freed lock only to the first waiter, even if that waiter has just timed out."""
 
     class handler_type(RequestHandler):
         def _serve_queue(self, now: int, key: str) -> None:

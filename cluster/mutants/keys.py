@@ -1,4 +1,4 @@
-"""Mutants that take one key for another."""
+"""Mutants that confuse distinct keys."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from msgspec.structs import replace
 from cluster.node.core import Core
 from cluster.node.protocol import LockRequest
 
-#: What a node's column for keys would hold.
+#: Imitates the width of a database column.
 KEY_LENGTH_MAX = 64
 
 
 class KeysCutShort(Core):
-    """Keys that begin with the same characters are one."""
+    """Truncates keys, so that those with a long common prefix collide."""
 
     def request(self, now: int, number: int, request: LockRequest) -> None:
         if hasattr(request, "key"):
@@ -21,7 +21,7 @@ class KeysCutShort(Core):
 
 
 class KeysWithoutCase(Core):
-    """Keys are compared as a database does that knows no capital letters."""
+    """Compares keys like a case-insensitive database."""
 
     def request(self, now: int, number: int, request: LockRequest) -> None:
         if hasattr(request, "key"):

@@ -1,4 +1,4 @@
-"""Mutants that serve what comes too late."""
+"""Mutants that serve stale, delayed requests."""
 
 from __future__ import annotations
 
@@ -11,15 +11,14 @@ from cluster.node.requests import RequestHandler
 
 
 class ServesEarlierTerms(Core):
-    """A leader serves what was sent to it when it led before, and what its sender has called refused by now."""
+    """Serves requests sent in an earlier term, which the sender has since reported as failed."""
 
     def _on_forward(self, now: int, sender: str, forward: Forward) -> None:
         super()._on_forward(now, sender, replace(forward, term=self._handler_term))
 
 
 class ForgetsNumbers(Core):
-    """A leader that meets a node which was started again forgets what the clients of all nodes have asked; a late copy
-    is served again."""
+    """Forgets all sessions' request ids when one node restarts, so late duplicates are served again."""
 
     class handler_type(RequestHandler):
         def request(self, now: int, session: Session, request: LockRequest) -> None:

@@ -1,4 +1,4 @@
-"""Mutants whose log, snapshot or disk is not what Raft takes it for."""
+"""Mutants that break Raft's assumptions about the log, snapshots or the disk."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class AnswersBeforeFsync(Core):
 class KeepsTornTail(Storage):
     @staticmethod
     def goes_on_at(data: bytes, end: int) -> int:
-        """Behind what a crash left of the last records."""
+        """Continue after the torn records instead of overwriting them."""
         return max(end, len(data.rstrip(b"\0")))
 
 
@@ -40,7 +40,7 @@ class NoConsistencyCheck(Core):
 
 
 class KeepsConflicts(Core):
-    """An entry that is there already stays, whatever the leader's is."""
+    """Keeps existing entries even if they conflict with the leader's."""
 
     class raft_type(Raft):
         def _take_entries(self, entries: Iterable[Entry]) -> None:
@@ -48,7 +48,7 @@ class KeepsConflicts(Core):
 
 
 class CutsBehindAppends(Core):
-    """A follower's log ends with what it got last: a late copy of an append cuts off what came after it."""
+    """Truncates the log after every append, so a late duplicate removes newer entries."""
 
     class raft_type(Raft):
         def _take_entries(self, entries: Iterable[Entry]) -> None:
@@ -72,7 +72,7 @@ class MergesSnapshots(Core):
 
 
 class AppliesTwice(Core):
-    """A node that starts applies what its log has, whether or not its snapshot has it too."""
+    """Replays the whole log at start-up, including entries that the snapshot covers."""
 
     def _restore(self, now: int) -> None:
         starts = self.applied == 0

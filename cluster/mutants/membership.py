@@ -1,4 +1,4 @@
-"""Mutants that are wrong about who belongs to the cluster."""
+"""Mutants that mishandle membership changes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from cluster.node.requests import Caller, RequestHandler
 
 
 class OverlappingChanges(Core):
-    """Two nodes can be removed at once, and the majorities before and after have nobody in common."""
+    """Allows two removals at once, so the old and new majorities may not overlap."""
 
     class raft_type(Raft):
         def propose_members(self, members: Members) -> Entry | None:
@@ -26,8 +26,8 @@ class OverlappingChanges(Core):
 
 
 class ChangesTooEarly(Core):
-    """A new leader changes the members before it has committed an entry of its own. An earlier leader may have begun
-    another change, of which this one doesn't know, and the two majorities have nobody in common."""
+    """Changes the membership before committing an entry of its own term. An earlier leader may have started a different
+    change, and the two majorities may not overlap."""
 
     class raft_type(Raft):
         def propose_members(self, members: Members) -> Entry | None:
@@ -38,8 +38,8 @@ class ChangesTooEarly(Core):
 
 
 class DoneBeforeCommit(Core):
-    """Who is told that a node is no member any more may wipe it, while others still count on what it has: here on
-    whoever bears its name."""
+    """Reports a removal before it commits, and ignores instance ids. The operator may then wipe a node that the others
+    still count on."""
 
     class raft_type(Raft):
         def __init__(self, *parts: Any, **named: Any) -> None:

@@ -7,7 +7,7 @@ from cluster.node.requests import RequestHandler
 
 
 class LeavesOrphans(Core):
-    """Of a grant that an earlier leader made and no client was told of, nobody takes care."""
+    """Never releases an earlier leader's grants that no client was told about."""
 
     class handler_type(RequestHandler):
         def _take_over_grants(self, now: int) -> None:

@@ -1,4 +1,4 @@
-"""Mutants that say what they do not know."""
+"""Mutants that serve stale or uncommitted reads."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class ReadsWithoutQuorum(Core):
 
 
 class ReadsBeforeTermStart(Core):
-    """A new leader reads what it knows to be committed, before it knows all that is."""
+    """Serves reads on a new leader before its commit index is current."""
 
     class handler_type(RequestHandler):
         def _read(self, caller: Caller, index: int, answer: Callable[[], Answer]) -> None:
@@ -34,7 +34,7 @@ class HeldFromMemory(Core):
 
 
 class NotHeldFromProjection(Core):
-    """That a key is not held under a token may rest on an expiry that is not committed yet."""
+    """Replies "not-held" on the basis of an uncommitted expiry."""
 
     class handler_type(RequestHandler):
         def _refuse(self, caller: Caller, error: str) -> None:

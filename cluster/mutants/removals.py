@@ -1,4 +1,4 @@
-"""Mutants that take a lock from the wrong holder, or leave it to nobody."""
+"""Mutants that remove the wrong holder's lock, or fail to remove an abandoned one."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class NoGhostCleanUp(Core):
 
 
 class CleansUpAnyHolder(Core):
-    """A grant that nobody believes in is released without a look at who holds the key by now."""
+    """Releases a ghost grant's key without checking its current holder."""
 
     class handler_type(RequestHandler):
         def _clean_up(self, key: str, token: int, now: int) -> None:

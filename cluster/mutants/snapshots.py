@@ -1,4 +1,4 @@
-"""Mutants that lose something between a snapshot and the state that it stands for."""
+"""Mutants that lose state when transferring or restoring a snapshot."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PAGE = 1_000
 
 
 class FirstPageOnly(Core):
-    """Of the locks in a snapshot the first thousand are read."""
+    """Restores only the first thousand locks of a snapshot."""
 
     def _restore(self, now: int) -> None:
         before = self.applied
@@ -23,7 +23,7 @@ class FirstPageOnly(Core):
 
 
 class OwnersNotInSnapshot(Core):
-    """Who has a lock from a snapshot is forgotten: when it turns out that no client was told of it, it stays."""
+    """Does not restore lock owners from a snapshot, so orphaned grants are not released."""
 
     def _restore(self, now: int) -> None:
         before = self.applied
@@ -33,7 +33,7 @@ class OwnersNotInSnapshot(Core):
 
 
 class AnySnapshot(Assembly):
-    """Goes on with the next chunk, of whichever snapshot that is."""
+    """Accepts the next chunk from any snapshot."""
 
     def continues(self, leader: str, chunk: SnapshotChunk) -> bool:
         self._size = chunk.size
@@ -41,7 +41,7 @@ class AnySnapshot(Assembly):
 
 
 class MixesSnapshots(Core):
-    """What one leader has begun to send is completed with another one's snapshot."""
+    """Completes one leader's partial snapshot with chunks from another leader."""
 
     class raft_type(Raft):
         def _on_snapshot_chunk(self, sender: str, chunk: SnapshotChunk) -> None:

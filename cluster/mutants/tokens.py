@@ -1,4 +1,4 @@
-"""Mutants whose tokens are not what every node computes."""
+"""Mutants that compute wrong fencing tokens."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cluster.node.locks import LockTable
 
 
 class TokenFromWallClock(Core):
-    """`wall` gives nanoseconds."""
+    """Takes tokens from the wall clock. `wall` returns nanoseconds."""
 
     needs_wall_clock = True
 

@@ -10,7 +10,7 @@ def join_address(host: str, port: int) -> str:
 
 
 def split_address(text: str) -> tuple[str, int] | None:
-    """The host and the port; None when `text` is no HOST:PORT."""
+    """Return the host and port, or None if `text` is not HOST:PORT."""
     host, colon, port = text.rpartition(":")
     if not colon or not host or not port.isdigit() or not 0 < int(port) < 65536:
         return None
@@ -18,7 +18,6 @@ def split_address(text: str) -> tuple[str, int] | None:
 
 
 def is_loopback(host: str) -> bool:
-    """Whether only this machine reaches `host`."""
     if host == "localhost":
         return True
     try:

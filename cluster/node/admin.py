@@ -1,6 +1,6 @@
 """The admin port: /metrics for Prometheus, /health for load balancers, /status for people.
 
-Served by a thread of its own, so that a slow scraper never holds up a lock; what it tells is read in the event loop.
+Served by a separate thread, so that a slow scraper never delays a lock request. The status is read in the event loop.
 """
 
 from __future__ import annotations
@@ -17,30 +17,30 @@ from prometheus_client import CONTENT_TYPE_LATEST, CollectorRegistry, generate_l
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-#: An event loop that doesn't answer for so long is not healthy, in seconds.
+#: The node is unhealthy if its event loop does not respond within this time.
 ANSWER_S_MAX = 2.0
 
 GAUGES = {
     "term": "Raft term.",
-    "commit": "Index up to which the log is committed, as this node knows.",
+    "commit": "Highest log index that this node knows to be committed.",
     "applied": "Index up to which the log is applied.",
     "last": "Index of the last log entry.",
     "snapshot": "Index of the newest snapshot.",
     "held": "Locks that are held.",
-    "waiters": "Acquires that wait in this leader's queues.",
-    "connections": "Open connections, of clients and of other nodes.",
+    "waiters": "Acquires waiting in this leader's queues.",
+    "connections": "Open client and peer connections.",
     "log_bytes": "Size of the log on disk.",
 }
 
 COUNTERS = {
     "grants": "Locks granted, since the cluster began.",
     "releases": "Locks released, since the cluster began.",
-    "expiries": "Locks ended by their lease, since the cluster began.",
-    "ghosts": "Grants that this node took back because their client was gone.",
+    "expiries": "Leases expired, since the cluster began.",
+    "ghosts": "Grants that this node revoked because their client was gone.",
     "elections": "Terms that this node began as leader.",
     "snapshots": "Snapshots that this node has taken.",
     "fsyncs": "Writes to the log that were synced.",
-    "fsync_seconds": "Seconds that these took together.",
+    "fsync_seconds": "Total seconds spent on synced writes.",
 }
 
 
@@ -63,7 +63,7 @@ class NodeCollector(Collector):
 
 
 class AdminServer:
-    """Listens from its making to `close`. `status` is called in the event loop. Raises OSError."""
+    """An HTTP server that listens until `close` and calls `status` in the event loop. Raises OSError."""
 
     def __init__(self, host: str, port: int, status: Callable[[], Mapping[str, Any]]) -> None:
         loop = asyncio.get_running_loop()
@@ -101,7 +101,7 @@ def _handler(ask: Callable[[], Mapping[str, Any]], registry: CollectorRegistry) 
                     case _:
                         self._answer(404, "text/plain", b"try /metrics, /health or /status\n")
             except TimeoutError:
-                self._answer(503, "text/plain", b"the node does not answer\n")
+                self._answer(503, "text/plain", b"the node is not responding\n")
 
         def _answer(self, code: int, content_type: str, body: bytes) -> None:
             self.send_response(code)

@@ -1,12 +1,12 @@
-"""What a node has applied, written down for whoever checks it from outside: `lockd serve --applied FILE`.
+"""The applied log, written for external checks by `lockd serve --applied FILE`.
 
-One JSON object a line, appended life after life. The first line of a life names the clock of its times; then come, in
-their order, the terms that the node led, the requests with a tag that it put into its log, and the entries that it
+The file is JSON Lines, appended to across restarts. The first line of each incarnation identifies its clock. It is
+followed, in order, by the terms that the node led, the tagged requests that it proposed, and the entries that it
 applied, with their results.
 
-Whatever the core wants done is written down before it is done: an entry before its proposal is sent, a result before
-anybody is told of it, before a snapshot has it. It is handed to the kernel, not synced. So a process that is killed
-takes with it only what nobody else can know, and at most the last line is torn; the next life begins on a new one.
+The core's outputs are logged before they take effect: a proposal before it is sent, and a result before it is reported
+or included in a snapshot. Lines are written to the kernel but not synced. A killed process therefore loses only what no
+other process can have seen. At most the last line is torn, and the next incarnation starts on a new line.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from cluster.node.requests import Proposed
 
 
 class Began(msgspec.Struct, frozen=True, gc=False):
-    """A life begins; times are those of the clock that is named so (see `machine_clock`)."""
+    """The start of an incarnation. `began` identifies the clock of its timestamps (see `machine_clock`)."""
 
     began: str
     at: int
@@ -45,7 +45,7 @@ class Proposal(msgspec.Struct, frozen=True, gc=False):
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
-    """An entry that was applied, and a time by which it was."""
+    """An applied entry. It was applied no later than `at`."""
 
     index: int
     term: int
@@ -55,13 +55,13 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class Failed(msgspec.Struct, frozen=True, gc=False):
-    """The node found that it can't go on, and why."""
+    """The reason for a fatal error."""
 
     failed: str
 
 
 class Line(msgspec.Struct, frozen=True, gc=False):
-    """Any of these, for reading: it has the fields of one."""
+    """The fields of all line types, for decoding."""
 
     began: str | None = None
     leads: int | None = None
@@ -80,8 +80,8 @@ decode = msgspec.json.Decoder(Line).decode
 
 
 def machine_clock() -> str:
-    """Names CLOCK_MONOTONIC of this process: two processes in which it has the same name read the same clock. Empty
-    where that can't be told. A node's lease clock may be turned by a test; this one is the machine's."""
+    """Return an identifier of this process's CLOCK_MONOTONIC, or "" if unknown. Processes with the same identifier
+    share a clock. Unlike a node's lease clock, tests do not skew it."""
     try:
         boot = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
     except (OSError, UnicodeDecodeError):
@@ -89,15 +89,13 @@ def machine_clock() -> str:
     try:
         return f"{boot} {os.readlink('/proc/self/ns/time')}"
     except OSError:
-        return boot  # a kernel from before there were several
+        return boot  # a kernel without time namespaces
 
 
 class Record:
-    """The one writer of a node's file. Every method raises OSError; the node has to stop then, for what it does next
-    would be missing."""
+    """The only writer of a node's applied log. After an OSError the node must stop, or the log would be incomplete."""
 
     def __init__(self, path: Path) -> None:
-        """A life begins."""
         self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
         size = os.fstat(self._file).st_size
         torn = size > 0 and os.pread(self._file, 1, size - 1) != b"\n"
@@ -105,7 +103,7 @@ class Record:
         self._led = 0
 
     def add(self, proposed: Sequence[Proposed], applied: Sequence[Applied], led: int) -> None:
-        """`led` is the term that the node leads; 0, none."""
+        """Log the core's outputs. `led` is the term that the node leads, or 0."""
         if led != self._led:
             self._led = led
             if led:

@@ -47,9 +47,9 @@ add_serve(app)
 @app.command()
 def acquire(
     key: str,
-    lease: Annotated[str, typer.Option(metavar="DURATION", help="How long the lock lasts at most.")],
+    lease: Annotated[str, typer.Option(metavar="DURATION", help="The lock expires after this time.")],
     node: Node = "127.0.0.1:7420",
-    wait: Annotated[str, typer.Option(metavar="DURATION", help="How long to queue for it.")] = "0s",
+    wait: Annotated[str, typer.Option(metavar="DURATION", help="How long to wait for the lock.")] = "0s",
     timeout: Timeout = "5s",
     secret_file: SecretFile = None,
     as_json: Json = False,
@@ -78,7 +78,7 @@ def release(
 def inspect(
     key: str,
     node: Node = "127.0.0.1:7420",
-    local: Annotated[bool, typer.Option(help="What this node knows, which may be old.")] = False,
+    local: Annotated[bool, typer.Option(help="Read this node's local state, which may be stale.")] = False,
     timeout: Timeout = "5s",
     secret_file: SecretFile = None,
     as_json: Json = False,
@@ -86,14 +86,16 @@ def inspect(
     """Print the token that holds KEY, or that it is free."""
     reply = _ask(node, timeout, secret_file, lambda client: client.inspect(key, local=local))
     held = "free" if reply.token is None else f"held under token {reply.token}"
-    _print_reply(reply, as_json, held + (" (as this node knows it)" if local else ""), token=reply.token, local=local)
+    _print_reply(
+        reply, as_json, held + (" (local state, may be stale)" if local else ""), token=reply.token, local=local
+    )
 
 
 @app.command()
 def status(
     node: Node = "127.0.0.1:7420", timeout: Timeout = "5s", secret_file: SecretFile = None, as_json: Json = False
 ) -> None:
-    """Print what a node knows of itself."""
+    """Print a node's status."""
     found = _ask(node, timeout, secret_file, lambda client: client.status())
     if as_json:
         print(json.dumps(found))
@@ -103,13 +105,13 @@ def status(
 
 
 def _dump_app(of: str, text: str) -> None:
-    """Add `lockd OF dump DIR`."""
-    dumps = typer.Typer(help=f"Look into a node's {of} on disk.", no_args_is_help=True)
+    """Register the command `lockd <of> dump DIR`."""
+    dumps = typer.Typer(help=f"Inspect a node's {of} on disk.", no_args_is_help=True)
     app.add_typer(dumps, name=of)
     dumps.callback()(lambda: None)
 
     @dumps.command("dump", help=text)
-    def dump_one(data: Annotated[Path, typer.Argument(metavar="DIR", help="The node's data folder.")]) -> None:
+    def dump_one(data: Annotated[Path, typer.Argument(metavar="DIR", help="The node's data directory.")]) -> None:
         lines = dump.log_lines if of == "log" else dump.snapshot_lines
         try:
             for line in lines(dump.read(data)):
@@ -121,7 +123,7 @@ def _dump_app(of: str, text: str) -> None:
 _dump_app("log", "Print each entry, with the result of applying it, as JSON Lines.")
 _dump_app("snapshot", "Print the snapshot and the locks in it, as JSON Lines.")
 
-members_app = typer.Typer(help="Who belongs to the cluster.", no_args_is_help=True)
+members_app = typer.Typer(help="List or change the cluster members.", no_args_is_help=True)
 app.add_typer(members_app, name="members")
 
 
@@ -146,10 +148,10 @@ def add_member(
     secret_file: SecretFile = None,
     as_json: Json = False,
 ) -> None:
-    """Add a node, started with --join; done when it has caught up and votes."""
+    """Add a node that was started with --join, and wait until it has caught up and is a voter."""
     [(name, (host, port))] = peer_addresses([member]).items()
     reply = _ask(node, timeout, secret_file, lambda client: client.add_member(name, join_address(host, port)))
-    _print_reply(reply, as_json, f"{name} votes")
+    _print_reply(reply, as_json, f"{name} is now a voter")
 
 
 @members_app.command("remove")
@@ -160,9 +162,9 @@ def remove_member(
     secret_file: SecretFile = None,
     as_json: Json = False,
 ) -> None:
-    """Remove a node, which may lead; stop it afterwards."""
+    """Remove a node, which may be the leader. Stop it afterwards."""
     reply = _ask(node, timeout, secret_file, lambda client: client.remove_member(node_id(name)))
-    _print_reply(reply, as_json, f"{name} is no member any more")
+    _print_reply(reply, as_json, f"{name} is no longer a member")
 
 
 @app.command()
@@ -219,7 +221,7 @@ def _print_reply(reply: Reply, as_json: bool, done: str, **fields: Any) -> None:
 
 
 def main(commands: typer.Typer = app) -> NoReturn:
-    """Run the console script; a mistake in the arguments exits with 254, and a failure of ours with 255."""
+    """Run the console script. Exit with 254 on a usage error and 255 on an internal error."""
     command = typer.main.get_command(commands)
     try:
         sys.exit(command.main(standalone_mode=False))

@@ -1,8 +1,8 @@
-"""The client library: asyncio, one connection to one node, which passes requests on to the leader.
+"""The asyncio client library. A client connects to one node, which forwards requests to the leader.
 
-Every call ends in a `Reply` that says what is known: `ok`, it happened; `fail`, it definitely did not; `info`, nobody
-knows. A lock is the caller's only when `acquire` says `ok`: the library has then acknowledged the grant and the leader
-has confirmed it. The lease counts from before the call, at the earliest.
+Every call returns a `Reply`: `ok` (it took effect), `fail` (it definitely did not) or `info` (the outcome is unknown).
+The caller holds a lock only after `acquire` returns `ok`: the library has then acknowledged the grant and the leader
+has confirmed it. The lease starts no earlier than the call.
 """
 
 from __future__ import annotations
@@ -41,15 +41,19 @@ from cluster.node.secure import Channel
 from cluster.node.transport import tune
 from cluster.node.wire import FRAME_BYTES_MAX, FrameError
 
-#: Of the time that a waiting acquire may take, the share that is kept for asking to cancel it.
+#: The fraction of the timeout that an acquire reserves for cancelling itself.
 CANCEL_SHARE = 1 / 3
 
 _decoder = msgspec.msgpack.Decoder(ToClient)
 
 
 class Reply(msgspec.Struct, frozen=True):
-    """`token`: of the grant, or of the holder that inspect found (None: free); of an acquire that ended as `info`, the
-    grant that was announced to it, which may hold the lock until it is released. `leader`: where to go instead."""
+    """The outcome of a call.
+
+    `token` is the granted token, or the holder that inspect found (None if the key is free). After an acquire with
+    outcome `info` it is the announced grant, which may hold the lock until released. `leader` is the node to try
+    instead.
+    """
 
     type: Literal["ok", "fail", "info"]
     token: int | None = None
@@ -60,8 +64,8 @@ class Reply(msgspec.Struct, frozen=True):
 async def connect(
     host: str, port: int, *, timeout_s: float, secret: bytes | None = None, client_type: type[Client] | None = None
 ) -> Client:
-    """Connect to a node; every call of the client then ends within `timeout_s` plus its own wait. `secret` is the
-    cluster's, where it has one. Raises OSError (TimeoutError is one)."""
+    """Connect to a node. Each call on the client returns within `timeout_s` plus its requested wait. `secret` is the
+    cluster secret, if any. Raises OSError, including TimeoutError."""
     loop = asyncio.get_running_loop()
     async with asyncio.timeout(timeout_s):
         _, client = await loop.create_connection(lambda: (client_type or Client)(timeout_s, secret), host, port)
@@ -69,7 +73,7 @@ async def connect(
 
 
 class _Call:
-    """A request without a final answer: `reply`, once there is one, and the bell that wakes who waits for it."""
+    """A pending request and, once it arrives, its reply."""
 
     __slots__ = ("_bell", "reply")
 
@@ -78,13 +82,13 @@ class _Call:
         self._bell: asyncio.Future[None] | None = None
 
     def answer(self, reply: Reply) -> None:
-        """The first answer stands."""
+        """Set the reply, unless there already is one."""
         if self.reply is None:
             self.reply = reply
             self._ring()
 
     async def within(self, seconds: float) -> Reply | None:
-        """The reply, or None when none came in time; it may still come."""
+        """Wait for the reply. Return None on timeout; the reply may still arrive later."""
         if self.reply is None:
             loop = asyncio.get_running_loop()
             self._bell = loop.create_future()
@@ -101,7 +105,7 @@ class _Call:
 
 
 class Client(asyncio.Protocol):
-    """Make one with `connect`. Calls may overlap."""
+    """A connection to one node, created by `connect`. Calls may overlap."""
 
     def __init__(self, timeout_s: float, secret: bytes | None = None) -> None:
         self._timeout_s = timeout_s
@@ -113,17 +117,17 @@ class Client(asyncio.Protocol):
         self._statuses: dict[int, asyncio.Future[dict[str, Any]]] = {}
         self._pongs: list[asyncio.Future[None]] = []
         self._lost: str | None = None
-        #: What acquires and releases are called in the nodes' records (see `record`), from now on.
+        #: Labels subsequent acquires and releases in the nodes' applied logs (see `applied_log`).
         self.tag = ""
-        #: Nothing that was asked on this connection can have been served: it was refused from the start.
+        #: The connection was rejected from the start, so none of its requests can have been served.
         self._turned_away = False
         self._served = False
 
     # ---- calls
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int = 0, *, forward: bool = True) -> Reply:
-        """Acquire `key` for `lease_ms`, waiting up to `wait_ms` for it. fail: "held", "timeout" (waited in vain), or
-        something that says nothing about the lock."""
+        """Acquire `key` for `lease_ms`, waiting up to `wait_ms`. Fails with "held", "timeout" (the wait ran out), or an
+        error that implies nothing about the lock."""
         request = Acquire(self._new_id(), key, lease_ms, wait_ms, forward, self.tag)
         call = self._send(request)
         patience_s = wait_ms / 1000 + self._timeout_s * (1 - CANCEL_SHARE)
@@ -133,7 +137,7 @@ class Client(asyncio.Protocol):
                 self._transport.write(self._channel.seal(Cancel(request.id)))
                 answer = await call.within(self._timeout_s * CANCEL_SHARE)
         except asyncio.CancelledError:
-            # The caller can't take the grant any more: say so before the answer is dropped.
+            # The caller can no longer receive the grant, so cancel the request before dropping its reply.
             if self._lost is None:
                 self._transport.write(self._channel.seal(Cancel(request.id)))
             raise
@@ -144,27 +148,27 @@ class Client(asyncio.Protocol):
         return answer if answer.type != "info" else replace(answer, token=announced)
 
     async def release(self, key: str, token: int, *, forward: bool = True) -> Reply:
-        """Release the grant `token`. fail: "not-held", or something that says nothing about the lock."""
+        """Release the grant `token`. Fails with "not-held", or an error that implies nothing about the lock."""
         return await self._call(ReleaseToken(self._new_id(), key, token, forward, self.tag))
 
     async def inspect(self, key: str, *, local: bool = False, forward: bool = True) -> Reply:
-        """Who holds `key`. Linearizable, unless `local`: then it is what this node knows, which may be old."""
+        """Read the token that holds `key`. Linearizable, unless `local` asks for this node's possibly stale state."""
         return await self._call(Inspect(self._new_id(), key, local, forward))
 
     async def add_member(self, node: str, address: str, *, forward: bool = True) -> Reply:
-        """Add a server, found at `address` ("HOST:PORT"); ok when it votes, and that is committed."""
+        """Add the server at `address` ("HOST:PORT"). Succeeds once its promotion to voter is committed."""
         return await self._call(AddMember(self._new_id(), Member(node, address, False), forward))
 
     async def remove_member(self, node: str, *, forward: bool = True) -> Reply:
-        """Remove a server; ok when that is committed."""
+        """Remove a server. Succeeds once the removal is committed."""
         return await self._call(RemoveMember(self._new_id(), node, forward))
 
     async def move_leadership(self, node: str, *, forward: bool = True) -> Reply:
-        """Hand leadership to `node`; ok when it was asked to take over."""
+        """Transfer leadership to `node`. Succeeds once the transfer has started."""
         return await self._call(MoveLeadership(self._new_id(), node, forward))
 
     async def status(self) -> dict[str, Any]:
-        """What the node knows of itself (see `Core.status`). Raises ConnectionError, TimeoutError."""
+        """Return the node's status (see `Core.status`). Raises ConnectionError, TimeoutError."""
         id = self._new_id()
         self._check_connected()
         reply = self._statuses[id] = asyncio.get_running_loop().create_future()
@@ -177,7 +181,7 @@ class Client(asyncio.Protocol):
         return status
 
     async def ping(self) -> None:
-        """Raises ConnectionError, TimeoutError."""
+        """Wait for the node to answer a ping. Raises ConnectionError, TimeoutError."""
         self._check_connected()
         pong: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._pongs.append(pong)
@@ -190,7 +194,7 @@ class Client(asyncio.Protocol):
         return self._lost is None
 
     async def close(self) -> None:
-        """Close at once; calls that are still open end with `info`."""
+        """Close immediately. Pending calls return `info`."""
         self._transport.abort()
 
     # ---- the connection
@@ -249,13 +253,13 @@ class Client(asyncio.Protocol):
                 self._pongs.clear()
 
     def _on_refused(self, why: str) -> None:
-        """The connection is refused, not a request. Before the secret is proved, and before anything was answered where
-        there is none, that is the fate of all that was asked on it."""
+        """Handle a refusal of the whole connection. If the node has neither authenticated nor answered a request yet,
+        all requests on the connection definitely failed."""
         self._lost = self._lost or why
         self._turned_away = not self._channel.proved and not self._served
 
     def _on_granted(self, id: int, token: int) -> None:
-        """Acknowledge, unless the call is over: then the leader shall take the grant back."""
+        """Acknowledge the grant. If the call has already returned, stay silent so that the leader revokes it."""
         if id in self._calls:
             self._tokens[id] = token
             self._transport.write(self._channel.seal(Ack(id, token)))

@@ -1,16 +1,17 @@
-"""A node's clock that can be turned from outside, for tests of what happens when clocks are wrong.
+"""A node clock that can be skewed from outside, for testing clock faults.
 
-In production a node runs on `time.monotonic_ns`. Started with `--clock-file` it runs on a clock whose offset and rate
-are in that file. The testbed writes the file, nodes map it into memory and look at it at every reading, which costs
-half a microsecond; no signal, no system call.
+In production a node uses `time.monotonic_ns`. With `--clock-file` it takes its offset and rate from that file. The
+testbed writes the file. The node maps it into memory and checks it on every reading, which costs half a microsecond and
+needs no signal or system call.
 
-The file holds one record: the machine's monotonic time at which it was written (the anchor), what this clock said then,
-its rate since, and a CRC. One `pwrite` replaces it. A reader that catches it half-way sees a wrong CRC and looks again.
+The file holds one record: the machine's monotonic time when it was written (the anchor), this clock's reading at that
+time, its rate since, and a CRC. One `pwrite` replaces it. A reader that sees a partial write gets a bad CRC and
+retries.
 
-Like every monotonic clock it never goes back: a reader remembers what it said last. So a step back lets the clock stand
-still until time has caught up, and a step forward is for good: to undo it would be a step back.
+The clock is monotonic, because a reader never returns less than its last reading. A backward step therefore freezes the
+clock until time catches up. A forward step is permanent, since undoing it would be a backward step.
 
-The anchor is CLOCK_MONOTONIC, the same for all processes of a machine, in containers too.
+The anchor is CLOCK_MONOTONIC, which all processes on a machine share, including those in containers.
 """
 
 from __future__ import annotations
@@ -30,11 +31,11 @@ RECORD_BYTES = _BODY.size + _CRC.size
 
 
 class ClockFileError(Exception):
-    """The file can't be used; the message says why and what would do."""
+    """The clock file is missing or unusable."""
 
 
 class ClockState(NamedTuple):
-    """At `anchor_ns` of the machine's clock this clock said `says_ns`; since then it runs at `rate`."""
+    """The clock read `says_ns` at machine time `anchor_ns` and has run at `rate` since."""
 
     anchor_ns: int
     says_ns: int
@@ -50,7 +51,7 @@ class ClockState(NamedTuple):
 
     @classmethod
     def unpack(cls, record: bytes) -> ClockState | None:
-        """None: this is no record, or one that is being replaced."""
+        """Decode a record. Return None if it is invalid or partly written."""
         body = record[: _BODY.size]
         if len(record) != RECORD_BYTES or _CRC.pack(zlib.crc32(body)) != record[_BODY.size :]:
             return None
@@ -58,7 +59,7 @@ class ClockState(NamedTuple):
 
 
 class FileClock:
-    """The reading side: call it for nanoseconds. Raises ClockFileError when there is no such file."""
+    """Reads a clock file; calling it returns the time in ns. Raises ClockFileError if the file is unusable."""
 
     def __init__(self, path: Path, real: Callable[[], int] = time.monotonic_ns) -> None:
         self._real = real
@@ -66,7 +67,9 @@ class FileClock:
             with path.open("rb") as file:
                 self._map = mmap.mmap(file.fileno(), RECORD_BYTES, prot=mmap.PROT_READ)
         except (OSError, ValueError) as problem:
-            raise ClockFileError(f"clock file {path}: {problem}; the testbed makes it before the node") from problem
+            raise ClockFileError(
+                f"clock file {path}: {problem}; the testbed must create it before the node starts"
+            ) from problem
         self._record = b""
         self._setting = ClockState(0, 0, 1.0)
         self._last_ns = 0
@@ -89,29 +92,29 @@ class FileClock:
 
 
 class ControlledClock:
-    """The writing side: makes the file, with a clock that is right."""
+    """Creates and updates a clock file. The clock starts without skew."""
 
     def __init__(self, path: Path, real: Callable[[], int] = time.monotonic_ns) -> None:
         self._real = real
         now = real()
         self.setting = ClockState(now, now, 1.0)
-        self._high_ns = now  # the most that it has said
+        self._high_ns = now  # the highest reading so far
         self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         os.pwrite(self._file, self.setting.pack(), 0)
 
     def says(self) -> int:
-        """What a reader reads now, unless it stands still."""
+        """Return the current reading in ns, ignoring the freeze that follows a backward step."""
         return self.setting.at(self._real())
 
     def turn(self, step_ns: int, rate: float) -> None:
-        """Add `step_ns` to what the clock says, and let it run at `rate` from now on."""
+        """Shift the clock by `step_ns` and run it at `rate` from now on."""
         now = self._real()
         says = self.setting.at(now)
         self._high_ns = max(self._high_ns, says)
         self._set(ClockState(now, says + step_ns, rate))
 
     def right(self) -> None:
-        """Run at the true rate from now on, and no longer stand still."""
+        """Restore the normal rate and end any freeze."""
         now = self._real()
         self._set(ClockState(now, max(self._high_ns, self.setting.at(now)), 1.0))
 

@@ -1,4 +1,4 @@
-"""The replicated commands and the results of applying them; the words of the lock's specification."""
+"""The replicated commands and their results, named as in the lock's specification."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ class Grant(Message, frozen=True):
 
 
 class Release(Message, frozen=True):
-    """Release a key. The leader proposes it only when the projected holder is the one that asked."""
+    """Release a key. The leader proposes it only when the projected holder is the requester."""
 
     key: str
 
 
 class Expire(Message, frozen=True):
-    """End the lease of `token`; removes the lock only while that very grant holds the key."""
+    """End the lease of `token`. Has no effect unless that grant still holds the key."""
 
     key: str
     token: int
@@ -31,7 +31,7 @@ class Noop(Message, frozen=True):
 
 
 class Configure(Message, frozen=True):
-    """Raft's own: from here on these are the members."""
+    """A Raft configuration entry: the members from this index on."""
 
     members: Members
 
@@ -50,7 +50,7 @@ class Granted(Message, frozen=True):
 
 
 class GrantRejected(Message, frozen=True):
-    """A Grant met a key that is held: never in the normal flow, since the leader looks first."""
+    """The key of a Grant was already held. This should not occur, because the leader checks first."""
 
 
 class Released(Message, frozen=True):

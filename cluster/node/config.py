@@ -1,4 +1,4 @@
-"""How one node is run: what the console script reads from its options."""
+"""A node's configuration, built from the command-line options."""
 
 from __future__ import annotations
 
@@ -13,9 +13,12 @@ from cluster.node.snapshots import SNAPSHOT_EVERY
 
 @dataclass(frozen=True, slots=True)
 class Config:
-    """How one node is run. `peers` maps other nodes' names to the addresses under which this one reaches them. With
-    `join` they are only that: the node waits to be added to their cluster. Otherwise they and this node begin it.
-    `advertise` is where other nodes find this one; into `applied` it writes what it has applied (see `record`)."""
+    """The settings of one node.
+
+    `peers` maps the other nodes' names to the addresses at which this node reaches them. They and this node form the
+    initial cluster, unless `join` is set: then the node waits to be added. `advertise` is this node's address for its
+    peers. `applied` is the path of its applied log (see `applied_log`).
+    """
 
     id: str
     host: str

@@ -1,4 +1,4 @@
-"""The configurations in a node's log: the last one holds, committed or not (Ongaro 2014, section 4.1)."""
+"""The configurations in a node's log. The last is in effect, committed or not (Ongaro 2014, section 4.1)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Configured:
 
 
 class Configurations:
-    """`members` holds before the first that `note` finds; `index` is where it stands, 0 for the one at the start."""
+    """The configuration history, starting with `members` at log index `index` (0 for the initial one)."""
 
     def __init__(self, index: int, members: Members) -> None:
         self._all = [Configured(index, members)]
@@ -26,25 +26,25 @@ class Configurations:
         return self._all[-1]
 
     def note(self, entry: Entry) -> None:
-        """`entry` is now in the log."""
+        """Track a newly appended entry if it changes the configuration."""
         if isinstance(entry.command, Configure):
             self._all.append(Configured(entry.index, entry.command.members))
 
     def at(self, index: int) -> Members:
-        """The configuration that an entry at `index` stands under."""
+        """Return the configuration in effect at `index`."""
         return next(one.members for one in reversed(self._all) if one.index <= index)
 
     def cut_from(self, index: int) -> None:
-        """The log was cut there: what was configured behind never was."""
+        """Drop the configurations from `index` on, after the log was truncated there."""
         while self._all[-1].index >= index:
             self._all.pop()
 
     def forget_before(self, index: int) -> None:
-        """Nobody will ask about entries before `index` any more."""
+        """Drop the configurations that apply only to entries before `index`."""
         while len(self._all) > 1 and self._all[1].index <= index:
             del self._all[0]
 
     def replace(self, index: int, members: Members, *, keep_later: bool) -> None:
-        """A snapshot of `index` says who the members are; of the log only what follows it may be kept."""
+        """Adopt the members of the snapshot at `index`, optionally keeping later configurations."""
         later = [one for one in self._all if one.index > index] if keep_later else []
         self._all = [Configured(index, members), *later]

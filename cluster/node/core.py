@@ -1,14 +1,14 @@
-"""The whole of a lock node but its sockets, its disk and its clock: (now, input) -> outputs.
+"""A lock node without its sockets, disk and clock: (now, input) -> outputs.
 
-A `Core` is pure and deterministic, so the asyncio server and the simulator drive the very same code. It joins
+A `Core` is pure and deterministic, so the asyncio server and the simulator drive the same code. It combines
 
-- `Raft`, which makes the log,
+- `Raft`, which replicates the log,
 - the applied `LockTable` and the `Leases` countdowns, on every node,
 - the `RequestHandler`, while this node leads,
-- the clients' sessions at this node: requests are answered by the own handler or forwarded, once, to the leader.
+- the clients' sessions at this node: requests are answered by the local handler or forwarded, once, to the leader.
 
-Every input is a method that takes the time in nanoseconds; what is due by then happens first, so that a node that was
-paused learns that it is late before it acts. After any number of inputs, `collect` gives what is to be done.
+Every input is a method that takes the time in nanoseconds. Due timers fire first, so that a node that was paused
+notices the delay before it acts. After any number of inputs, `collect` returns the outputs.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ from cluster.node.snapshots import SNAPSHOT_EVERY, pack_state, unpack_owners, un
 
 COUNTERS_OF_THE_LOG = ("grants", "releases", "expiries")
 
-#: Nearly all messages are these.
+#: The most frequent messages by far.
 REPLICATION = (Append, AppendReply)
 
 #: Commands that change the lock of a key.
@@ -58,7 +58,7 @@ OF_A_KEY = (Grant, Release, Expire)
 
 
 class Applied(msgspec.Struct, frozen=True):
-    """One log entry and what applying it did; the same on every node."""
+    """A log entry and its result, which is the same on every node."""
 
     index: int
     term: int
@@ -67,8 +67,8 @@ class Applied(msgspec.Struct, frozen=True):
 
 
 class Outputs(msgspec.Struct, frozen=True):
-    """What is to be done. `after_persist` goes out only when `persist`, and every batch before it, is on disk; the
-    rest goes out at once. `answers` are for this node's own clients, by session number."""
+    """The actions for the driver. Send `after_persist` only once `persist` and all earlier batches are on disk; send
+    the rest immediately. `answers` are for this node's clients, by session number."""
 
     persist: Batch | None
     now: list[tuple[str, PeerMessage]]
@@ -79,9 +79,12 @@ class Outputs(msgspec.Struct, frozen=True):
 
 
 class Core:
-    """`members` is the configuration that the cluster began with, empty for a node that will be added to it;
-    `incarnation` is drawn anew at every start; `draw(n)` gives a random integer from 0 to n-1; `found` is what the disk
-    has kept. A snapshot is taken after every `snapshot_every` entries."""
+    """The state machine of one node.
+
+    `members` is the initial configuration, empty for a joining node. `incarnation` is a new random number at every
+    start. `draw(n)` returns a random integer from 0 to n-1. `found` is the state recovered from disk. A snapshot is
+    taken every `snapshot_every` entries.
+    """
 
     raft_type: ClassVar[type[Raft]] = Raft
     table_type: ClassVar[type[LockTable]] = LockTable
@@ -133,7 +136,7 @@ class Core:
             self._disown(now)
 
     def receive(self, now: int, sender: str, message: PeerMessage) -> None:
-        """A message of another node."""
+        """Handle a message from another node."""
         self.tick(now)
         if isinstance(message, REPLICATION):
             self.raft.receive(now, sender, message)
@@ -157,12 +160,12 @@ class Core:
                 self._follow_role()
 
     def persisted(self, now: int, batch: Batch) -> None:
-        """`batch`, and every batch before it, is on disk."""
+        """Record that `batch` and all earlier batches are on disk."""
         self.raft.persisted(now, batch)
         self._follow_role()
 
     def request(self, now: int, number: int, request: LockRequest) -> None:
-        """A request of this node's own client `number`; unknown numbers begin a session."""
+        """Handle a request from local client `number`. A new number starts a session."""
         self.tick(now)
         sessions = self.sessions
         client = sessions.open(number)
@@ -185,12 +188,12 @@ class Core:
             self._forward(client, request)
 
     def _on_word(self, now: int, client: Client, word: Ack | Cancel) -> None:
-        """A word on an acquire that was asked before."""
+        """Handle an Ack or Cancel for an earlier acquire."""
         asked = client.asked.get(word.id)
         if asked is None:
             if isinstance(word, Ack):
                 self.sessions.tell(client, Unknown(word.id, "the acquire has been answered otherwise"))
-            # After a Cancel its final answer is on the way.
+            # A Cancel needs no reply: the acquire's final answer is already in flight.
         elif isinstance(word, Ack) and self.sessions.acknowledge(client, word, self.table):
             self.sessions.plan(now)
         elif self.handler is not None:
@@ -206,7 +209,7 @@ class Core:
         self._sends.append((self.raft.leader, Forward(client.session, request, self.raft.term)))
 
     def gone(self, now: int, number: int) -> None:
-        """The client's connection has ended."""
+        """Handle the disconnection of local client `number`."""
         self.tick(now)
         session = self.sessions.gone(number)
         if session is None:
@@ -218,8 +221,10 @@ class Core:
             self._sends.append((self.raft.leader, Gone(session)))
 
     def leave(self, now: int) -> bool:
-        """This node will stop: let somebody else lead, the one that is closest behind. False when that is no matter,
-        because it doesn't lead or there is nobody else; otherwise it may stop as soon as it no longer `leads`."""
+        """Prepare to shut down by transferring leadership to the most up-to-date voter.
+
+        Return False if this node is not the leader or is the only voter. Otherwise it may stop once `leads` is false.
+        """
         self.tick(now)
         others = [(peer.match, name) for name, peer in self.raft.peers.items() if self.raft.members.votes(name)]
         if not self.leads or not others:
@@ -256,7 +261,7 @@ class Core:
         return outputs
 
     def deadline(self) -> int:
-        """When `tick` is due next, in ns."""
+        """Return when the next `tick` is due, in ns."""
         deadline = self.raft.deadline
         waiting = self.handler.deadline() if self.handler is not None else None
         if waiting is not None and waiting < deadline:
@@ -265,7 +270,7 @@ class Core:
         return deadline if own is None or deadline < own else own
 
     def status(self) -> Mapping[str, Any]:
-        """What this node knows of itself; nothing here is agreed upon."""
+        """Return this node's local view, which may be stale."""
         return {
             "id": self.id,
             "incarnation": self.incarnation,
@@ -287,7 +292,7 @@ class Core:
     # ---- applying
 
     def _catch_up(self, now: int) -> None:
-        """Apply what is committed by now; and begin the log anew behind a snapshot, now and then."""
+        """Apply newly committed entries, and compact the log if a snapshot is due."""
         raft = self.raft
         if raft.restored is not None:
             self._restore(now)
@@ -301,7 +306,7 @@ class Core:
             self.counters["snapshots"] += 1
 
     def _restore(self, now: int) -> None:
-        """A snapshot replaces the state, and never merges with it; every lease in it starts again in full."""
+        """Replace the state with the restored snapshot, without merging. Every lease in it restarts in full."""
         snapshot = self.raft.take_restored()
         if snapshot is None:
             return
@@ -332,7 +337,7 @@ class Core:
         return Applied(entry.index, entry.term, command, result)
 
     def _enter_term(self, term: int, now: int) -> None:
-        """Whatever comes now is of this term, or a later one."""
+        """Settle the requests of terms before `term`: no more of their entries will be applied."""
         self._term_applied = term
         self.sessions.settle(term, self.table, self.owners, now)
         self.sessions.plan(now)
@@ -354,7 +359,7 @@ class Core:
     # ---- leadership
 
     def _follow_role(self) -> None:
-        """Begin or stop handling requests as the leader, as Raft decided; and give up on a leader that was replaced."""
+        """Create or drop the request handler to match the Raft role, and give up on a replaced leader."""
         term, leads = self.raft.term, self.raft.role is LEADER
         if self.handler is not None and (not leads or self._handler_term != term):
             self._route(self.handler.resign())
@@ -380,7 +385,8 @@ class Core:
             self.handler.request(now, session, request)
         elif isinstance(request, Inspect):
             self._sends.append((sender, Deliver(session, Refused(request.id, "not-leader", self.raft.leader))))
-        # Of anything else a copy may have been served before: the sender will see it in the log, or not.
+        # Other requests are not refused, because a duplicate may already have been served. The sender learns the
+        # outcome from the log.
 
     def _route(self, answers: Iterable[tuple[Session, Answer]]) -> None:
         for session, answer in answers:

@@ -1,7 +1,7 @@
-"""The disk's thread: group commit.
+"""The disk thread, which implements group commit.
 
-Batches are handed over in order; while one fsync runs, the next ones gather, and go to disk together with a single
-fsync. What depends on a batch goes out only afterwards, in the same order.
+Batches that arrive during one fsync are written together with the next. Messages that depend on a batch are sent only
+afterwards, in the original order.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ class Written(NamedTuple):
 
 
 class Disk:
-    """`done` is called in the event loop with what is on disk; `failed` once, when the disk refuses: what it has then
-    is unknown, so the node has to stop."""
+    """Writes batches in a thread and calls `done` in the event loop once they are durable. On a disk error it calls
+    `failed` once; the disk's contents are then unknown, so the node must stop."""
 
     def __init__(
         self, storage: Storage, done: Callable[[list[Written]], None], failed: Callable[[OSError], None]
@@ -48,7 +48,7 @@ class Disk:
             self._wake.notify()
 
     def close(self) -> None:
-        """Finish what was handed over, then end."""
+        """Write the pending batches and stop the thread."""
         with self._wake:
             self._closing = True
             self._wake.notify()

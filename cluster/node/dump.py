@@ -1,7 +1,7 @@
-"""What a node's disk says, for white-box checks: every entry with the result that applying it gives.
+"""Dumps a node's on-disk log for white-box checks: every entry with the result of applying it.
 
-Reads only; the node may be running, stopped or dead. Results follow by replaying from the snapshot, or from nothing;
-of entries before the snapshot they are not known any more. That an entry is on disk does not say that it is committed.
+Access is read-only, so the node may be running. Results come from replaying the log from the snapshot, if there is one;
+results of earlier entries are unknown. An entry on disk is not necessarily committed.
 """
 
 from __future__ import annotations
@@ -17,20 +17,20 @@ from cluster.node.storage import Contents, StorageError
 
 
 def read(folder: Path) -> Contents:
-    """Raises StorageError."""
+    """Read the log in a node's data directory. Raises StorageError."""
     path = folder / "log"
     try:
         data = path.read_bytes()
     except OSError as error:
-        raise StorageError(f"cannot read {path}: {error.strerror}; name the data folder of a node") from error
+        raise StorageError(f"cannot read {path}: {error.strerror}; specify a node's data directory") from error
     contents, _ = Contents.read(data, path)
     if contents.node is None:
-        raise StorageError(f"{path} is no lockd log")
+        raise StorageError(f"{path} is not a lockd log")
     return contents
 
 
 def log_lines(contents: Contents) -> Iterator[dict[str, Any]]:
-    """Each entry: index, term, command with its fields, result, token (null unless one was granted)."""
+    """Yield each entry's index, term, command with its fields, result, token (null unless one was granted)."""
     table, known_from = LockTable(), contents.base.index
     if contents.snapshot is not None:
         table, _ = unpack_state(contents.snapshot.data, LockTable)
@@ -51,7 +51,7 @@ def log_lines(contents: Contents) -> Iterator[dict[str, Any]]:
 
 
 def snapshot_lines(contents: Contents) -> Iterator[dict[str, Any]]:
-    """First the snapshot itself, then each lock in it; nothing when there is none."""
+    """Yield the snapshot's summary and then each of its locks, or nothing if there is no snapshot."""
     snapshot = contents.snapshot
     if snapshot is None:
         return

@@ -1,4 +1,4 @@
-"""The calls of the operating system that storage rests on, in one place: tests put a disk there that fails."""
+"""The system calls that storage uses, in one class so that tests can substitute a faulty disk."""
 
 from __future__ import annotations
 
@@ -8,34 +8,34 @@ from pathlib import Path
 
 
 class Files:
-    """File descriptors and paths, as the operating system has them. Every method raises OSError."""
+    """The real file system. Every method may raise OSError."""
 
     def open(self, path: Path, *, anew: bool = False) -> int:
-        """Open for reading and writing, creating it if need be; with `anew` emptied."""
+        """Open or create a file for reading and writing. With `anew`, truncate it."""
         return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | (os.O_TRUNC if anew else 0), 0o644)
 
     def lock(self, file: int) -> None:
-        """Take the file for this process, until it is closed; fails at once when another has it."""
+        """Lock the file exclusively until it is closed. Fail immediately if it is already locked."""
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
     def read(self, file: int) -> bytes:
         return os.pread(file, os.fstat(file).st_size, 0)
 
     def write(self, file: int, data: bytes, offset: int) -> None:
-        """Write all of it."""
+        """Write all of `data`, continuing after short writes."""
         while data:
             written = os.pwrite(file, data, offset)
             data, offset = data[written:], offset + written
 
     def sync(self, file: int) -> None:
-        """Return when the file's data, and what is needed to find it again, is on disk."""
+        """Flush the file's data, and the metadata needed to read it, to disk."""
         os.fdatasync(file)
 
     def rename(self, source: Path, target: Path) -> None:
         os.rename(source, target)
 
     def sync_folder(self, folder: Path) -> None:
-        """Return when the names in the folder are on disk."""
+        """Flush the directory entries to disk."""
         descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(descriptor)

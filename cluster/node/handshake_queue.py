@@ -1,10 +1,10 @@
-"""Whoever has just come waits for those who are known: a few newcomers are served in each turn of the event loop.
+"""Limits the handshakes per event-loop iteration, so that new connections do not starve established ones.
 
-Thousands may connect at once, and each of them takes two answers and some hashing until it has proved that it knows the
-secret. Served as they come, all of that would be done before the next word of a client that is at work.
+Thousands of clients may connect at once, and authenticating each takes two replies and some hashing. In arrival order,
+all of that would precede the next request of an established client.
 
-Half of the few are those who came first, so that everybody is served in the end; the others came last, so that a client
-who comes behind thousands doesn't wait for them all.
+Half of each batch comes from the front of the queue, so that every connection is eventually served. The other half
+comes from the back, so that a client that arrives after a burst does not wait for all of it.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
-#: Newcomers that are served in one turn; also connections that are accepted in one.
+#: Handshakes served, and connections accepted, per event-loop iteration.
 AT_ONCE = 16
 
 
 class Newcomers:
-    """`soon(action)` does an action in the next turn of the event loop, after what has arrived by then."""
+    """Pending handshake steps. `soon(action)` schedules an action for the next event-loop iteration."""
 
     def __init__(self, soon: Callable[[Callable[[], None]], object]) -> None:
         self._soon = soon
@@ -25,7 +25,6 @@ class Newcomers:
         self._planned = False
 
     def add(self, serve: Callable[[], None]) -> None:
-        """Have `serve` done when it is its turn."""
         self._waiting.append(serve)
         self._plan()
 

@@ -1,4 +1,4 @@
-"""What comes in: connections of clients and of other nodes, how many there may be, and who is refused."""
+"""Inbound client and peer connections: limits, admission and dispatch."""
 
 from __future__ import annotations
 
@@ -33,34 +33,34 @@ from cluster.node.wire import FRAME_BYTES_MAX, REQUEST_BYTES_MAX, FrameError
 
 log = logging.getLogger("lockd")
 
-#: Answers that a client doesn't read; beyond it the connection is closed.
+#: A connection is closed when its client leaves more than this unread.
 UNREAD_BYTES_MAX = 1 << 20
 
-#: Open connections, of clients and nodes together. With the limit on requests it bounds what idle ones make us hold.
+#: Client and peer connections combined. With the request size limit, this bounds the memory of idle connections.
 CONNECTIONS_MAX = 4096
 
-#: Connections beyond the limit that are being told so. What they ask must be read: closed with something unread, a
-#: connection loses the refusal too, and the client can't know that nothing was served. Any more are cut off.
+#: Excess connections that are rejected with a message; any more are aborted. Their input must be drained: closing with
+#: unread data would also discard the refusal, and the client could not know that nothing was served.
 TURNED_AWAY_MAX = 128
 
-#: How long somebody who is turned away has to hang up, in s.
+#: How long a rejected client has to disconnect.
 TURNING_AWAY_S_MAX = 2.0
 
-#: Files that a node has open beside its connections, with room to spare.
+#: File descriptors reserved for everything but admitted connections, with a margin.
 OTHER_FILES = 64 + TURNED_AWAY_MAX
 
-#: How long a connection may stay open without a word, in s; a client that has one speaks at once.
+#: How long a new connection may stay silent. A real client sends its first message immediately.
 INTRODUCTION_S_MAX = 10.0
 
-#: How long it may stay open in any case, in s. At the limit one that was silent for longer makes room for the next; an
-#: honest one has its first word on the way.
+#: A grace period for the first message to arrive. At the connection limit, a connection that has been silent for longer
+#: is evicted.
 SILENT_S_MIN = 1.0
 
 _decoder = msgspec.msgpack.Decoder(ToNode)
 
 
 class Node(Protocol):
-    """To whom connections lead."""
+    """The server interface that connections use."""
 
     config: Config
     connections: Connections
@@ -73,19 +73,19 @@ class Node(Protocol):
 
 
 class Connections:
-    """Those that are open, by number, and how many more may come."""
+    """The open connections by number, and their admission control."""
 
     def __init__(self, call_soon: Callable[[Callable[[], None]], object]) -> None:
         self.limit = min(CONNECTIONS_MAX, _open_files_max() - OTHER_FILES)
         self.open: dict[int, Connection] = {}
-        #: Those of them that have not introduced themselves yet, the longest silent first.
+        #: The connections that have not introduced themselves yet, oldest first.
         self.silent: dict[int, Connection] = {}
         self.newcomers = Newcomers(call_soon)
         self._turned_away: set[int] = set()
 
     def admit(self, connection: Connection) -> bool:
-        """Whether one more may be held. At the limit the oldest goes that has not introduced itself, so that silent
-        ones lock nobody out."""
+        """Try to admit a connection and return whether it was admitted. At the limit, evict the oldest silent
+        connection, so that silent ones cannot lock clients out."""
         if len(self.open) >= self.limit:
             oldest = next(iter(self.silent.values()), None)
             if oldest is None or connection.since - oldest.since < SILENT_S_MIN:
@@ -99,14 +99,13 @@ class Connections:
         return True
 
     def forget(self, connection: Connection) -> None:
-        """It has ended."""
         self.open.pop(connection.number, None)
         self.silent.pop(connection.number, None)
         self._turned_away.discard(connection.number)
 
 
 class Connection(asyncio.Protocol):
-    """A client, or a peer that says Hello first and is then only listened to."""
+    """An inbound connection from a client, or from a peer. A peer starts with Hello and gets no replies here."""
 
     def __init__(self, node: Node, number: int) -> None:
         self._node = node
@@ -130,14 +129,14 @@ class Connection(asyncio.Protocol):
 
     @property
     def introduced(self) -> bool:
-        """Whether the other side has proved that it knows the secret, or, where there is none, has said anything."""
+        """Whether the other side has authenticated or, if there is no secret, sent any message."""
         return self._spoke if self._node.config.secret is None else self._channel.proved
 
     def _expect_introduction(self) -> None:
         if self.waits:
             self._introduction = self._node.call_later(SILENT_S_MIN, self._expect_introduction)
         elif not self.introduced:
-            self._refuse(f"nothing was said within {INTRODUCTION_S_MAX:g} s")
+            self._refuse(f"no message received within {INTRODUCTION_S_MAX:g} s")
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._introduction.cancel()
@@ -165,7 +164,7 @@ class Connection(asyncio.Protocol):
 
     @property
     def waits(self) -> bool:
-        """Whether it has said something that is not heard yet."""
+        """Whether received data is waiting in the handshake queue."""
         return not self._transport.is_reading()
 
     def _hear(self, data: bytes) -> None:
@@ -211,20 +210,20 @@ class Connection(asyncio.Protocol):
         config = self._node.config
         if hello.cluster == config.cluster:
             self._refuse(
-                f"node {hello.node} runs an earlier lockd, with which this one can't work: upgrade it, with its data"
+                f"node {hello.node} runs an earlier lockd with an incompatible protocol: upgrade it and keep its data"
             )
         elif hello.cluster != spoken_in(config.cluster):
             self._refuse(
                 f"node {hello.node} belongs to cluster {hello.cluster!r}, this one to {spoken_in(config.cluster)!r}"
             )
         elif hello.node == config.id:
-            self._refuse(f"another node calls itself {hello.node}, as this one does")
+            self._refuse(f"another node is also named {hello.node}")
         else:
             self._peer = hello.node
             self._channel.allow(FRAME_BYTES_MAX)
 
     def _turn_away(self, why: str) -> None:
-        """Refuse all that is asked, unread."""
+        """Reject the connection and discard its input."""
         self._turned_away = True
         self.send(Refused(0, f"bad-request: {why}"))
         self._transport.write_eof()
@@ -237,7 +236,7 @@ class Connection(asyncio.Protocol):
 
 
 def _open_files_max() -> int:
-    """How many files this process may have open, after asking for as many as it can get."""
+    """Raise the open-file limit as far as needed and allowed. Return the number of usable descriptors."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = CONNECTIONS_MAX + OTHER_FILES
     if hard != resource.RLIM_INFINITY:

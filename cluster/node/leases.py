@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 MS = 1_000_000
 
-#: How many countdowns of locks that are gone may wait in the heap before they are swept out (a follower never looks
-#: at its heap, so nothing else would).
+#: Stale heap entries tolerated before the heap is rebuilt. A follower never pops its heap, so nothing else removes
+#: them.
 STALE_MAX = 1_000
 
 
@@ -24,7 +24,7 @@ class Due(NamedTuple):
 
 
 class Leases:
-    """Times are nanoseconds of the clock that the callers pass in."""
+    """The running lease countdowns. Times are in ns on the caller's clock."""
 
     def __init__(self) -> None:
         self._running: dict[int, Due] = {}
@@ -36,13 +36,13 @@ class Leases:
         heapq.heappush(self._heap, due)
 
     def end(self, token: int) -> None:
-        """The lock of this token is gone; ends nothing when it has no countdown."""
+        """Cancel the countdown of `token`, if any."""
         self._running.pop(token, None)
         if len(self._heap) > 2 * len(self._running) + STALE_MAX:
             self._heap = sorted(due for due in self._heap if self._running.get(due.token) == due)
 
     def due(self, now: int) -> list[Due]:
-        """The countdowns that are over, oldest first. Each is handed out once; `restart_due` brings them back."""
+        """Return the expired countdowns, oldest first. Each is returned only once, until `restart_due`."""
         over = []
         while self._heap and self._heap[0].deadline <= now:
             due = heapq.heappop(self._heap)
@@ -51,8 +51,8 @@ class Leases:
         return over
 
     def restart_due(self) -> None:
-        """Hand out again, in the next `due`, what was handed out but is still running: a new leader has to propose
-        what an earlier one proposed in vain."""
+        """Make `due` return expired countdowns again if their locks are still held. A new leader must repeat the
+        expiries that an earlier term failed to commit."""
         self._heap = sorted(self._running.values())
 
     def deadline(self) -> int | None:

@@ -68,7 +68,7 @@ class LockTable:
         return self.last_token + 1
 
     def holder(self, key: str) -> int | None:
-        """The token that holds `key`, or None when it is free."""
+        """Return the token that holds `key`, or None if it is free."""
         hold = self.held.get(key)
         return None if hold is None else hold.token
 

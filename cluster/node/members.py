@@ -1,11 +1,12 @@
-"""Who belongs to the cluster, and what a majority of them is.
+"""Cluster membership and quorums.
 
-Membership changes one server at a time (Ongaro 2014, section 4.1), so that any majority before a change and any
-majority after it have a node in common. A new server is first a learner: it gets the log but doesn't count.
+Membership changes one server at a time (Ongaro 2014, section 4.1), so any majority before a change overlaps any
+majority after it. A new server starts as a learner, which receives the log but does not count towards a majority.
 
-That argument needs nodes that forget nothing. One that was removed, lost everything and was added again has forgotten
-its votes and what it had confirmed, and others may not know yet that it was removed. So it is another node of the same
-name: one that joins with nothing draws an `instance_id`, and counts only where the configuration has that number.
+That argument assumes that nodes keep their state. A node that was removed, wiped and added again has forgotten its
+votes and acknowledgements, and others may not know of its removal yet. It must be treated as a different node with the
+same name: a node that joins without state picks a random `instance_id`, and counts only in configurations that list
+that id.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ from cluster.node.message import Message
 
 
 class Member(Message, frozen=True):
-    """`address` is "HOST:PORT" where other nodes find it, unless they were told otherwise; empty: they were told.
-    `instance_id` is known of voters; 0: it began with the cluster."""
+    """One server. `address` is its "HOST:PORT" for peers that have none configured, and may be empty if all have.
+    `instance_id` is set for voters, and is 0 for an initial member."""
 
     id: str
     address: str
@@ -27,7 +28,7 @@ class Member(Message, frozen=True):
 
 
 class Members(Message, frozen=True, dict=True, gc=True):
-    """A configuration, in order of the nodes' names. It holds from the moment a node has it in its log."""
+    """A configuration, sorted by node name. It takes effect as soon as it is in a node's log."""
 
     all: tuple[Member, ...]
 
@@ -45,7 +46,7 @@ class Members(Message, frozen=True, dict=True, gc=True):
         return any(member.id == id and member.voter for member in self.all)
 
     def counts(self, id: str, instance_id: int) -> bool:
-        """Whether what this very node says counts towards a majority."""
+        """Return whether this instance of the node counts towards a majority."""
         return any(member.id == id and member.voter and member.instance_id == instance_id for member in self.all)
 
     @cached_property
@@ -57,18 +58,18 @@ class Members(Message, frozen=True, dict=True, gc=True):
         return len(self.voters) // 2 + 1
 
     def majority(self, reached: Mapping[str, int]) -> int:
-        """The largest number that a majority of the voters has reached; who isn't named has reached 0. With no voters
-        at all (a node that was not told its cluster yet) nothing is reached."""
+        """Return the largest value that a majority of voters has reached; missing voters count as 0. Return 0 if there
+        are no voters, as on a node that has not joined yet."""
         numbers = sorted([reached.get(voter, 0) for voter in self.voters])
         return numbers[-self.quorum] if numbers else 0
 
     def with_member(self, member: Member) -> Members:
-        """With `member` added, or changed."""
+        """Return a copy with `member` added or replaced."""
         rest = (other for other in self.all if other.id != member.id)
         return Members(tuple(sorted((*rest, member), key=lambda one: one.id)))
 
     def with_learner(self, member: Member) -> Members:
-        """With `member` as one that learns; one that already votes goes on voting, under the address that is given."""
+        """Return a copy with `member` as a learner. An existing voter stays a voter and gets the new address."""
         known = self.get(member.id)
         voter, instance_id = (False, 0) if known is None else (known.voter, known.instance_id)
         return self.with_member(Member(member.id, member.address, voter, instance_id))

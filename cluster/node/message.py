@@ -1,4 +1,4 @@
-"""The base of everything that travels between nodes or is kept on disk."""
+"""The base class of network messages and on-disk records."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""What Raft nodes say to each other and keep on disk.
+"""Raft messages and persistent state.
 
-Answers that may count towards a majority carry the node's `instance_id` (see `cluster.node.members`).
+Replies that may count towards a majority carry the node's `instance_id` (see `cluster.node.members`).
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ class Snapshot(Message, frozen=True):
 
 
 class VoteRequest(Message, frozen=True):
-    """RequestVote; with `pre` the question whether a vote would be granted in `term`, which changes nothing. With
-    `transfer` the leader itself asked for this election, so it is no reason to refuse that one leads."""
+    """RequestVote. With `pre`, it only asks whether a vote would be granted in `term`. With `transfer`, the leader
+    requested the election, so a live leader is no reason to refuse."""
 
     term: int
     last_index: int
@@ -69,7 +69,7 @@ class AppendReply(Message, frozen=True):
 
 
 class SnapshotChunk(Message, frozen=True):
-    """InstallSnapshot: a piece of the encoded snapshot of `index`, from `offset`; `size` is that of the whole."""
+    """InstallSnapshot: a piece of the encoded snapshot of `index`, from `offset`; `size` is its total size."""
 
     term: int
     index: int
@@ -80,7 +80,7 @@ class SnapshotChunk(Message, frozen=True):
 
 
 class SnapshotReply(Message, frozen=True):
-    """How many bytes of the snapshot of `index` the follower has; all of them: it is installed, and on disk."""
+    """The number of snapshot bytes the follower has. The full size means that it is installed and on disk."""
 
     term: int
     index: int
@@ -90,7 +90,7 @@ class SnapshotReply(Message, frozen=True):
 
 
 class TimeoutNow(Message, frozen=True):
-    """Leadership transfer (3.10): the target shall begin an election at once."""
+    """Leadership transfer (3.10): the target must start an election immediately."""
 
     term: int
 
@@ -99,7 +99,7 @@ RaftMessage = VoteRequest | VoteReply | Append | AppendReply | SnapshotChunk | S
 
 
 class Compaction(Message, frozen=True):
-    """The log begins anew: `snapshot`, then the entries that are kept behind `base_index` (of term `base_term`)."""
+    """A replacement log: `snapshot`, then the retained entries after `base_index` (of term `base_term`)."""
 
     snapshot: Snapshot
     base_index: int
@@ -108,8 +108,8 @@ class Compaction(Message, frozen=True):
 
 
 class Batch(Message, frozen=True):
-    """What has to be on disk together, in this order. Entries replace whatever the log has from the first one's index
-    on; a compaction replaces the whole log."""
+    """Changes to persist together, in order. Entries overwrite the log from the first one's index on; a compaction
+    replaces the whole log."""
 
     hard_state: HardState | None
     entries: tuple[Entry, ...]

@@ -1,4 +1,4 @@
-"""Whose an entry of the log is, and whose each lock that is held."""
+"""Tracks the client request behind each log entry and each held lock."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from cluster.node.message import Message
 
 
 class Session(Message, frozen=True):
-    """A client's connection, named so that it is never mistaken for another: the node that has it, that node's
-    incarnation (drawn anew at every start) and a number."""
+    """Uniquely identifies a client connection by its node, the node's incarnation (random at every start) and a
+    number."""
 
     node: str
     incarnation: int
@@ -20,8 +20,8 @@ class Session(Message, frozen=True):
 
 
 class Origin(Message, frozen=True):
-    """The request that an entry is for. `direct`: the leader itself has the client's connection, so the confirmation of
-    a grant has to be in the log (`Confirm`), or it would die with the leader."""
+    """The request that caused an entry. `direct` means that the client is connected to the leader itself, so a grant's
+    confirmation must be logged (`Confirm`) to survive the leader."""
 
     session: Session
     id: int
@@ -29,7 +29,7 @@ class Origin(Message, frozen=True):
 
 
 class Owned(NamedTuple):
-    """A lock that is held. `open`: its grant waits for a `Confirm`."""
+    """A held lock and its origin. `open` means that the grant awaits a `Confirm`."""
 
     key: str
     origin: Origin
@@ -38,13 +38,12 @@ class Owned(NamedTuple):
 
 @dataclass(slots=True)
 class Owners:
-    """Follows from the log, like the lock table. `by_token` lacks what an earlier lockd has granted, which did not say
-    for whom."""
+    """The origins of held locks, derived from the log. Grants by older lockd versions have no origin and are absent."""
 
     by_token: dict[int, Owned] = field(default_factory=dict)
 
     def applied(self, command: Command, origin: Origin | None, result: Result, ended: int | None) -> None:
-        """`ended` is the token of the lock that the command has removed."""
+        """Track an applied entry. `ended` is the token of the lock that it removed, if any."""
         if ended is not None:
             self.by_token.pop(ended, None)
         elif isinstance(command, Grant):
@@ -63,7 +62,7 @@ class Owners:
         return ((token, owned) for token, owned in self.by_token.items() if owned.open)
 
     def of(self, session: Session, id: int) -> int | None:
-        """The token that this request got, while it holds its lock."""
+        """Return the token granted to this request, if it still holds its lock."""
         named = (
             token for token, owned in self.by_token.items() if (owned.origin.session, owned.origin.id) == (session, id)
         )

@@ -15,8 +15,8 @@ import msgspec
 from cluster.node.messages import Append, AppendReply, Snapshot, SnapshotChunk, SnapshotReply
 from cluster.node.raftlog import RaftLog
 
-#: Appends on their way to one follower before the leader waits for an answer; enough to fill the path, and a bound on
-#: what a follower that is paused finds in its socket.
+#: Unanswered appends per follower. Enough to fill the pipeline, while bounding the backlog in a paused follower's
+#: socket.
 APPENDS_IN_FLIGHT_MAX = 64
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -24,8 +24,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 @dataclass(frozen=True, slots=True)
 class Sizes:
-    """What one message holds at most. With keys of the largest size a full append stays far below the frame limit, and
-    so does a chunk."""
+    """Per-message limits. A chunk, or a full append of the longest keys, stays far below the frame limit."""
 
     append_entries: int = 512
     chunk_bytes: int = 256 * 1024
@@ -36,8 +35,8 @@ USUAL_SIZES = Sizes()
 
 @dataclass(slots=True)
 class Install:
-    """A snapshot on its way. `sent_at` is when the chunk at `offset` left (ns); `received` how much the follower
-    last said that it has."""
+    """A snapshot transfer. `sent_at` is when the chunk at `offset` was sent (ns); `received` is the byte count that the
+    follower last reported."""
 
     snapshot: Snapshot
     data: bytes
@@ -48,9 +47,12 @@ class Install:
 
 @dataclass(slots=True)
 class Progress:
-    """`next` is the first entry to send; `match` the last that is known to agree; `round` the newest read round that
-    was answered; `heard` when the follower last answered (ns). `instance_id` is who it is; None: it has not said yet.
-    `replaced`: somebody else answers under its name."""
+    """The leader's view of one follower.
+
+    `next` is the next index to send and `match` the last one known to be replicated. `round` is the latest read round
+    answered, and `heard` the time of the last reply (ns). `instance_id` is None until the follower reports it.
+    `replaced` means that a different instance replies under its name.
+    """
 
     next: int
     heard: int
@@ -65,7 +67,7 @@ class Progress:
     # ---- sending
 
     def appends(self, term: int, log: RaftLog, commit: int, round: int, entries_max: int) -> list[Append]:
-        """The appends with what the follower lacks, as far as its window allows. It gets no snapshot at the moment."""
+        """Return appends with the follower's missing entries, up to its window. Not for use during an install."""
         appends = []
         window = 1 if self.probing else APPENDS_IN_FLIGHT_MAX
         while self.next <= log.last_index and self.in_flight < window:
@@ -78,7 +80,7 @@ class Progress:
         return appends
 
     def heartbeat(self, term: int, log: RaftLog, commit: int, round: int) -> Append:
-        """An append without entries. While a snapshot is on its way it asks nothing of the follower's log."""
+        """Return an empty append. During a snapshot transfer it matches any follower log."""
         if self.install is not None:
             return Append(term, 0, 0, (), 0, round)
         return self._append(term, log, commit, round, self.next - 1)
@@ -89,15 +91,14 @@ class Progress:
         return Append(term, self.next - 1, prev_term, tuple(log.between(self.next, last)), commit, round)
 
     def lacks(self, log: RaftLog) -> bool:
-        """Whether the follower needs entries that are no longer in the log."""
+        """Return whether the follower needs entries that are no longer in the log."""
         return self.install is None and self.next <= log.base_index
 
     def begin_install(self, snapshot: Snapshot) -> None:
         self.install = Install(snapshot, _encode(snapshot))
 
     def chunk(self, term: int, round: int, now: int, again_after: int, bytes_max: int) -> SnapshotChunk | None:
-        """The chunk to send now: the next one, or what the follower asked for last when it got no further for
-        `again_after` ns."""
+        """Return the chunk to send now, if any: the next one, or a retry after `again_after` ns without progress."""
         install = self.install
         if install is None or (install.sent_at is not None and now - install.sent_at < again_after):
             return None
@@ -108,7 +109,7 @@ class Progress:
     # ---- answers
 
     def on_append_reply(self, reply: AppendReply) -> bool:
-        """Says whether `match` has grown."""
+        """Process the reply and return whether `match` advanced."""
         if self.in_flight:
             self.in_flight -= 1
         if not reply.ok:
@@ -117,13 +118,13 @@ class Progress:
         return self._on_match(reply.index)
 
     def on_snapshot_reply(self, reply: SnapshotReply) -> bool:
-        """Says whether `match` has grown."""
+        """Process the reply and return whether `match` advanced."""
         install = self.install
         if install is None or reply.index != install.snapshot.index:
             return False
         if reply.received < len(install.data):
-            # Only news is answered at once. A chunk for each copy of an answer, and an answer for each copy of a chunk,
-            # would multiply without end.
+            # Send immediately only if the reply is new. Otherwise duplicate replies and duplicate chunks would amplify
+            # each other indefinitely.
             if reply.received > install.offset or reply.received == 0 < install.offset:
                 install.sent_at = None
             install.received = reply.received
@@ -144,12 +145,12 @@ class Progress:
         return grown
 
     def _on_reject(self, reply: AppendReply) -> None:
-        """Step back to where the logs may agree. A follower that refuses what it once confirmed has lost its disk; what
-        it confirmed counts no longer."""
+        """Step back to where the logs may agree. A follower that rejects entries it once acknowledged has lost its
+        disk, so those acknowledgements no longer count."""
         lost = reply.index < self.match
         if lost:
             self.match = reply.index
         elif reply.rejected <= self.match or (self.probing and reply.rejected != self.next - 1):
-            return  # an old one, about a place that is known to agree or is no longer asked
+            return  # stale: the index is known to match or is no longer being probed
         self.next = max(self.match, min(reply.index, reply.rejected - 1)) + 1
         self.probing, self.in_flight = True, 0

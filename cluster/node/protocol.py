@@ -1,8 +1,8 @@
-"""What clients and nodes say to each other, besides Raft.
+"""The client protocol, and peer messages other than Raft's.
 
-A client numbers its requests upwards within a connection; every answer carries the number. `Granted` is not the end of
-an acquire: the client answers `Ack`, and only `Confirmed` makes the lock the client's. Up to then the node takes the
-grant back when the client goes away or stays silent.
+Request ids increase within a connection, and every reply carries its request's id. `GrantedTo` does not complete an
+acquire: the client sends `Ack`, and holds the lock only after `Confirmed`. Until then the node revokes the grant if the
+client disconnects or stays silent.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ WAIT_MS_MAX = 60 * 60 * 1000
 
 
 class Acquire(Message, frozen=True):
-    """`wait_ms` 0: refuse at once when the key is held. `forward` False: refuse unless this very node leads. `tag` is
-    what the client calls this request, for the nodes' records (see `record`); it changes nothing else."""
+    """Request a lock. With `wait_ms` 0, fail if the key is held. With `forward` False, fail unless this node is the
+    leader. `tag` only labels the request in the applied logs (see `applied_log`)."""
 
     id: int
     key: str
@@ -50,7 +50,7 @@ class ReleaseToken(Message, frozen=True):
 
 
 class Inspect(Message, frozen=True):
-    """Who holds the key: linearizable, or with `local` what this node has applied so far."""
+    """Read the key's holder: linearizably, or with `local` from this node's applied state."""
 
     id: int
     key: str
@@ -72,7 +72,7 @@ class Cancel(Message, frozen=True):
 
 
 class AddMember(Message, frozen=True):
-    """Add a server, or give one another address; done when it votes. `forward`: as of an acquire."""
+    """Add a server or change its address; done once it is a voter. For `forward`, see `Acquire`."""
 
     id: int
     member: Member
@@ -80,7 +80,7 @@ class AddMember(Message, frozen=True):
 
 
 class RemoveMember(Message, frozen=True):
-    """Remove a server, which may be the leader itself; done when that is committed. `forward`: as of an acquire."""
+    """Remove a server, possibly the leader; done once committed. For `forward`, see `Acquire`."""
 
     id: int
     node: str
@@ -88,7 +88,7 @@ class RemoveMember(Message, frozen=True):
 
 
 class MoveLeadership(Message, frozen=True):
-    """Hand leadership to `node`; done when it was asked to take over. `forward`: as of an acquire."""
+    """Transfer leadership to `node`; done once the transfer has started. For `forward`, see `Acquire`."""
 
     id: int
     node: str
@@ -119,7 +119,7 @@ class Confirmed(Message, frozen=True):
 
 
 class Done(Message, frozen=True):
-    """The release, or the change of members, took effect."""
+    """The release or membership change took effect."""
 
     id: int
 
@@ -134,7 +134,8 @@ class Holder(Message, frozen=True):
 
 class Refused(Message, frozen=True):
     """The request definitely had no effect. "held" and "not-held" are observations, made like linearizable reads;
-    other errors say nothing about the lock. `leader` is where to go instead, where that is known."""
+    other errors say nothing about the lock. `leader` is the node to try instead, if known.
+    """
 
     id: int
     error: str
@@ -142,7 +143,7 @@ class Refused(Message, frozen=True):
 
 
 class Unknown(Message, frozen=True):
-    """Nobody can say whether the request took effect, or will."""
+    """The request may have taken effect, or may still."""
 
     id: int
     error: str
@@ -163,27 +164,27 @@ class StatusReply(Message, frozen=True):
 # ---- node to node
 
 
-#: Goes up when nodes of before and after can't work together.
+#: Incremented on every incompatible change to the peer protocol.
 PEER_PROTOCOL = 2
 
 
 class Hello(Message, frozen=True):
-    """The first frame on a connection between nodes, on which only the sender speaks. `cluster` is the cluster's name
-    (`spoken_in`), so that nodes of two of them are not mixed up."""
+    """The first frame on a one-way peer connection. `cluster` (see `spoken_in`) keeps nodes of different clusters
+    apart."""
 
     node: str
     cluster: str
 
 
 def spoken_in(cluster: str) -> str:
-    """The cluster's name as nodes say it to each other: with what they speak, since nodes from before there was more
-    than one protocol compare the name and nothing else."""
+    """Return the cluster name with the protocol version appended. Nodes that predate protocol versions compare only the
+    name."""
     return f"{cluster} (protocol {PEER_PROTOCOL})"
 
 
 class Forward(Message, frozen=True):
-    """A request of a client of the sending node, for the leader of `term` and no other: the sender will tell its client
-    that it had no effect once that term is over and the log lacks it."""
+    """A client request forwarded to the leader of `term`, and invalid in any other term: if the term ends without the
+    request in the log, the sender reports it as failed."""
 
     session: Session
     request: LockRequest
@@ -197,7 +198,7 @@ class Gone(Message, frozen=True):
 
 
 class Disown(Message, frozen=True):
-    """No client of the sending node was told that it has this grant, and none ever will be."""
+    """The sending node has not confirmed this grant to any client, and never will."""
 
     token: int
 
@@ -216,23 +217,23 @@ ToClient = Answer | Pong | StatusReply
 
 
 def problem(request: LockRequest) -> str | None:
-    """Why this request is refused whatever the state of the lock; None when nothing is wrong with it."""
+    """Return why the request is invalid regardless of the lock state, or None if it is valid."""
     match request:
         case Acquire(key=key, tag=tag, lease_ms=lease_ms, wait_ms=wait_ms):
             if not LEASE_MS_MIN <= lease_ms <= LEASE_MS_MAX:
-                return f"a lease lasts {LEASE_MS_MIN} to {LEASE_MS_MAX} ms, not {lease_ms}"
+                return f"the lease must be {LEASE_MS_MIN} to {LEASE_MS_MAX} ms, not {lease_ms}"
             if not 0 <= wait_ms <= WAIT_MS_MAX:
-                return f"a wait lasts 0 to {WAIT_MS_MAX} ms, not {wait_ms}"
+                return f"the wait must be 0 to {WAIT_MS_MAX} ms, not {wait_ms}"
             return _problem_of_names(key, tag)
         case ReleaseToken(key=key, tag=tag, token=token):
             if not 0 <= token < TOKEN_LIMIT:
-                return f"a token is a number from 0 to {TOKEN_LIMIT - 1}"
+                return f"the token must be a number from 0 to {TOKEN_LIMIT - 1}"
             return _problem_of_names(key, tag)
         case Inspect(key=key):
             return _problem_of_names(key)
         case AddMember(member=Member(id=node)) | RemoveMember(node=node) | MoveLeadership(node=node):
             if NODE_ID.fullmatch(node) is None:
-                return f"{node!r} is no node name: 1 to 32 letters, digits, '.', '_' or '-'"
+                return f"{node!r} is not a valid node name: use 1 to 32 letters, digits, '.', '_' or '-'"
     return None
 
 
@@ -240,11 +241,11 @@ def _problem_of_names(key: str, tag: str = "") -> str | None:
     try:
         size = len(key.encode())
     except UnicodeEncodeError:
-        return "a key is Unicode text"
+        return "the key must be valid Unicode"
     if not 1 <= size <= KEY_BYTES_MAX:
-        return f"a key has 1 to {KEY_BYTES_MAX} bytes, this one has {size}"
+        return f"the key must be 1 to {KEY_BYTES_MAX} bytes long, not {size}"
     if len(tag) > TAG_LENGTH_MAX:
-        return f"a tag has up to {TAG_LENGTH_MAX} characters, this one has {len(tag)}"
+        return f"the tag must be at most {TAG_LENGTH_MAX} characters long, not {len(tag)}"
     return None
 
 

@@ -1,18 +1,18 @@
 """Raft, as a pure state machine: elections, replication, commitment, snapshots, membership, leadership transfer.
 
-Problem. A handful of nodes have to agree on one log though any of them may crash, pause or be cut off, and messages
-may be lost, delayed, duplicated or reordered.
+Problem. A handful of nodes have to agree on one log though any of them may crash, pause or be cut off, and messages may
+be lost, delayed, duplicated or reordered.
 
 Source. D. Ongaro, "Consensus: Bridging Theory and Practice" (2014); sections are cited at the line.
 
 How it is driven. Every input (`tick`, `receive`, `propose`, `persisted`, ...) takes the time in nanoseconds and changes
 the state; then
 
-- `take_restored` gives a snapshot that has replaced the state machine's state, and `take_committed` the entries to
+- `take_restored` returns a snapshot that has replaced the state machine's state, and `take_committed` the entries to
   apply after it,
-- `collect` gives what has to be done: `persist` has to be on disk before any message in `after_persist` is sent, in the
-  order of the batches. When it is, the driver says so with `persisted`, which is also how a node counts itself in a
-  quorum. A leader's own appends may leave before its own disk is done (10.2.1), since it counts itself only afterwards.
+- `collect` returns the outputs. `persist` has to be on disk before any message in `after_persist` is sent, in the order
+  of the batches. When it is, the driver calls `persisted`, which is also how a node counts itself in a quorum. A
+  leader's own appends may be sent before they are on its disk (10.2.1), since it counts itself only afterwards.
 
 Rules on top of the basic algorithm, and why:
 
@@ -26,7 +26,7 @@ Rules on top of the basic algorithm, and why:
    round r, this node was still the leader at some time after r began.
 6. Membership changes one server at a time, each committed before the next is proposed, and none before the leader has
    committed an entry of its own term: without that, two leaders could each change a different base (the flaw of 2015).
-7. A node that has lost everything is another one, whatever its name: see `cluster.node.members`.
+7. A node that has lost its state is a different node, whatever its name: see `cluster.node.members`.
 """
 
 from __future__ import annotations
@@ -67,18 +67,18 @@ class Role(StrEnum):
     LEADER = "leader"
 
 
-#: Among so many numbers two of one name hardly draw the same.
+#: Large enough that two instances of a node are very unlikely to pick the same id.
 INSTANCE_IDS = 2**53 - 1
 
-#: Names of their own for what every message asks about: looking into an enumeration takes as long as a call.
+#: Aliases for the hot path: an enum attribute lookup is as slow as a function call.
 FOLLOWER, CANDIDATE, LEADER = Role
 
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """An election starts after `election` to twice `election` ns of silence; a leader speaks every `heartbeat` ns.
+    """The heartbeat interval and election timeout in ns. An election starts after one to two timeouts of silence.
 
-    The defaults leave room for a node that is not scheduled for some hundred milliseconds on a busy machine.
+    The defaults tolerate a node being descheduled for a few hundred milliseconds on a busy machine.
     """
 
     heartbeat: int = 75 * MS
@@ -87,7 +87,7 @@ class Timing:
 
 @dataclass(frozen=True, slots=True)
 class Persistent:
-    """What a node finds on its disk when it starts, or nothing."""
+    """The state recovered from disk at start-up; empty for a new node."""
 
     hard_state: HardState = field(default_factory=lambda: HardState(0, None))
     snapshot: Snapshot | None = None
@@ -113,8 +113,8 @@ class Transfer:
 
 
 class Raft:
-    """One node's part. `members` is the configuration before the first entry, empty for a node that will be added.
-    `draw(n)` gives a random integer from 0 to n-1."""
+    """One node's Raft state. `members` is the initial configuration, empty for a joining node. `draw(n)` returns a
+    random integer from 0 to n-1."""
 
     def __init__(
         self,
@@ -144,14 +144,14 @@ class Raft:
         for entry in found.entries:
             if entry.index > self.commit:
                 self._configurations.note(entry)
-        #: When `tick` is due next: for a leader's next heartbeat, or everybody else's election.
+        #: When the next `tick` is due: the next heartbeat on a leader, otherwise the election timeout.
         self.deadline = 0
         self._heard_leader: int | None = None
         self._votes: set[str] = set()
         self._pre = False
         self._transfer: Transfer | None = None
         self._own_match = self.log.last_index
-        #: The last entry that was given out to be applied.
+        #: The last index returned by `take_committed`.
         self.handed_out = self.commit
         self._assembly: Assembly | None = None
         #: The snapshot that replaces the state machine's state, until it is taken.
@@ -164,11 +164,11 @@ class Raft:
             self._set_hard_state(HardState(0, None, self.instance_id))
         self._await_election()
 
-    # ---- what the driver and the lock service ask
+    # ---- interface for the driver and the lock service
 
     @property
     def members(self) -> Members:
-        """The configuration that holds: the last in the log, committed or not (4.1)."""
+        """The configuration in effect: the last in the log, committed or not (4.1)."""
         return self._configurations.newest.members
 
     def tick(self, now: int) -> None:
@@ -189,8 +189,8 @@ class Raft:
                 self._await_election()
 
     def hasten(self, now: int) -> None:
-        """Stand for election at the next tick, if there has never been one: then there is no leader to wait for. Where
-        others do have one, the pre-vote disturbs nobody."""
+        """In term 0, campaign at the next tick, since there is no leader to wait for. If the other nodes do have a
+        leader, the pre-vote is harmless."""
         if self.term == 0:
             self.deadline = now
 
@@ -203,11 +203,11 @@ class Raft:
 
     @property
     def changing(self) -> bool:
-        """While the configuration that holds is not known to be committed."""
+        """Whether the current configuration is not yet known to be committed."""
         return self._configurations.newest.index > self.commit
 
     def propose_members(self, members: Members) -> Entry | None:
-        """Begin a change of membership; None while another one, or this leader's first entry, isn't committed."""
+        """Propose a membership change. Return None while another one, or this leader's no-op, is uncommitted."""
         if self.commit < self.term_start or self.changing:
             return None
         entry = self.propose(Configure(members))
@@ -221,27 +221,27 @@ class Raft:
 
     @property
     def transferring(self) -> bool:
-        """While leadership is handed over nothing new should be proposed, or the target never catches up."""
+        """Whether a leadership transfer is in progress. New proposals would keep the target from catching up."""
         return self._transfer is not None
 
     def next_round(self) -> int:
-        """The read round that has not begun yet: when it is confirmed, the leader led after this call."""
+        """Return the next read round. Its confirmation proves that this node was the leader after this call."""
         return self.round + 1
 
     def begin_round(self) -> None:
-        """Begin the next read round and ask everybody; at most one is on its way at a time."""
+        """Start and broadcast the next read round, unless one is still in flight."""
         if self.confirmed_round() == self.round:
             self.round += 1
             self._broadcast()
 
     def confirmed_round(self) -> int:
-        """The newest round that a majority has answered; this leader itself always has."""
+        """Return the latest round that a majority, counting this leader, has answered."""
         rounds = {name: peer.round for name, peer in self.peers.items()}
         rounds[self.id] = self.round
         return self._majority(rounds)
 
     def persisted(self, now: int, batch: Batch) -> None:
-        """`batch`, and all before it, is on disk."""
+        """Record that `batch` and all earlier batches are on disk."""
         self.now = now
         candidate = self.role is CANDIDATE and not self._pre
         if candidate and self.hard_state.vote == self.id and batch.hard_state == self._state_to_save():
@@ -253,12 +253,12 @@ class Raft:
             self._advance_commit()
 
     def take_restored(self) -> Snapshot | None:
-        """The snapshot that replaces the state machine's state, if there is a new one; before `take_committed`."""
+        """Return the newly restored snapshot, if any. Call this before `take_committed`."""
         restored, self.restored = self.restored, None
         return restored
 
     def take_committed(self) -> Sequence[Entry]:
-        """The entries to apply, in order, each exactly once."""
+        """Return the entries to apply, in order, each exactly once."""
         committed = self.log.between(self.handed_out + 1, self.commit)
         self.handed_out = self.commit
         return committed
@@ -274,7 +274,7 @@ class Raft:
         self._unsaved.whole_log()
 
     def collect(self) -> RaftOutput:
-        """Everything that the inputs since the last call ask to be done."""
+        """Return the outputs accumulated since the last call."""
         if self.role is LEADER:
             last = self.log.last_index
             for name, peer in self.peers.items():
@@ -347,7 +347,7 @@ class Raft:
         self._broadcast()
 
     def _open_term(self) -> None:
-        """Have an entry of the own term to commit: what lies before it commits with it (6.4)."""
+        """Propose a no-op in the new term; committing it commits all earlier entries (6.4)."""
         self.propose(Noop())
 
     def _on_vote_request(self, sender: str, request: VoteRequest) -> None:
@@ -381,7 +381,7 @@ class Raft:
             self._count_vote(sender)
 
     def _hears_leader(self) -> bool:
-        """Whether a leader is alive as far as this node knows (4.2.3)."""
+        """Return whether a leader is alive as far as this node knows (4.2.3)."""
         if self.role is LEADER:
             return self._quorum_heard()
         return (
@@ -426,11 +426,11 @@ class Raft:
         )
 
     def _agrees_with(self, append: Append) -> bool:
-        """What lies before the base is in a snapshot, so it was committed, so every leader has it."""
+        """Return whether the log matches at `prev_index`. Entries before the base are committed, so they always do."""
         return append.prev_index < self.log.base_index or self.log.term_at(append.prev_index) == append.prev_term
 
     def _where_to_retry(self, prev_index: int) -> int:
-        """The last index at which the logs may agree: a whole conflicting term is skipped at once (3.5)."""
+        """Return the last index at which the logs may agree, skipping a whole conflicting term (3.5)."""
         if prev_index > self.log.last_index:
             return self.log.last_index
         return max(self.log.first_of_term_at(prev_index) - 1, self.commit)
@@ -458,14 +458,14 @@ class Raft:
     # ---- replication, the leader's side (3.5, 3.6.2, 10.2.1)
 
     def _broadcast(self) -> None:
-        """Speak to everybody, entries or not, and be heard as the leader."""
+        """Send entries or a heartbeat to every follower."""
         self.deadline = self.now + self.timing.heartbeat
         for name, peer in self.peers.items():
             if not self._send_entries(name, peer):
                 self._now_box.append((name, peer.heartbeat(self.term, self.log, self.commit, self.round)))
 
     def _send_entries(self, name: str, peer: Progress) -> bool:
-        """Send what the follower lacks, as far as its window allows; says whether any append was sent."""
+        """Send the follower's missing entries, up to its window. Return whether any append was sent."""
         if peer.lacks(self.log):
             assert self.snapshot is not None
             peer.begin_install(self.snapshot)
@@ -486,8 +486,8 @@ class Raft:
             self._try_transfer()
 
     def _heard_from(self, sender: str, term: int, round: int, instance_id: int) -> Progress | None:
-        """The follower that answered this leader, in this term; None when this is no such answer, or one of somebody
-        who only bears its name."""
+        """Record a reply and return the follower's progress. Return None if the reply is not for this leader and term,
+        or comes from a different instance of a voter."""
         if term > self.term:
             self._become_follower(term, None)
         peer = self.peers.get(sender)
@@ -498,7 +498,7 @@ class Raft:
                 peer.replaced = True
                 return None
             peer = self.peers[sender] = Progress(self.log.last_index + 1, self.now, instance_id)
-        peer.heard, peer.replaced = self.now, False  # what was said before may have come late
+        peer.heard, peer.replaced = self.now, False  # the other instance's reply may have been a delayed one
         if round > peer.round:
             peer.round = round
         return peer
@@ -517,7 +517,7 @@ class Raft:
             self.commit = index
 
     def _may_commit(self, index: int) -> bool:
-        """Only an entry of the own term commits by counting; earlier ones with it (3.6.2)."""
+        """Allow commitment by counting only for entries of the current term; earlier ones follow (3.6.2)."""
         return self.log.term_at(index) == self.term
 
     def _majority(self, reached: dict[str, int]) -> int:
@@ -546,7 +546,7 @@ class Raft:
         self._after_box.append((leader, SnapshotReply(self.term, chunk.index, received, chunk.round, self.instance_id)))
 
     def _install(self, snapshot: Snapshot) -> None:
-        """Replace the state by `snapshot`; keep of the log only what is known to follow it (5.3)."""
+        """Replace the state with `snapshot`, keeping only the entries known to follow it (5.3)."""
         follows = self.log.term_at(snapshot.index) == snapshot.term
         if follows:
             self.log.compact(snapshot.index)
@@ -566,7 +566,7 @@ class Raft:
     # ---- membership and transfer (3.10, 4.1, 4.2)
 
     def _follow_members(self) -> None:
-        """Follow exactly the members of the configuration that holds."""
+        """Make `peers` match the current configuration."""
         self.peers = {
             member.id: self.peers.get(member.id)
             or Progress(self.log.last_index + 1, self.now, member.instance_id if member.voter else None)
@@ -575,8 +575,8 @@ class Raft:
         }
 
     def _has_no_vote(self) -> bool:
-        """A leader may remove itself, and leads until that is committed (4.2.2). One that was added again at once only
-        learns, and nobody but another leader can let it vote."""
+        """Return whether this leader's removal is committed; it leads until then (4.2.2). If it was added again
+        immediately, it is a learner that only another leader can promote."""
         return not self._votes_itself() and not self.changing
 
     def _votes_itself(self) -> bool:
@@ -604,7 +604,7 @@ class Raft:
         if peer is not None and peer.match == self.log.last_index:
             self._now_box.append((self._transfer.target, TimeoutNow(self.term)))
 
-    # ---- what goes to disk
+    # ---- persistence
 
     def _state_to_save(self) -> HardState:
         return self.hard_state

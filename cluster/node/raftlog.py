@@ -1,4 +1,4 @@
-"""The Raft log in memory: the entries behind a base, up to which everything is in a snapshot.
+"""The Raft log in memory: the entries after a base, up to which everything is in a snapshot.
 
 Indices start at 1; index 0 stands for "before everything" and has term 0.
 """
@@ -13,7 +13,7 @@ from cluster.node.origins import Origin
 
 
 class Entry(Message, frozen=True):
-    """`origin` says which request the command is for, where there is one."""
+    """A log entry. `origin` identifies the client request behind it, if any."""
 
     index: int
     term: int
@@ -26,20 +26,20 @@ class RaftLog:
         self.base_index = base_index
         self.base_term = base_term
         self._entries: list[Entry] = list(entries)
-        self.last_index = base_index + len(self._entries)  # asked for all the time
+        self.last_index = base_index + len(self._entries)  # cached for speed
 
     @property
     def last_term(self) -> int:
         return self._entries[-1].term if self._entries else self.base_term
 
     def term_at(self, index: int) -> int | None:
-        """The term of the entry at `index`; None when it isn't there, or not any more."""
+        """Return the term of the entry at `index`, or None if it is absent or compacted."""
         if self.base_index < index <= self.last_index:
             return self._entries[index - self.base_index - 1].term
         return self.base_term if index == self.base_index else None
 
     def between(self, first: int, last: int) -> Sequence[Entry]:
-        """The entries from `first` to `last`, both included; `first` lies behind the base."""
+        """Return the entries from `first` to `last` inclusive. `first` must be after the base."""
         assert first > self.base_index, (first, self.base_index)
         return self._entries[first - self.base_index - 1 : last - self.base_index] if first <= last else ()
 
@@ -67,7 +67,7 @@ class RaftLog:
         self.last_index = index
 
     def first_of_term_at(self, index: int) -> int:
-        """The first index, behind the base, of the run of entries that share the term of the one at `index`."""
+        """Return the first index after the base that has the same term as the entry at `index`."""
         at = index - self.base_index
         term = self._entries[at - 1].term
         while at > 1 and self._entries[at - 2].term == term:

@@ -1,29 +1,30 @@
-"""What a leader does with the clients' requests, from the request to the answer.
+"""The leader's handling of client requests.
 
-A handler lives exactly as long as one term of leadership and starts with nothing but the log.
+A handler lives for one term of leadership and starts with nothing but the log.
 
-Problem. Grants, releases and expiries take a round trip to commit. Decided on the applied state, two grants for one key
-could be on their way at once, and a `Release` (which carries no token) could remove a lock that was granted meanwhile.
+Problem. Grants, releases and expiries take a round trip to commit. If decisions used the applied state, two grants for
+one key could be in flight at once, and a `Release` (which carries no token) could remove a lock granted meanwhile.
 
-Rules, and why they are right:
+Rules, and why they are correct:
 
 1. **Decide on the projected state**: the lock table after *every* entry of this leader's log, committed or not. Log
-   order is apply order, so what the projection answers now is what every node will compute when the entry is applied.
-   A `Release` or `Expire` is proposed only when the projected holder has the very token.
-2. **Refusals are reads.** "held" and "not-held" are answered when all entries that they rest on are applied and a
-   majority has confirmed this leader in a round that began after the request came. So the refusal can be put right
-   behind the last of those entries in log order: nothing that ended before the request came can lie behind it.
-3. **Strict FIFO per key.** A waiter leaves the queue when it gives up, is over its time or is gone. Its lease starts at
-   the grant.
-4. **Ghosts are cleaned up soundly.** A granted client must acknowledge and is then confirmed; only the confirmation
-   makes it a holder. A grant whose client is gone, or doesn't acknowledge in time, is released at once, by rule 1, and
-   an acknowledgement that comes after that is not confirmed. A grant that an earlier leader left without a client that
-   was told of it is released when the client's node disowns it (`sessions`, rule 2).
-5. **Nothing twice.** Requests of one session come in order on one connection, so a number that isn't larger than the
-   last one's is a copy and is dropped. A copy may outlive its client, and its node: so does the number.
-6. **A leader's own clients outlive it.** What it confirms to clients of other nodes, these nodes know. For its own ones
-   the confirmation is committed first. A new leader takes over the grants that lack it, as if it had just made them:
-   their clients may still acknowledge, and if none is there, the lock is released.
+   order is apply order, so the projection yields what every node will compute when it applies the entry. A `Release` or
+   `Expire` is proposed only if the projected holder has that token.
+2. **Refusals are reads.** "held" and "not-held" are sent once all entries they depend on are applied and a majority has
+   confirmed this leader in a round that started after the request arrived. The refusal can then be linearized right
+   after the last of those entries: no operation that completed before the request arrived can come later in the log.
+3. **Strict FIFO per key.** A waiter leaves the queue when it cancels, times out or disconnects. Its lease starts at the
+   grant.
+4. **Ghost grants are cleaned up safely.** A client must acknowledge its grant, and becomes the holder only when that is
+   confirmed. If the client disconnects or does not acknowledge in time, the grant is released immediately under rule 1,
+   and a later acknowledgement is not confirmed. An earlier leader's grant that was never confirmed to its client is
+   released when the client's node disowns it (`sessions`, rule 2).
+5. **Duplicates are dropped.** A session's requests arrive in order on one connection, so an id that does not exceed the
+   last one marks a duplicate. A duplicate may arrive after its client or node is gone, so the last id is kept after
+   that.
+6. **Confirmations survive the leader.** Other nodes know what was confirmed to their clients. For the leader's own
+   clients, the confirmation is committed first. A new leader adopts unconfirmed grants as if it had just made them:
+   their clients may still acknowledge, and otherwise the lock is released.
 """
 
 from __future__ import annotations
@@ -61,19 +62,19 @@ from cluster.node.raft import Raft
 from cluster.node.raftlog import Entry
 from cluster.node.sessions import ACK_WITHIN
 
-#: A node that this leader hasn't heard for so long, in ns, counts as gone with all its clients.
+#: After this many ns of silence, the leader treats a node and all its clients as disconnected.
 NODE_SILENT_MAX = 1_500 * MS
 
-#: Acquires that wait in all queues of a leader together.
+#: The total number of waiting acquires across a leader's queues.
 WAITERS_MAX = 10_000
 
-#: Of so many sessions that have ended a leader still knows the last request (rule 5).
+#: The number of ended sessions whose last request id is kept (rule 5).
 ENDED_MAX = 20_000
 
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """Who asked: an answer goes to request `id` of `session`. `tag` is what the client calls the request."""
+    """The recipient of a reply: request `id` of `session`. `tag` is the client's label for the request."""
 
     session: Session
     id: int
@@ -98,7 +99,7 @@ class Unacknowledged:
 
 @dataclass(slots=True)
 class Read:
-    """A read waits until `index` is applied and `round` confirmed; then `answer` says what to say."""
+    """A read that waits until `index` is applied and `round` is confirmed. `answer` then builds the reply."""
 
     caller: Caller
     index: int
@@ -107,7 +108,7 @@ class Read:
 
 
 class Proposed(msgspec.Struct, frozen=True):
-    """The entry at `index` of `term` is what the request with this tag asked for."""
+    """Links a tagged request to its log entry."""
 
     index: int
     term: int
@@ -116,7 +117,7 @@ class Proposed(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class MemberChange:
-    """Somebody waits until `node` is a voter (or, with `gone`, is no member any more)."""
+    """A request that waits until `node` is a voter or, with `gone`, no longer a member."""
 
     caller: Caller
     node: str
@@ -136,19 +137,19 @@ class RequestHandler:
 
     projected: LockTable = field(init=False)
     _applied: int = 0
-    #: By key, in order of arrival; a dictionary, so that whoever gives up leaves at once.
+    #: Waiters by key, in arrival order. Each queue is a dict so that removal takes constant time.
     _queues: dict[str, dict[Caller, Waiter]] = field(default_factory=dict)
-    #: No waiter's and no grant's deadline is earlier; it may be too early when one of them is gone by now.
+    #: A lower bound on the deadlines of all waiters and unacknowledged grants.
     _alarm: int | None = None
     #: Proposed for a client and not yet applied, by log index; None where the client is gone.
     _grants: dict[int, Caller | None] = field(default_factory=dict)
     _releases: dict[int, Caller] = field(default_factory=dict)
-    #: Acknowledged by clients of this very node (rule 6), by token; and which of them the log doesn't say yet.
+    #: Grants acknowledged by local clients (rule 6), by token, and the tokens whose `Confirm` is not proposed yet.
     _confirming: dict[int, Unacknowledged] = field(default_factory=dict)
     _unsaid: list[int] = field(default_factory=list)
     _unacknowledged: dict[Caller, Unacknowledged] = field(default_factory=dict)
     _reads: deque[Read] = field(default_factory=deque)
-    #: The sessions' newest requests (rule 5); and the sessions that have ended, the first to be forgotten first.
+    #: Each session's latest request id (rule 5), and the ended sessions, oldest first.
     _last_request: dict[Session, int] = field(default_factory=dict)
     _ended: deque[Session] = field(default_factory=deque)
     _incarnations: dict[str, int] = field(default_factory=dict)
@@ -160,7 +161,7 @@ class RequestHandler:
     def take_over(
         cls, raft: Raft, table: LockTable, leases: Leases, counters: dict[str, int], owners: Owners, applied: int
     ) -> RequestHandler:
-        """Begin a term: project the rest of the log, and count down what is already due."""
+        """Create the handler for a new term: project the unapplied entries and requeue expired leases."""
         handler = cls(raft, table, leases, counters, owners)
         handler._applied = applied
         handler.projected = table.copy()
@@ -222,7 +223,7 @@ class RequestHandler:
                     lambda: Holder(id, self.table.holder(key), local=False),
                 )
             case AddMember(member=member) if (peer := self.raft.peers.get(member.id)) is not None and peer.replaced:
-                reason = f"{member.id} has lost what it had: remove it, and then add it again"
+                reason = f"{member.id} has lost its data: remove it, and then add it again"
                 self._answer(caller, Refused(caller.id, f"bad-request: {reason}"))
             case AddMember(member=member):
                 self._change(caller, member.id, self.raft.members.with_learner(member), gone=False)
@@ -234,7 +235,7 @@ class RequestHandler:
                 self._move_leadership(caller, node)
 
     def gone(self, now: int, session: Session) -> None:
-        """The client of this session can't be reached any more."""
+        """Drop the requests and revoke the unconfirmed grants of a disconnected client."""
         if session in self._last_request:
             self._end(session)
         for waiter in [waiter for waiter in self._waiters() if waiter.caller.session == session]:
@@ -255,13 +256,13 @@ class RequestHandler:
             self._last_request.pop(self._ended.popleft(), None)
 
     def disown(self, now: int, node: str, token: int) -> None:
-        """No client of `node` will ever be told of this grant."""
+        """Release a grant that `node` will never confirm to its client."""
         owned = self.owners.by_token.get(token)
         if owned is not None and owned.origin.session.node == node:
             self._clean_up(owned.key, token, now)
 
     def applied(self, now: int, entry: Entry, result: Result) -> None:
-        """`entry`, of this term or an earlier one, was applied to the table."""
+        """Handle an applied entry of this or an earlier term."""
         self._applied = entry.index
         if entry.index == self.raft.term_start:
             self._take_over_grants(now)
@@ -282,31 +283,31 @@ class RequestHandler:
                 self._answer(change.caller, Done(change.caller.id))
 
     def propose_confirmations(self) -> None:
-        """One entry for all that were acknowledged since the last time (rule 6)."""
+        """Propose one `Confirm` for all grants acknowledged since the last call (rule 6)."""
         unsaid, self._unsaid = self._unsaid, []
         if tokens := tuple(token for token in unsaid if token in self._confirming):
             self._propose(Confirm(tokens))
 
     @property
     def has_output(self) -> bool:
-        """Whether there may be something to take. Reads that wait count: taking is what serves them."""
+        """Whether there may be output. Pending reads count, because `take_answers` is what serves them."""
         return bool(self._answers or self._reads or self._proposed)
 
     def take_answers(self) -> list[tuple[Session, Answer]]:
-        """The answers that are ready, after every input."""
+        """Serve pending reads and return the answers that are ready. Call this after every input."""
         if self._reads:
             self._serve_reads()
         answers, self._answers = self._answers, []
         return answers
 
     def take_proposed(self) -> list[Proposed]:
-        """What has come into the log for requests that have a tag."""
+        """Return the proposals for tagged requests since the last call."""
         proposed, self._proposed = self._proposed, []
         return proposed
 
     def resign(self) -> list[tuple[Session, Answer]]:
-        """This node leads no more: answer those whose requests are not in its log. What becomes of the others, their
-        own nodes will see (`sessions`, rule 1)."""
+        """Step down and return answers for the requests that are not in the log. The clients' own nodes resolve the
+        others (`sessions`, rule 1)."""
         for waiter in self._waiters():
             self._answer(waiter.caller, Refused(waiter.caller.id, "leader-changed"))
         for read in self._reads:
@@ -316,7 +317,7 @@ class RequestHandler:
         return self._answers
 
     def deadline(self) -> int | None:
-        """When `tick` has something to do, in ns; None when nothing waits."""
+        """Return when the next `tick` is due in ns, or None if nothing is pending."""
         lease = self.leases.deadline()
         if lease is None or self._alarm is None:
             return lease or self._alarm
@@ -335,7 +336,7 @@ class RequestHandler:
     # ---- requests
 
     def holder(self, key: str) -> int | None:
-        """The token on which decisions about `key` rest: the projected holder's (rule 1)."""
+        """Return the token of the projected holder of `key`, on which decisions are based (rule 1)."""
         return self.projected.holder(key)
 
     def _acquire(self, now: int, caller: Caller, request: Acquire) -> None:
@@ -361,7 +362,7 @@ class RequestHandler:
         return self.holder(key) == token
 
     def _refuse(self, caller: Caller, error: str) -> None:
-        """Refuse for the sake of the lock's state (rule 2): it rests on the whole log, projected as it is."""
+        """Refuse because of the lock's projected state, which depends on the whole log (rule 2)."""
         self._read(caller, self.raft.log.last_index, lambda: Refused(caller.id, error))
 
     def _cancel(self, caller: Caller) -> None:
@@ -383,7 +384,7 @@ class RequestHandler:
             owned = self.owners.by_token.get(token)
             if owned is None or self.holder(owned.key) != token:
                 self._answer(caller, Unknown(caller.id, "the grant was taken back, or its lease is over"))
-            return  # otherwise an earlier leader's, of which the client's own node decides
+            return  # otherwise it is an earlier leader's grant, and the client's node decides
         del self._unacknowledged[caller]
         if self.owners.is_open(token) and self.holder(grant.key) == token:
             self._confirming[token] = grant
@@ -392,14 +393,14 @@ class RequestHandler:
             self._confirm(grant)
 
     def _confirm(self, grant: Unacknowledged) -> None:
-        """Tell the client that the lock is its own, if it still is."""
+        """Confirm the grant to the client if it still holds the lock."""
         id = grant.caller.id
         holds = self.holder(grant.key) == grant.token
         why = "the grant was taken back, or its lease is over"
         self._answer(grant.caller, Confirmed(id) if holds else Unknown(id, why))
 
     def _change(self, caller: Caller, node: str, members: Members, *, gone: bool) -> None:
-        """What the log has already is not proposed again, and not called done before it is committed."""
+        """Propose a membership change unless it is already in the log. Report success only once it is committed."""
         change = MemberChange(caller, node, gone)
         if change.fulfilled(self.raft.members) and members == self.raft.members and not self.raft.changing:
             self._answer(caller, Done(caller.id))
@@ -441,7 +442,7 @@ class RequestHandler:
             self._serve_queue(now, due.key)
 
     def _serve_queue(self, now: int, key: str) -> None:
-        """Grant to the first who waits, once the key is free in the projection."""
+        """Grant the key to its first waiter if it is free in the projection."""
         queue = self._queues.get(key)
         if queue and self.holder(key) is None:
             waiter = queue.pop(next(iter(queue)))
@@ -475,7 +476,7 @@ class RequestHandler:
         self._answer(caller, GrantedTo(caller.id, token))
 
     def _take_over_grants(self, now: int) -> None:
-        """Those that an earlier leader has made to its own clients and not confirmed (rule 6)."""
+        """Adopt the unconfirmed grants that an earlier leader made to its own clients (rule 6)."""
         for token, owned in list(self.owners.open()):
             if self.holder(owned.key) == token:
                 self._announce(now, Caller(owned.origin.session, owned.origin.id), owned.key, token)
@@ -485,14 +486,14 @@ class RequestHandler:
         self._clean_up(grant.key, grant.token, now)
 
     def _clean_up(self, key: str, token: int, now: int) -> None:
-        """Release a grant that nobody believes in (rule 4)."""
+        """Release a ghost grant, which no client believes it holds (rule 4)."""
         if self._may_release(key, token):
             self.counters["ghosts"] += 1
             self._propose(Release(key))
             self._serve_queue(now, key)
 
     def _node_gone(self, node: str, now: int) -> None:
-        """A silent node can't pass anything on; its clients that still wait are told when it is back."""
+        """Drop a silent node's waiters and unacknowledged grants. Its clients are told when it is reachable again."""
         for waiter in [waiter for waiter in self._waiters() if waiter.caller.session.node == node]:
             self._leave_queue(waiter, Refused(waiter.caller.id, "node-silent"))
         for grant in [g for g in self._unacknowledged.values() if g.caller.session.node == node]:

@@ -1,17 +1,18 @@
-"""The cluster's secret: who may speak to a node, and that nobody else has put in a word.
+"""Connection authentication and frame integrity, based on the cluster secret.
 
-Problem. Whoever can reach a node's port could release other people's locks, or vote.
+Problem. Anyone who can reach a node's port could otherwise release other clients' locks, or vote.
 
-Protocol. Nodes and clients share a secret of at least 16 bytes. The side that opens a connection sends a random number;
-the other answers with one of its own and a proof that it knows the secret, an HMAC over both numbers; the first proves
-the same. Two keys, one for each direction, are derived from the secret and both numbers, and from then on each frame
-begins with a keyed hash of its position in the stream and its length, and ends in one of its position and its content.
-So a frame that was changed, repeated, left out, moved or made up by somebody else is noticed, and the connection is
-closed; one whose length was changed at once, and not when as many bytes have come. The labels differ by role and
-direction, so that no proof or frame can be played back to its sender.
+Protocol. Nodes and clients share a secret of at least 16 bytes. The initiator sends a nonce. The responder replies with
+its own nonce and proves that it knows the secret with an HMAC over both; the initiator then does the same. One key per
+direction is derived from the secret and both nonces. From then on, each frame starts with a keyed hash of its sequence
+number and length, and ends with a keyed hash of its sequence number and content. A modified, replayed, dropped,
+reordered or forged frame is therefore detected and closes the connection. A modified length is detected immediately,
+without waiting for that many bytes. The labels differ by role and direction, so no proof or frame can be reflected to
+its sender.
 
-What it does not do: hide. Keys and tokens travel in the clear; where that matters, put the connection into a tunnel.
-Only `Ping` is answered without the secret: it tells that somebody listens, which a connection tells already.
+There is no encryption. Keys and tokens travel in the clear; use a tunnel where that matters.
+
+Only `Ping` is answered without the secret, as it reveals no more than a successful TCP connect.
 
 HMAC: RFC 2104, with SHA-256. Keyed hash: BLAKE2b, RFC 7693.
 """
@@ -57,14 +58,14 @@ _HAIL = encode(Hail(b""))[:-2]
 
 
 class _Seal:
-    """One direction of a connection."""
+    """The MAC state for one direction of a connection."""
 
     def __init__(self, key: bytes) -> None:
         self._key = key
         self._position = 0
 
     def head(self, size: int) -> bytes:
-        """Of the next frame, which has `size` bytes behind its length."""
+        """Return the header MAC of the next frame, which has `size` bytes after its length prefix."""
         told = self._position.to_bytes(8, "big") + size.to_bytes(4, "big")
         return hashlib.blake2b(told, key=self._key, digest_size=HEAD_BYTES, person=b"length").digest()
 
@@ -79,11 +80,10 @@ class _Seal:
 
 
 class Channel:
-    """One end of a connection: bytes in, bodies of frames out, and the other way round. Without a secret nothing is
-    proved and nothing sealed.
+    """One end of a connection, converting between bytes and frame bodies. Without a secret, nothing is authenticated.
 
-    What has to be sent because of what was received is in `take_reply`. Frames that the opening side seals before the
-    other has proved itself wait, and are part of a later reply.
+    `take_reply` returns the bytes to send in response to received data. Frames that the initiator seals before the
+    responder has authenticated are buffered and included in a later reply.
     """
 
     def __init__(self, secret: bytes | None, *, opens: bool, limit: int) -> None:
@@ -100,12 +100,12 @@ class Channel:
 
     @property
     def proved(self) -> bool:
-        """Whether the other side has proved that it knows the secret; never, where there is none."""
+        """Whether the other side has authenticated. Always False without a secret."""
         return self._in is not None
 
     @property
     def holds_back(self) -> bool:
-        """Whether nothing that was sealed on the opening side has been sent: the other one has not proved itself."""
+        """Whether the initiator is still buffering all frames because the responder has not authenticated."""
         return self._opens and self._secret is not None and self._out is None
 
     def allow(self, limit: int) -> None:
@@ -113,10 +113,10 @@ class Channel:
         self._frames.limit = limit
 
     def receive(self, data: bytes) -> Iterator[bytes]:
-        """The bodies that `data` completes, one after another. Raises FrameError."""
+        """Yield the frame bodies that `data` completes. Raises FrameError."""
         for body in self._frames.feed(data):
             if self._secret is None and body.startswith(_HAIL):
-                raise FrameError("this node asks for no secret; connect without one")
+                raise FrameError("this node has no secret configured; connect without one")
             if self._secret is None or (not self._opens and self._in is None and body == _PING):
                 yield body
             elif self._in is None:
@@ -125,7 +125,7 @@ class Channel:
                 yield self._unsealed(self._in, body)
 
     def seal(self, message: ToNode | ToClient) -> bytes:
-        """The bytes to send now for `message`; none while it has to wait."""
+        """Return the bytes to send for `message`, or b"" if it is buffered until the handshake completes."""
         body = encode(message)
         if self._out is not None:
             return self._sealed(self._out, body)
@@ -158,7 +158,7 @@ class Channel:
             case Refused(error=reason):
                 raise FrameError(reason.removeprefix("bad-request: "))
             case _:
-                raise FrameError("a proof of the cluster's secret out of turn")
+                raise FrameError("a handshake message arrived out of order")
 
     def _begin(self, out: bytes, back: bytes) -> None:
         self._out, self._in = _Seal(out), _Seal(back)

@@ -1,4 +1,4 @@
-"""`lockd serve`: a node in the foreground. Test doubles of nodes add it to command lines of their own."""
+"""`lockd serve`, which runs a node in the foreground. Mutants and faulty-disk nodes reuse the command."""
 
 from __future__ import annotations
 
@@ -24,19 +24,20 @@ from cluster.node.storage import Storage, StorageError
 
 
 def add_serve(to: typer.Typer, core_type: type[Core] = Core, storage_type: type[Storage] = Storage) -> None:
-    """Add the command that runs a node, built from these."""
+    """Register the `serve` command, which builds its node from `parts()`."""
 
     @to.command()
     def serve(
         id: Annotated[str, typer.Option(metavar="NAME", help="This node's name.")],
         listen: Annotated[str, typer.Option(metavar="HOST:PORT", help="Where clients and peers connect.")],
-        data: Annotated[Path, typer.Option(metavar="DIR", help="This node's own data folder.", file_okay=False)],
+        data: Annotated[Path, typer.Option(metavar="DIR", help="This node's data directory.", file_okay=False)],
         peer: Annotated[
-            list[str] | None, typer.Option(metavar="NAME=HOST:PORT", help="Each other node, and where it is.")
+            list[str] | None,
+            typer.Option(metavar="NAME=HOST:PORT", help="Another node and its address. Repeat for each."),
         ] = None,
-        join: Annotated[bool, typer.Option(help="Wait to be added to the cluster of the peers.")] = False,
+        join: Annotated[bool, typer.Option(help="Wait to be added to the peers' cluster.")] = False,
         advertise: Annotated[
-            str, typer.Option(metavar="HOST:PORT", help="Where other nodes find this one, if not where it listens.")
+            str, typer.Option(metavar="HOST:PORT", help="The address for peers to use, if different from --listen.")
         ] = "",
         cluster: Annotated[
             str, typer.Option(metavar="NAME", help="The cluster's name, the same on all nodes.")
@@ -45,18 +46,19 @@ def add_serve(to: typer.Typer, core_type: type[Core] = Core, storage_type: type[
             int, typer.Option(min=2, envvar="LOCKD_SNAPSHOT_EVERY", help="Log entries between two snapshots.")
         ] = SNAPSHOT_EVERY,
         clock_file: Annotated[
-            Path | None, typer.Option(metavar="FILE", help="For tests: take time from a clock that this file turns.")
+            Path | None,
+            typer.Option(metavar="FILE", help="For tests: read the clock's offset and rate from this file."),
         ] = None,
         applied: Annotated[
             Path | None,
-            typer.Option(metavar="FILE", dir_okay=False, help="For tests: write down there what this node applies."),
+            typer.Option(metavar="FILE", dir_okay=False, help="For tests: log applied entries to this file."),
         ] = None,
         admin: Annotated[
-            str, typer.Option(metavar="HOST:PORT", help="Serve /metrics, /health and /status over HTTP there.")
+            str, typer.Option(metavar="HOST:PORT", help="Serve /metrics, /health and /status over HTTP here.")
         ] = "",
         secret_file: SecretFile = None,
         insecure: Annotated[
-            bool, typer.Option(help="Ask nobody for the cluster's secret; only on a loopback address.")
+            bool, typer.Option(help="Run without authentication. Requires a loopback address.")
         ] = False,
         secluded: Annotated[
             bool, typer.Option(help="For tests: no other machine can reach this address, so it counts as loopback.")
@@ -66,7 +68,7 @@ def add_serve(to: typer.Typer, core_type: type[Core] = Core, storage_type: type[
         """Run a node in the foreground, until SIGTERM."""
         level = logging.getLevelNamesMapping().get(log_level.upper())
         if level is None:
-            raise typer.BadParameter(f"{log_level!r} is no log level; use debug, info, warning or error")
+            raise typer.BadParameter(f"{log_level!r} is not a log level; use debug, info, warning or error")
         logging.basicConfig(
             level=level, stream=sys.stderr, format="%(asctime)s.%(msecs)03d %(levelname)s %(message)s",
             datefmt="%Y-%m-%dT%H:%M:%S",
@@ -74,16 +76,16 @@ def add_serve(to: typer.Typer, core_type: type[Core] = Core, storage_type: type[
         host, port = address(listen)
         peers = peer_addresses(peer or [])
         if node_id(id) in peers:
-            raise typer.BadParameter(f"--peer names this very node, {id}; name only the others")
+            raise typer.BadParameter(f"--peer names this node itself ({id}); list only the other nodes")
         if advertise:
             address(advertise)
         secret = secret_in(secret_file)
         if insecure == (secret is not None):
             raise typer.BadParameter(
-                "give the cluster's secret (--secret-file, or LOCKD_SECRET), or say --insecure to do without; not both"
+                "pass either the cluster's secret (--secret-file or LOCKD_SECRET) or --insecure, but not both"
             )
         if insecure and not (secluded or is_loopback(host)):
-            raise typer.BadParameter(f"--insecure needs a loopback address, and {host} is none: give a secret instead")
+            raise typer.BadParameter(f"--insecure needs a loopback address, not {host}; use a secret instead")
         config = Config(
             id=id,
             host=host,

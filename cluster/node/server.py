@@ -1,7 +1,7 @@
-"""The shell around the core: sockets, the disk's thread, the clock.
+"""The I/O shell around the core: sockets, the disk thread and the clock.
 
-Whatever arrives goes to the core at once; what the core wants done is collected once for everything that arrived in
-the same turn of the event loop. That is where appends, read rounds and fsyncs are batched.
+Inputs go to the core immediately. Outputs are collected once per event-loop iteration, which batches appends, read
+rounds and fsyncs.
 """
 
 from __future__ import annotations
@@ -37,13 +37,14 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("lockd")
 
-#: A new node asks so often for the first election, each time within so many ms, before it leaves that to its time-out.
+#: A new node tries this many times to start the first election early, each after a random delay of up to EARLY_MS_MAX.
+#: After that it relies on the election timeout.
 EARLY_TRIES = 8
 EARLY_MS_MAX = 150
 
 
 class NodeFailedError(Exception):
-    """The node had to stop: it says why."""
+    """The node stopped because of a fatal error."""
 
 
 class Server:
@@ -57,7 +58,8 @@ class Server:
         storage_type: type[Storage] = Storage,
         clock: Callable[[], int] = time.monotonic_ns,
     ) -> None:
-        """Recovers the node from its data folder. Raises StorageError; OSError when its record can't be written."""
+        """Recover the node from its data directory. Raises StorageError, or OSError if the applied log is
+        unwritable."""
         self.config = config
         self.connections = Connections(self.call_soon)
         self._clock = clock
@@ -88,8 +90,7 @@ class Server:
         try:
             return storage_type(self.config.data, self.config.id, joins=self.config.join)
         except StorageError as problem:
-            # What the operating system refuses, or the disk has lost, is no fault of the node's; anything else it has
-            # done to itself.
+            # OS errors and disk damage are not the node's fault. Any other storage error is a bug in the node.
             blameless = isinstance(problem, DamageError) or isinstance(problem.__cause__, OSError)
             if self._record is not None and not blameless:
                 self._record.fail(f"StorageError: {problem}")
@@ -106,8 +107,8 @@ class Server:
         config = self.config
         listener = await loop.create_server(self._connection, config.host, config.port, backlog=AT_ONCE)
         for listening in listener.sockets:
-            # For asyncio one number is both how many it accepts in a turn and how many may wait for that. Who finds no
-            # room to wait tries again after a second, or three.
+            # asyncio uses `backlog` both for accepts per iteration and for the listen queue. Enlarge the queue, because
+            # a client that overflows it retries only after one or three seconds.
             with listening.dup() as same:
                 same.listen(CONNECTIONS_MAX)
         self._disk = Disk(self._storage, self._on_written, self._on_disk_failure)
@@ -128,14 +129,14 @@ class Server:
             await self._shut_down(listener)
 
     async def _hasten(self) -> None:
-        """Nodes that are started together serve as soon as most of them are there."""
+        """Campaign early, so that a new cluster serves as soon as a majority is up."""
         for _ in range(EARLY_TRIES):
             await asyncio.sleep(secrets.randbelow(EARLY_MS_MAX) / 1000)
             self.core.raft.hasten(self._clock())
             self._plan_flush()
 
     def _serve_admin(self, host: str, port: int) -> AdminServer:
-        # Few nodes have one, and it takes a third of a node's start to load.
+        # Few nodes use the admin port, and this import takes a third of the start-up time.
         from cluster.node.admin import AdminServer
 
         try:
@@ -144,7 +145,7 @@ class Server:
             raise NodeFailedError(f"cannot serve the admin port at {host}:{port}: {error.strerror}") from error
 
     def status(self) -> dict[str, Any]:
-        """What this node knows of itself: the core's status, the shell's numbers, and what its clocks say."""
+        """Return the core's status with I/O statistics and clock readings added."""
         status = dict(self.core.status())
         status |= {"connections": len(self.connections.open), "log_bytes": self._storage.log_bytes}
         status |= {"clock_ns": self._clock(), "wall_ns": time.time_ns()}
@@ -181,7 +182,7 @@ class Server:
         self._plan_flush()
 
     def _on_disk_failure(self, error: OSError) -> None:
-        self._stop_with(NodeFailedError(f"the disk failed ({error}); stopping, since what it holds is now unknown"))
+        self._stop_with(NodeFailedError(f"the disk failed ({error}); stopping because its contents are now unknown"))
 
     # ---- outputs
 
@@ -218,7 +219,7 @@ class Server:
         self._timer = asyncio.get_running_loop().call_later(max(0, wait_ns) / 1e9, self._on_timer)
 
     def _write_down(self, out: Outputs) -> bool:
-        """Before anybody is told; False when that was impossible, which ends the node."""
+        """Write the outputs to the applied log before they are sent. On failure, stop the node and return False."""
         if self._record is None:
             return True
         try:
@@ -238,12 +239,11 @@ class Server:
                 link.send(together)
 
     def _has_company(self) -> bool:
-        """Whether there is anybody left who could lead: when a whole cluster is stopped, nobody is."""
+        """Return whether any peer is connected. When the whole cluster stops, none is left to take over."""
         return any(link.connected for link in self._links.values())
 
     def _follow_members(self) -> None:
-        """Keep a connection to every member, so that it is there when there is something to say; and to the nodes that
-        this one was told of, which may be about to add it."""
+        """Connect in advance to every member, and to the configured peers, which may be about to add this node."""
         members = self.core.raft.members
         if members is not self._linked:
             self._linked = members
@@ -252,7 +252,7 @@ class Server:
                     self._link(peer)
 
     def _link(self, peer: str) -> PeerLink | None:
-        """Begin to connect to `peer`: where this node was told, else where the configuration says."""
+        """Start connecting to `peer` at its --peer address, or else at its address in the Raft configuration."""
         member = self.core.raft.members.get(peer)
         address = self.config.peers.get(peer) or (split_address(member.address) if member else None)
         if address is None:
@@ -289,8 +289,8 @@ class Server:
             self._stop.set_exception(error)
 
     def _on_error(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        """An error of the network is some connection's matter. Any other means that the core, or this shell, broke one
-        of its own rules: what the node would say from now on can't be trusted."""
+        """Stop the node on an unexpected exception, since it can no longer be trusted. A network error affects only its
+        connection and is just logged."""
         loop.default_exception_handler(context)
         error = context.get("exception")
         if error is None or isinstance(error, OSError):
@@ -299,10 +299,10 @@ class Server:
         if self._record is not None:
             with contextlib.suppress(OSError):
                 self._record.fail(words)
-        self._stop_with(NodeFailedError(f"the node found its own rules broken ({words}); this is a bug"))
+        self._stop_with(NodeFailedError(f"the node violated an internal invariant ({words}); this is a bug"))
 
     def _on_signal(self) -> None:
-        """The first asks to stop, which a leader does when somebody else leads; the second doesn't wait."""
+        """Stop the node. On the first signal a leader transfers leadership first; on the second it does not wait."""
         if self._leaving or not self.core.leave(self._clock()):
             self._stop_with(None)
             return

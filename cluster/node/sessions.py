@@ -1,21 +1,21 @@
-"""The clients of one node, and what became of what they asked, whoever leads by then.
+"""Tracks the outcomes of one node's client requests across leader changes.
 
-Problem. A leader that dies takes along which entries are for whom, and who has acknowledged a grant. Without that, its
-clients could not be told what became of their requests, and locks that nobody knows of would stay for their leases.
+Problem. When a leader dies, its knowledge of which client each entry belongs to, and which grants were acknowledged, is
+lost. Clients could then not learn the outcomes of their requests, and orphaned locks would stay until their leases
+expire.
 
-Rules, and why they are right:
+Rules, and why they are correct:
 
-1. **The log answers.** An entry says which request it is for, so a node recognises those of its own clients. Once it
-   has applied an entry of a later term than that of the leader which it had asked, it has applied all that this leader
-   has brought into the log for good. What isn't there had no effect, and never will: a leader serves nothing that was
-   sent to it in another term.
-2. **Who speaks to the client knows what it was told.** A grant counts for the client only when its own node has
-   passed the confirmation on. So that node, and nobody else, knows for good that it never did, because the client left
-   or gave up. Such a grant is *disowned*: whoever leads is asked to release it, until it is gone.
-3. After a change of leaders the client's node confirms by itself: what the earlier leader took back is applied by then,
-   and the new one takes nothing back that it is not asked to.
-4. Of a leader's own clients nobody else could know that, if it dies. So there the confirmation is an entry, and a grant
-   that lacks it is taken over by the next leader (`requests`, rule 6).
+1. **The log decides.** Each entry names its request, so a node recognises its own clients' entries. Once it has applied
+   an entry of a later term than the one in which it sent a request, it has applied every entry of that term that will
+   ever commit. A missing request had no effect and never will, because a leader ignores requests sent in another term.
+2. **The client's node knows what the client was told.** A client holds a grant only once its node has relayed the
+   confirmation. Only that node can be certain that it never will, because the client disconnected or gave up. Such a
+   grant is *disowned*: the node keeps asking the current leader to release it.
+3. After a leader change, the client's node confirms grants itself. The previous leader's revocations have been applied
+   by then, and the new leader revokes those grants only on request.
+4. If a leader dies, no other node knows what its own clients were told. Their confirmations are therefore log entries,
+   and the next leader adopts any grant that lacks one (`requests`, rule 6).
 """
 
 from __future__ import annotations
@@ -41,19 +41,22 @@ from cluster.node.protocol import (
 )
 from cluster.node.raftlog import Entry
 
-#: How long a client may take to acknowledge a grant, in ns: several times what a healthy path needs, and short against
-#: the patience of those who wait behind a dead client.
+#: How long a client may take to acknowledge a grant, in ns. Several times a healthy round trip, but short compared with
+#: the timeouts of clients queued behind a dead one.
 ACK_WITHIN = 2_000 * MS
 
-#: How often a leader is asked to release what is disowned, in ns. Mostly it has done so before the first time.
+#: The interval between requests to release disowned grants, in ns. The leader usually releases them before the first.
 DISOWN_EVERY = 500 * MS
 
 
 @dataclass(slots=True)
 class Asked:
-    """A request without a final answer. `term` is that of the leader that has it, `result` what its entry did, once
-    that is applied here, `token` the grant that the client was told of. `deadline`: by then it has to acknowledge it to
-    this node. `unsure`: its entry may lie before a snapshot that this node got."""
+    """A pending request.
+
+    `term` is the term of the leader that received it. `result` is set once its entry is applied here. `token` is the
+    grant announced to the client, which must acknowledge it to this node by `deadline`. `unsure` means that an
+    installed snapshot may have covered its entry.
+    """
 
     request: LockRequest
     term: int
@@ -71,29 +74,29 @@ class Client:
 
 @dataclass(slots=True)
 class Sessions:
-    """`answers` are for this node's clients, by number."""
+    """The sessions of this node's clients. `answers` collects their replies, by client number."""
 
     node: str
     incarnation: int
     clients: dict[int, Client] = field(default_factory=dict)
     answers: list[tuple[int, Answer]] = field(default_factory=list)
-    #: Grants that hold their locks, or are not applied yet, and were confirmed to their clients.
+    #: Grants that were confirmed to their clients and are still held or not yet applied.
     _told: set[int] = field(default_factory=set)
-    #: Grants that hold their locks and that no client will ever hear of, with their keys (rule 2).
+    #: Held grants that will never be confirmed to a client, with their keys (rule 2).
     disowned: dict[int, str] = field(default_factory=dict)
     _disown_at: int | None = None
-    #: When something here is over its time; it may be too early.
+    #: A lower bound on the time of the next timeout.
     deadline: int | None = None
 
     def open(self, number: int) -> Client:
-        """The client of this number; unknown ones begin a session."""
+        """Return the client with this number, starting a session if it is new."""
         client = self.clients.get(number)
         if client is None:
             client = self.clients[number] = Client(Session(self.node, self.incarnation, number))
         return client
 
     def ask(self, client: Client, request: LockRequest, term: int) -> None:
-        """The leader of `term` gets this request."""
+        """Record that the request is being sent to the leader of `term`."""
         client.asked.setdefault(request.id, Asked(request, term))
 
     def knows(self, session: Session) -> bool:
@@ -101,7 +104,7 @@ class Sessions:
         return client is not None and client.session == session
 
     def gone(self, number: int) -> Session | None:
-        """The client's connection has ended."""
+        """Close and return the session of a disconnected client, if it had one."""
         client = self.clients.pop(number, None)
         if client is None:
             return None
@@ -112,7 +115,7 @@ class Sessions:
     def tell(self, client: Client, answer: Answer) -> None:
         self.answers.append((client.session.number, answer))
 
-    # ---- what leaders say
+    # ---- replies from the leader
 
     def deliver(self, session: Session, answer: Answer) -> None:
         """Pass an answer on to the client, if it is still there and still waits for one."""
@@ -129,14 +132,14 @@ class Sessions:
             self._finish(client, answer)
 
     def give_up_questions(self, term: int) -> None:
-        """What leaves nothing in the log that would name it is lost with the leader."""
+        """Finish the requests from earlier terms whose outcome the log will not identify."""
         for client, id, asked in self._asked(before=term):
             if not isinstance(asked.request, Acquire | ReleaseToken):
                 lost = Refused if isinstance(asked.request, Inspect) else Unknown
                 self._finish(client, lost(id, "leader-changed"))
 
     def _asked(self, before: int | None = None) -> list[tuple[Client, int, Asked]]:
-        """All open requests, or those that leaders of terms before `before` have."""
+        """Return the pending requests, optionally only those sent in terms before `before`."""
         return [
             (client, id, asked)
             for client in self.clients.values()
@@ -144,10 +147,10 @@ class Sessions:
             if before is None or asked.term < before
         ]
 
-    # ---- what the log says
+    # ---- outcomes from the log
 
     def applied(self, entry: Entry, result: Result, ended: int | None) -> None:
-        """`ended` is the token of the lock that the entry has removed."""
+        """Track an applied entry. `ended` is the token of the lock that it removed, if any."""
         if ended is not None:
             self._told.discard(ended)
             self.disowned.pop(ended, None)
@@ -162,7 +165,7 @@ class Sessions:
             self.disowned[result.token] = entry.command.key  # type: ignore[union-attr]
 
     def restored(self, table: LockTable, owners: Owners) -> None:
-        """A snapshot has taken the place of entries that this node has not seen."""
+        """Update the sessions after a snapshot replaced entries that this node never saw."""
         self._told = {token for token in self._told if token > table.last_token or token in owners.by_token}
         self.disowned.clear()
         waiting = {
@@ -180,7 +183,7 @@ class Sessions:
                     waits.result = Granted(token)
 
     def settle(self, term: int, table: LockTable, owners: Owners, now: int) -> None:
-        """An entry of `term` is applied: all that earlier leaders have brought into the log is applied too (rule 1)."""
+        """Resolve the requests of earlier terms, now that an entry of `term` has been applied (rule 1)."""
         for client, id, asked in self._asked(before=term):
             match asked.result:
                 case None if asked.unsure:
@@ -203,7 +206,7 @@ class Sessions:
                     self._finish(client, Refused(id, "not-held"))
 
     def acknowledge(self, client: Client, ack: Ack, table: LockTable) -> bool:
-        """Confirm a grant of an earlier leader (rule 3); False when that is the leader's to do."""
+        """Confirm an earlier leader's grant (rule 3). Return False if the current leader must do it."""
         asked = client.asked[ack.id]
         if asked.deadline is None:
             return False
@@ -215,7 +218,7 @@ class Sessions:
     # ---- time
 
     def tick(self, now: int, table: LockTable) -> bool:
-        """Whether it is time to ask the leader to release what is disowned."""
+        """Process timeouts. Return whether it is time to ask the leader to release disowned grants."""
         if self.deadline is None or now < self.deadline:
             return False
         for client, id, asked in self._asked():
@@ -231,7 +234,7 @@ class Sessions:
         return ask
 
     def plan(self, now: int) -> None:
-        """After anything that may have disowned a grant."""
+        """Schedule the release of disowned grants. Call this after anything that may have disowned one."""
         if self.disowned and self._disown_at is None:
             self._disown_at = now + DISOWN_EVERY
             self._wake_at(self._disown_at)
@@ -240,7 +243,7 @@ class Sessions:
         if self.deadline is None or deadline < self.deadline:
             self.deadline = deadline
 
-    # ---- ends
+    # ---- completion
 
     def _finish(self, client: Client, answer: Answer) -> None:
         self.tell(client, answer)

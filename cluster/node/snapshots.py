@@ -1,4 +1,4 @@
-"""A snapshot that arrives in chunks, and what the lock service puts into one."""
+"""Snapshot encoding, and reassembly from chunks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SNAPSHOT_EVERY = 10_000
 
 
 class LockState(Message, frozen=True):
-    """Everything that the lock state machine knows. The token counter is part of it: it is never derived."""
+    """The full state of the lock state machine. The token counter is stored, never derived."""
 
     last_token: int
     held: tuple[tuple[str, int, int], ...]
@@ -31,7 +31,7 @@ _snapshot_decoder = msgspec.msgpack.Decoder(Snapshot)
 
 
 def pack_state(table: LockTable, counters: dict[str, int], owners: Owners) -> bytes:
-    """`counters` are those that follow from the log alone, so that a node that restarts counts on."""
+    """Encode a snapshot's data. It includes the log-derived `counters`, so that they survive a restart."""
     held = tuple((key, hold.token, hold.lease_ms) for key, hold in table.held.items())
     return _encode(LockState(table.last_token, held, counters, tuple(owners.by_token.items())))
 
@@ -58,7 +58,8 @@ class Assembly:
         return self._source == (leader, chunk.term, chunk.index, chunk.size)
 
     def take(self, chunk: SnapshotChunk) -> int:
-        """Add what follows; gives how much is there. A chunk from elsewhere in the data is left to be sent again."""
+        """Append the chunk and return the bytes received so far. An out-of-order chunk is ignored and will be
+        resent."""
         if chunk.offset == len(self._data) and len(self._data) + len(chunk.data) <= min(self._size, SNAPSHOT_BYTES_MAX):
             self._data += chunk.data
         return len(self._data)
@@ -68,5 +69,5 @@ class Assembly:
         return len(self._data) == self._size
 
     def snapshot(self) -> Snapshot:
-        """The whole. Raises msgspec.DecodeError when it is none."""
+        """Decode the complete snapshot. Raises msgspec.DecodeError if it is invalid."""
         return _snapshot_decoder.decode(self._data)

@@ -1,20 +1,19 @@
-"""What a node keeps on disk: term, vote, snapshot and log, in one file that is only ever appended to.
+"""A node's persistent state: term, vote, snapshot and log, in one append-only file.
 
-The file is a sequence of records: length, CRC-32, MessagePack. An entry replaces whatever was recorded from its index
-on, and a hard state replaces the one before, so that nothing is ever overwritten and one fsync covers both. With a
-snapshot the file begins anew: it is written beside the old one, fsynced, and renamed over it. The space
-behind the last record is zero-filled ahead of time: overwriting allocated blocks spares each fsync the file system's
-own bookkeeping. A length of zero therefore ends the log.
+Each record consists of a length, a CRC-32 and MessagePack data. An entry supersedes all entries from its index on, and
+a hard state supersedes the previous one, so nothing is overwritten and one fsync covers both. A snapshot starts a new
+file, which is written beside the old one, fsynced, and renamed over it. The space after the last record is preallocated
+with zeros, which spares each fsync a metadata update. A length of zero therefore ends the log.
 
-After a crash the last records may be torn. Nothing that rests on them was sent (they were never fsynced), so they are
-cut: zeros take their place. A broken record further up is another matter: it was on disk once, and others count on it.
-So each write begins with a mark, which says that all before it was fsynced; a mark behind a broken record means that
-the disk has lost something, and the node refuses to start. It does so too when the file doesn't end with zeros: the
-space for a write is there, and fsynced, before the write begins, so no crash leaves such a file; somebody cut it short.
-What can't be told from a crash is damage to the last write alone.
+After a crash the last records may be torn. They were never fsynced, so no message that depends on them was sent, and
+they are zeroed. A corrupt record earlier in the file is different: it was durable, and other nodes rely on it. Each
+write therefore starts with a mark, which states that everything before it was fsynced. A mark after a corrupt record
+means that the disk lost data, and the node refuses to start. It also refuses if the file does not end in zeros: space
+is allocated and fsynced before each write, so only truncation can cause that. Damage confined to the last write cannot
+be distinguished from a crash.
 
-A node without a log has never run, and votes like one. So the folder's lock file says that there was a log, from before
-the log says anything, and a node that finds that and no log refuses to start as well.
+A node without a log votes as if it had never run. The lock file therefore records that a log exists before the log
+holds any state, and a node that finds this record but no log also refuses to start.
 """
 
 from __future__ import annotations
@@ -33,39 +32,39 @@ from cluster.node.messages import Batch, Compaction, HardState, Snapshot
 from cluster.node.raft import Persistent
 from cluster.node.raftlog import Entry
 
-#: The one file in a node's data folder.
+#: The only data file in a node's data directory.
 LOG_NAME = "log"
 
-#: Beside it: locked while a node runs. It has text once there is a log.
+#: Locked while a node runs. Non-empty once a log has been created.
 LOCK_NAME = "lock"
 
-#: Zero-filled ahead in one go: some ten thousand entries.
+#: The preallocation step, enough for tens of thousands of entries.
 ALLOCATE_BYTES = 1 << 20
 
 FORMAT = 1
 
 _HEADER = struct.Struct("<II")
 
-#: At every moment the file has so many zeros at its end, at least.
+#: The file always ends in at least this many zeros.
 ZEROS_BEHIND = _HEADER.size
 
 
 class Identity(Message, frozen=True):
-    """The first record: whose file this is."""
+    """The first record, which names the node that owns the file."""
 
     format: int
     node: str
 
 
 class Base(Message, frozen=True):
-    """The log begins behind this index."""
+    """The log begins after this index."""
 
     index: int
     term: int
 
 
 class Mark(Message, frozen=True):
-    """All before this was fsynced before this was written."""
+    """Everything before this record was fsynced before it was written."""
 
 
 Record = Identity | HardState | Snapshot | Base | Entry | Mark
@@ -75,11 +74,11 @@ _decoder = msgspec.msgpack.Decoder(Record)
 
 
 class StorageError(Exception):
-    """The data folder can't be used: it says which, why, and what would do."""
+    """The data directory cannot be used."""
 
 
 class DamageError(StorageError):
-    """The disk has not kept what was on it."""
+    """The disk has lost or corrupted durable data."""
 
 
 def pack(record: Record) -> bytes:
@@ -88,7 +87,7 @@ def pack(record: Record) -> bytes:
 
 
 def unpack(data: bytes) -> Iterator[tuple[Record, int]]:
-    """The whole records at the start of `data`, each with the offset behind it."""
+    """Yield the intact records at the start of `data`, each with its end offset."""
     offset = 0
     while offset + _HEADER.size <= len(data):
         size, crc = _HEADER.unpack_from(data, offset)
@@ -100,9 +99,9 @@ def unpack(data: bytes) -> Iterator[tuple[Record, int]]:
 
 
 def log_anew(node: str, hard_state: HardState, compaction: Compaction) -> list[Record]:
-    """The records of a log that begins with a snapshot."""
+    """Return the records of a log that begins with a snapshot."""
     base = Base(compaction.base_index, compaction.base_term)
-    # Nobody reads it before all of it is on disk, so it ends with a mark.
+    # The file is fsynced before it replaces the log, so it can end with a mark.
     return [Identity(FORMAT, node), hard_state, compaction.snapshot, base, *compaction.entries, Mark()]
 
 
@@ -111,7 +110,7 @@ MARK = pack(Mark())
 
 @dataclass(slots=True)
 class Contents:
-    """What the records say, one after another."""
+    """The state built by replaying the records."""
 
     node: str | None = None
     hard_state: HardState = field(default_factory=lambda: HardState(0, None))
@@ -121,7 +120,7 @@ class Contents:
 
     @classmethod
     def read(cls, data: bytes, path: Path) -> tuple[Contents, int]:
-        """The contents, and how many bytes of `data` are whole records. Raises StorageError."""
+        """Return the contents and the length of the intact prefix of `data`. Raises StorageError."""
         contents, end = cls(), 0
         try:
             for record, behind in unpack(data):
@@ -133,7 +132,7 @@ class Contents:
 
     def take(self, record: Record, path: Path) -> None:
         if (self.node is None) != isinstance(record, Identity):
-            raise StorageError(f"{path} is no lockd log: it does not begin with a node's name")
+            raise StorageError(f"{path} is not a lockd log: it does not begin with a node's name")
         match record:
             case Identity():
                 if record.format != FORMAT:
@@ -155,7 +154,7 @@ class Contents:
 
     @property
     def empty(self) -> bool:
-        """Whether nothing was ever written behind the node's name."""
+        """Whether the log holds no state besides the node's name."""
         return self.persistent().empty
 
     def persistent(self) -> Persistent:
@@ -163,16 +162,16 @@ class Contents:
 
 
 def _lost(path: Path, node: str) -> str:
-    """Why a node must not start anew, and how it comes back."""
+    """Return the error message for a missing log, with recovery steps."""
     return (
-        f"{path} is gone, and others count on what was in it: started without it, {node} could help to grant tokens"
-        f" twice. Put the file back as it was; or remove the node from its cluster (lockd members remove {node}), start"
-        f" it with --join, and add it again (lockd members add {node}=HOST:PORT)"
+        f"{path} is missing, and other nodes rely on its contents: without it, {node} could help to grant tokens "
+        f"twice. Restore the file unchanged, or remove the node from its cluster (lockd members remove {node}), start "
+        f"it with --join, and add it again (lockd members add {node}=HOST:PORT)"
     )
 
 
 def _lock(folder: Path, files: Files) -> int:
-    """Make the folder and take it for this process. Raises StorageError."""
+    """Create and lock the directory, and return the lock's descriptor. Raises StorageError."""
     try:
         folder.mkdir(parents=True, exist_ok=True)
         lock = files.open(folder / LOCK_NAME)
@@ -187,8 +186,8 @@ def _lock(folder: Path, files: Files) -> int:
 
 
 class Storage:
-    """The one user of a data folder. `found` is what was there at the start. A node that `joins` may have lost its log:
-    it is added as a new one."""
+    """The exclusive owner of a data directory. `found` is the recovered state. With `joins`, a lost log is accepted,
+    because the node is added as a new member."""
 
     def __init__(self, folder: Path, node: str, files: Files | None = None, *, joins: bool = False) -> None:
         """Open or create. Raises StorageError."""
@@ -231,18 +230,18 @@ class Storage:
 
     @staticmethod
     def recover(data: bytes, path: Path) -> tuple[Contents, int]:
-        """As `Contents.read`; what a crash can't have done to the file is damage. Raises StorageError, DamageError."""
+        """Like `Contents.read`, but raise DamageError for corruption that a crash cannot explain."""
         contents, end = Contents.read(data, path)
         remedy = "wipe this node, remove it from its cluster and add it again"
         if data.find(MARK, end) >= 0:
             raise DamageError(f"{path} is damaged at byte {end}, before records that were on disk already; {remedy}")
         if not contents.empty and data[-ZEROS_BEHIND:] != bytes(ZEROS_BEHIND):
-            raise DamageError(f"{path} is damaged: it was cut short, to {len(data)} bytes; {remedy}")
+            raise DamageError(f"{path} is damaged: it was truncated to {len(data)} bytes; {remedy}")
         return contents, end
 
     @staticmethod
     def goes_on_at(data: bytes, end: int) -> int:
-        """Where the next record goes in a file that holds `data`, of which whole records reach to `end`."""
+        """Return the offset for the next record, given that the intact records in `data` end at `end`."""
         return end
 
     def write(self, batches: Iterable[Batch]) -> None:
@@ -262,7 +261,7 @@ class Storage:
 
     @property
     def log_bytes(self) -> int:
-        """What the log takes, without what is allocated ahead."""
+        """The size of the log, excluding preallocated space."""
         return self._end
 
     def close(self) -> None:
@@ -271,13 +270,13 @@ class Storage:
 
     def _check_owner(self, contents: Contents, data: bytes) -> None:
         if contents.node is None and not pack(Identity(FORMAT, self._node)).startswith(data.rstrip(b"\0")):
-            raise StorageError(f"{self._path} is no lockd log; choose another data folder, or move that file away")
+            raise StorageError(f"{self._path} is not a lockd log; choose another data folder, or move that file away")
         if contents.node not in (None, self._node):
             owner = contents.node
             raise StorageError(f"{self._path} belongs to node {owner}, not to {self._node}; give each its own folder")
 
     def _begin_anew(self, compaction: Compaction) -> None:
-        """A crash at any point leaves either the old file or the new one, whole."""
+        """Replace the log file atomically: a crash leaves either the old or the new file intact."""
         records = log_anew(self._node, self._hard_state, compaction)
         beside = self._folder / f"{LOG_NAME}.new"
         old, self._file = self._file, self._files.open(beside, anew=True)
@@ -295,7 +294,7 @@ class Storage:
         self._end += len(data)
 
     def _allocate(self, size: int) -> None:
-        """Have zeros behind the last record, on disk."""
+        """Write and sync `size` zeros after the last record."""
         self._files.write(self._file, bytes(size), self._end)
         self._files.sync(self._file)
         self._allocated = self._end + size

@@ -1,10 +1,10 @@
-"""The way to one other node: a connection that this node opens and on which only it speaks.
+"""The outbound, one-way connection to a peer.
 
-Raft expects messages to be lost now and then, so nothing is kept for a peer that can't be reached, or that doesn't
-read as fast as this node writes: such messages are dropped, and the leader finds out from the answers.
+Raft tolerates message loss, so messages for an unreachable or slow peer are dropped. The leader notices from the
+replies.
 
-A client's request is forwarded only once, though, and a node may hear of a leader before its own connection to it is
-there. So a peer counts as out of reach only when an attempt to connect has failed that began after the message came.
+However, a client request is forwarded only once, and a node may learn of a leader before it has connected to it. A
+message is therefore dropped as undeliverable only after a connection attempt that started later has failed.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from cluster.node.wire import REQUEST_BYTES_MAX, FrameError
 
 log = logging.getLogger("lockd")
 
-#: What may wait in the process for a peer that doesn't read. Beyond it new messages are dropped.
+#: The send buffer limit for a slow peer. New messages beyond it are dropped.
 UNSENT_BYTES_MAX = 4 << 20
 #: How many messages may wait for the next attempt to connect.
 WAITING_MAX = 256
@@ -30,17 +30,17 @@ WAITING_MAX = 256
 RECONNECT_S_MIN = 0.02
 RECONNECT_S_MAX = 0.5
 CONNECT_S_MAX = 2.0
-#: A handshake that takes longer waits for something that was lost or changed on its way; meanwhile messages pile up.
+#: A longer handshake is waiting for lost or corrupted data, while messages pile up.
 HANDSHAKE_S_MAX = 5.0
 
-#: After so long without a TCP acknowledgement the kernel gives the connection up, in ms.
+#: The kernel drops a connection after this long without a TCP acknowledgement.
 UNACKNOWLEDGED_MS_MAX = 10_000
 
 _decoder = msgspec.msgpack.Decoder(ToClient)
 
 
 class Outbound(asyncio.Protocol):
-    """The connection to a peer; what comes back is only its part of the handshake, or why it refuses."""
+    """The connection to a peer, which sends back only handshake messages or a refusal."""
 
     def __init__(self, secret: bytes | None) -> None:
         self.lost: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -72,7 +72,7 @@ class Outbound(asyncio.Protocol):
         return self._transport.get_write_buffer_size() < UNSENT_BYTES_MAX
 
     def expect_proof(self) -> None:
-        """Give the connection up if the other side has not proved by now that it knows the secret."""
+        """Abort the connection if the peer has not authenticated yet."""
         if not self._channel.proved:
             self._transport.abort()
 
@@ -85,7 +85,7 @@ class Outbound(asyncio.Protocol):
 
 
 class PeerLink:
-    """Keeps the connection to `peer` open, whatever happens to it, until it is closed. `lost` hears when it breaks."""
+    """Keeps reconnecting to `peer` until closed. Calls `lost` whenever the connection breaks."""
 
     def __init__(
         self, hello: Hello, peer: str, host: str, port: int, secret: bytes | None, lost: Callable[[], None]
@@ -103,7 +103,7 @@ class PeerLink:
         return self._connection is not None
 
     def send(self, messages: Sequence[PeerMessage]) -> None:
-        """Send them, in order, in as few packets as they take."""
+        """Send the messages in order, in a single write."""
         connection = self._connection
         if connection is None:
             self._waiting += messages[: WAITING_MAX - len(self._waiting)]
@@ -154,7 +154,7 @@ class PeerLink:
 
 
 def tune(transport: asyncio.BaseTransport) -> None:
-    """No waiting for more bytes, and no connection that outlives a vanished peer for long."""
+    """Disable Nagle's algorithm, and time out connections to peers that have vanished."""
     sock = transport.get_extra_info("socket")
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     if hasattr(socket, "TCP_USER_TIMEOUT"):

@@ -1,4 +1,4 @@
-"""What of a node's state is not on its way to disk yet."""
+"""Tracks the state changes that have not been submitted to the disk yet."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ class Unsaved:
         self._from: int | None = None
         self._state = False
         self._whole_log = False
-        #: Whether there is something to take.
+        #: Whether there are pending changes.
         self.any = False
 
     def entry(self, index: int) -> None:
-        """The entry at `index` is new, and everything behind it."""
+        """Mark the entries from `index` on as unsaved."""
         if self._from is None or index < self._from:
             self._from = index
         self.any = True
@@ -26,11 +26,11 @@ class Unsaved:
         self._state = self.any = True
 
     def whole_log(self) -> None:
-        """The log begins anew, behind a snapshot."""
+        """Mark the whole log for rewriting after a snapshot."""
         self._whole_log = self.any = True
 
     def take(self, state: HardState, snapshot: Snapshot | None, log: RaftLog) -> Batch | None:
-        """Everything that changed since the last call; None when nothing did."""
+        """Return a batch of the changes since the last call, or None if there are none."""
         if not self.any:
             return None
         compaction: Compaction | None = None

@@ -1,4 +1,4 @@
-"""Frames: four bytes of length, big end first, then that many bytes of MessagePack."""
+"""Framing: a four-byte big-endian length, then that many bytes of MessagePack."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from cluster.node.protocol import ToClient, ToNode, encode
 #: The largest append that the core makes stays below a third of this.
 FRAME_BYTES_MAX = 1 << 20
 
-#: A client's largest request is a few bytes more than the largest key; a connection that has not said that it is a
-#: node's can make us hold no more than this.
+#: The frame limit until a connection identifies itself as a peer. The largest client request is only slightly larger
+#: than the largest key.
 REQUEST_BYTES_MAX = 4096
 
 _LENGTH = struct.Struct(">I")
@@ -22,11 +22,11 @@ class FrameError(Exception):
 
 
 class FrameReader:
-    """Cuts a stream of bytes into frames; holds one frame of at most `limit` bytes, and no more.
+    """Splits a byte stream into frames, buffering one frame of at most `limit` bytes.
 
-    `check`, which may be set at any time, is given the length of each frame and its first `head_bytes` bytes before the
-    rest is waited for, and raises FrameError if they don't belong together: who believes a length that was changed on
-    its way waits for bytes that never come.
+    `check` may be set at any time. It receives each frame's length and first `head_bytes` bytes before the rest
+    arrives, and raises FrameError if they do not match. Trusting a corrupted length would mean waiting for bytes that
+    never come.
     """
 
     def __init__(self, limit: int = FRAME_BYTES_MAX, head_bytes: int = 0) -> None:
@@ -37,8 +37,8 @@ class FrameReader:
         self._buffer = bytearray()
 
     def feed(self, data: bytes) -> Iterator[bytes]:
-        """The bodies of the frames that `data` completes, one after another; `limit` may be changed in between. Raises
-        FrameError on a frame that is too large."""
+        """Yield the frame bodies that `data` completes. `limit` may change between frames. Raises FrameError on an
+        oversized frame."""
         buffer = self._buffer
         buffer += data
         start = 0
@@ -65,5 +65,5 @@ def framed(body: bytes) -> bytes:
 
 
 def frame(message: ToNode | ToClient) -> bytes:
-    """A message as it travels where no secret is asked for."""
+    """Encode a message as an unauthenticated frame."""
     return framed(encode(message))

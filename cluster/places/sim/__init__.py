@@ -1,10 +1,12 @@
-"""The place `sim`: the cluster and everything around it in one process, under virtual time.
+"""The place `sim`: a deterministic simulation of the cluster in one process, in virtual time.
 
-loop       the event loop whose time is virtual
-network    links between nodes, connections of clients
-node       one node: a core between a disk, a clock and the network
-disk       bytes that a crash may tear; clocks: readings that can be turned; draws: a random stream for everything
-place      all of them as a place
+loop             the virtual-time event loop
+network          node links and client connections
+node             a core with its simulated disk, clocks and network
+disk             a log whose unsynced writes a crash may tear
+clocks           clocks that can be skewed
+random_streams   independent random streams from one seed
+place            the `Place` that combines them
 """
 
 from cluster.places.sim.place import SimPlace

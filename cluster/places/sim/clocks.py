@@ -1,23 +1,23 @@
-"""A node's clock: what it says at a moment of virtual time, and when it is going to say something."""
+"""Simulated node clocks, which convert between virtual time and clock readings."""
 
 from __future__ import annotations
 
 from cluster.places.base import ClockSetting
 
-#: No clock of a node starts at the same reading as another's: nothing may depend on comparing them.
+#: Clocks start at random readings up to this, so that nothing can rely on comparing them across nodes.
 START_MAX_NS = 10**15
 
 
 class SimClock:
-    """Runs at its own rate from its own start, and can be turned. Times are nanoseconds."""
+    """A clock with its own start and rate, which can be skewed. Times are in nanoseconds."""
 
     __slots__ = ("_base", "_last", "_monotonic", "_offset", "_rate", "_started_ahead")
 
     def __init__(self, start_ns: int, *, monotonic: bool) -> None:
-        """One that is `monotonic` stands still where it would go back, until time has caught up."""
+        """If `monotonic`, hold the last reading after a backward step until the clock catches up."""
         self._monotonic = monotonic
         self._last = start_ns
-        self._offset = start_ns  # what it is ahead of virtual time at `_base`
+        self._offset = start_ns  # the offset from virtual time at `_base`
         self._base = 0
         self._rate = 1.0
         self._started_ahead = start_ns
@@ -36,7 +36,7 @@ class SimClock:
         return self._base + self._offset + int((now - self._base) * self._rate)
 
     def moment(self, reading: int, now: int) -> int:
-        """When it will say `reading`, if it isn't turned before; `now` if it has said so already."""
+        """Return the virtual time at which the clock reaches `reading` at its current rate, or `now` if it has."""
         if reading <= self.read(now):
             return now
         missing = reading - self._raw(now)
@@ -49,8 +49,7 @@ class SimClock:
         self._base, self._rate = now, setting.rate
 
     def make_true(self, now: int) -> None:
-        """Back to the true rate, and to its reading as if it had never been turned; a monotonic one keeps what it is
-        ahead."""
+        """Remove all skew. A monotonic clock keeps any time that it has gained."""
         ahead = self.read(now) - now
         self._offset = max(ahead, self._started_ahead) if self._monotonic else self._started_ahead
         self._base, self._rate = now, 1.0

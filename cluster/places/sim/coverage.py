@@ -1,11 +1,11 @@
-"""What the cores of a run have reached: what steers fuzzing to where it has not been yet.
+"""The behavioural coverage of a run's cores, which guides fuzzing.
 
-- A *transition* is what a message of one kind, heartbeats left out, did to a node: the role before and after, whether
-  its log and what is committed grew or shrank, and whether the message was out of date.
+- A *transition* is what a message of one kind, heartbeats excluded, did to a node: the role before and after, whether
+  its log and commit index grew or shrank, and whether the message was out of date.
 - A *succession* is two transitions of one node, one after the other.
-- *States* are the roles in which a node went on from a snapshot, by its size, and what it applied in one batch.
+- *States* are the roles in which a node continued from a snapshot, by its size, and what it applied in one batch.
 
-Nothing of it depends on how Python runs the code, so the same seed reaches the same edges on every version.
+None of this depends on how Python runs the code, so the same seed reaches the same edges on every version.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from cluster.node.messages import Append, AppendReply, SnapshotChunk, VoteReply,
 from cluster.node.protocol import Deliver, Forward
 from cluster.places.sim.coverage_ids import Fact, Family, edges, magnitude
 
-#: What tells messages of one kind apart.
+#: The features that distinguish messages of one type.
 _FORMS: Mapping[type, Callable[[Any], object]] = {
     Append: lambda append: len(append.entries) > 1,
     AppendReply: lambda reply: reply.ok,
@@ -35,30 +35,30 @@ State = tuple[str, int, int, int]
 
 
 def idle(message: Any) -> bool:
-    """A heartbeat and its answer: most of all messages, and nothing that would tell two runs apart."""
+    """Return whether this is a heartbeat or a successful append reply, which are too common to distinguish runs."""
     kind = type(message)
     return (kind is AppendReply and message.ok) or (kind is Append and not message.entries)
 
 
 def state(core: Core) -> State:
-    """Of a node, as far as transitions tell it apart."""
+    """Return the part of a node's state that transitions compare."""
     raft = core.raft
     return raft.role, raft.term, raft.commit, raft.log.last_index
 
 
 class Reached:
-    """Of all nodes of a run, over all their lives."""
+    """The coverage of all nodes in a run, across restarts."""
 
     __slots__ = ("_restored", "_states", "_transitions")
 
     def __init__(self) -> None:
         self._transitions: dict[str, list[Fact]] = {}
         self._states: Counter[Fact] = Counter()
-        #: Each node's table, which a snapshot replaces, and the magnitude that it began with.
+        #: Each node's table object, which a snapshot replaces, and the magnitude of its initial size.
         self._restored: dict[str, tuple[object, int]] = {}
 
     def note(self, core: Core, message: Any, before: State) -> None:
-        """The core has taken the message."""
+        """Record the transition that `message` has just caused."""
         kind, raft = type(message), core.raft
         role, term, commit, last = before
         form = _FORMS.get(kind)

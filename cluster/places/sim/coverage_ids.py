@@ -1,7 +1,7 @@
-"""Edges: what a run has reached, as numbers that are the same in every process and on every version of Python.
+"""Coverage edges: numeric ids of observed behaviour, stable across processes and Python versions.
 
-To reach a bug is not yet to show it, so how often counts too, coarsely: what happened twenty times is three edges, for
-once, four and sixteen times.
+Reaching a bug once may not expose it, so hit counts are bucketed: a fact seen twenty times yields three edges, for one,
+four and sixteen hits.
 """
 
 from __future__ import annotations
@@ -11,12 +11,12 @@ from collections.abc import Iterator, Mapping
 from enum import IntEnum
 from hashlib import blake2b
 
-#: What happened, in texts, whole numbers and truth values.
+#: An observation, made of strings, integers and booleans.
 Fact = tuple[object, ...]
 
 
 class Family(IntEnum):
-    """What an edge is about. Some families have a hundred times as many edges as others, and matter no more."""
+    """The category of an edge. Some families are a hundred times larger than others, but no more important."""
 
     TRANSITION = 0
     SUCCESSION = 1
@@ -29,12 +29,12 @@ FAMILIES = len(Family)
 
 
 def magnitude(number: int) -> int:
-    """0 of 0, 1 from 1 on, 2 from 4 on, 3 from 16 on."""
+    """Return the base-4 bucket: 0 for 0, 1 for 1-3, 2 for 4-15, and so on."""
     return (number.bit_length() + 1) // 2
 
 
 def edges(family: Family, facts: Mapping[Fact, int]) -> Iterator[int]:
-    """Of facts, and how often each was so."""
+    """Yield the edges for a mapping of facts to hit counts."""
     for fact, times in facts.items():
         first = _number(fact) + family
         yield from range(first, first + FAMILIES * min(3, magnitude(times)), FAMILIES)
@@ -46,6 +46,6 @@ def family_of(edge: int) -> int:
 
 @functools.lru_cache(maxsize=1 << 15)
 def _number(fact: Fact) -> int:
-    # To the cache True is 1, so it has to be here.
+    # The cache treats True as 1, so the digest must too.
     words = repr([str(int(part) if isinstance(part, bool) else part) for part in fact])
     return int.from_bytes(blake2b(words.encode(), digest_size=7).digest(), "big") * FAMILIES

@@ -1,9 +1,9 @@
-"""A node's disk: the bytes of its log, of which only those that were synced are sure to outlive a crash.
+"""A simulated disk that holds a node's log. Only synced bytes are certain to survive a crash.
 
-The log's own format is used in both directions, so recovery meets what it meets on a real disk: a write that was not
-synced may be there, be missing, or be torn anywhere, with zeros or noise behind it.
+It uses the real log format, so recovery sees what it would on a real disk: an unsynced write may be intact, missing, or
+torn at any byte and followed by zeros or noise.
 
-Most bytes are never read by anybody, so they are made only when somebody looks.
+Most bytes are never read, so they are encoded lazily.
 """
 
 from __future__ import annotations
@@ -17,23 +17,23 @@ from cluster.node.messages import Batch, HardState
 from cluster.node.raft import Persistent
 from cluster.node.storage import FORMAT, LOG_NAME, MARK, ZEROS_BEHIND, Identity, Storage, log_anew, pack
 
-#: Bytes of noise or zeros behind a torn write, at most.
+#: The maximum bytes of noise or zeros after a torn write.
 TAIL_MAX = 64
 
 
 class _Write(NamedTuple):
-    """Bytes on their way to the disk; `anew` takes the place of the whole file by a rename."""
+    """An unsynced write. With `anew`, it replaces the whole file by a rename."""
 
     data: bytes
     anew: bool
 
 
 class SimDisk:
-    """`draws` decides what a crash leaves."""
+    """One node's disk. `draws` decides what survives a crash."""
 
     def __init__(self, node: str, storage_type: type[Storage], draws: random.Random) -> None:
         self._node, self._storage_type, self._draws = node, storage_type, draws
-        #: What was handed over, and None for each sync, since the bytes were last made.
+        #: Writes that are not encoded yet, with None for each sync.
         self._handed: list[Sequence[Batch] | None] = []
         self._image = bytearray()
         self._unsynced: list[_Write] = []
@@ -42,7 +42,7 @@ class SimDisk:
         self.torn_bytes = 0
 
     def recover(self) -> Persistent:
-        """What a node that starts finds. Raises StorageError."""
+        """Return the state that a starting node recovers. Raises StorageError."""
         data = self.read()
         contents, end = self._storage_type.recover(data, Path(self._node) / LOG_NAME)
         self.torn_bytes = len(data[end:].rstrip(b"\0"))
@@ -53,7 +53,7 @@ class SimDisk:
         return contents.persistent()
 
     def write(self, batches: Sequence[Batch]) -> None:
-        """Hand over to the disk, not synced yet."""
+        """Write the batches without syncing."""
         self._handed.append(batches)
 
     def sync(self) -> None:
@@ -89,19 +89,19 @@ class SimDisk:
         return sum(len(write.data) for write in self._unsynced)
 
     def read(self) -> bytes:
-        """The log as a file: of the zeros behind it, the fewest that there are."""
+        """Return the log file's bytes, with the minimum of trailing zeros."""
         self._make_bytes()
         return bytes(self._image) + bytes(0 if self._cut_short or not self._image else ZEROS_BEHIND)
 
     def replace(self, data: bytes) -> None:
-        """Have other bytes in the log's place, whatever these may be."""
+        """Replace the log with arbitrary bytes."""
         self._handed.clear()
         self._cut_short = data != b"" and not data.endswith(bytes(ZEROS_BEHIND))
         self._image = bytearray(data if self._cut_short else data[:-ZEROS_BEHIND])
         self._unsynced.clear()
 
     def crash(self, *, keep_nothing: bool = False) -> None:
-        """What was not synced is there, torn, or missing, and after a torn or missing write comes no other."""
+        """Keep, tear or drop each unsynced write. Everything after a torn or dropped write is lost."""
         self._make_bytes()
         for write in self._unsynced:
             fate = 1.0 if keep_nothing else self._draws.random()

@@ -1,6 +1,7 @@
-"""Elections as nobody in the cluster sees them: all votes that were given, beside who claims to have won.
+"""Checks each election against a global record of all votes.
 
-A leader without a majority does harm only when it has a rival, which takes far more luck than to be elected wrongly.
+A leader without a majority causes visible harm only if it has a rival, which is much rarer than the invalid election
+itself.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from cluster.node.messages import VoteReply
 
 
 class Elections:
-    """`wrong` is what must not happen, in words."""
+    """The votes and leaders of each term. `wrong` lists the violations."""
 
     def __init__(self) -> None:
         self.wrong: list[str] = []
@@ -21,7 +22,7 @@ class Elections:
         self._votes: dict[tuple[str, int], set[str]] = {}
 
     def says(self, node: str, messages: Iterable[tuple[str, Any]]) -> None:
-        """Votes among these count, whether or not they ever arrive."""
+        """Record the votes among a node's outgoing messages, whether or not they arrive."""
         for candidate, message in messages:
             if type(message) is VoteReply and message.granted and not message.pre:
                 self._votes.setdefault((candidate, message.term), set()).add(node)

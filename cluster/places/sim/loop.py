@@ -1,19 +1,18 @@
-"""An event loop whose time is virtual: it never waits, but jumps to whatever is due next.
+"""A virtual-time event loop, which jumps to the next event instead of waiting.
 
-Problem. The testbed's own code (clients, nemesis, monitor, the run itself) is asyncio code. To run it
-deterministically, and faster than time passes, its clock, its timers and its network must be simulated while its code
-stays as it is.
+Problem. The testbed's clients, nemesis, monitor and runner use asyncio. To run them unchanged, deterministically and
+faster than real time, their clock, timers and network must be simulated.
 
-Rules, and why they give the same run every time:
+These rules make every run reproducible:
 
-1. One heap holds everything that will happen, ordered by virtual time and, within one moment, by when it was asked for.
-   Nothing else wakes anything up: there is no selector, no thread, no clock of the machine.
-2. Before time moves, everything that is ready now runs, in the order in which it became ready.
-3. Nodes, links and disks are plain callbacks in that heap (`at`); only the testbed's own code pays for tasks.
-4. Tasks have the order of their making as their hash. asyncio keeps tasks in sets, and the default hash is an address:
-   a task group, for one, would cancel its tasks in an order that differs from process to process.
+1. One heap holds all future events, ordered by virtual time and then by scheduling order. There is no other source of
+   wake-ups: no selector, thread or system clock.
+2. All ready callbacks run, in the order in which they became ready, before time advances.
+3. Nodes, links and disks are plain callbacks in that heap (`at`). Only the testbed's own code pays for tasks.
+4. A task's hash is its creation number. asyncio keeps tasks in sets, and the default hash is an address, so a task
+   group would otherwise cancel its tasks in a different order in each process.
 
-Connections are made by whoever sets `connector`.
+`create_connection` delegates to `connector`.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ Ts = TypeVarTuple("Ts")
 
 NS = 1_000_000_000
 
-#: More events than this at one moment are a circle.
+#: More events than this at one instant indicate a livelock.
 AT_ONCE_MAX = 1_000_000
 
 #: Opens a connection to (host, port) for a protocol.
@@ -39,11 +38,11 @@ Connector = Callable[[str, int, asyncio.Protocol], Awaitable[asyncio.Transport]]
 
 
 class DeadlockError(RuntimeError):
-    """Somebody waits, and nothing is left that could ever happen."""
+    """The simulation cannot make progress."""
 
 
 class _Call:
-    """What is going to be called; as `asyncio.Handle`, for a third of what that costs."""
+    """A scheduled callback, like `asyncio.Handle` at a third of the cost."""
 
     __slots__ = ("_args", "_callback", "_cancelled", "_context", "_when")
 
@@ -98,7 +97,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
         return self.now / NS
 
     def at(self, when_ns: int, callback: Callable[[Unpack[Ts]], object], *args: *Ts) -> None:
-        """Call `callback` then; it can't be taken back."""
+        """Schedule a callback at `when_ns`. It cannot be cancelled."""
         self._order += 1
         heappush(self._events, (when_ns, self._order, callback, args))
 
@@ -132,7 +131,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
         return self.call_soon(callback, *args, context=context)
 
     def _fire(self, call: _Call) -> None:
-        """A timer that was cancelled has stayed in the heap until its time, and is passed over."""
+        """Make a timer ready. Cancelled timers stay in the heap and are skipped here."""
         if not call._cancelled:
             self._ready.append(call)
 
@@ -156,12 +155,12 @@ class VirtualLoop(asyncio.AbstractEventLoop):
                 if self._failure is not None:
                     raise self._failure
                 if not events:
-                    raise DeadlockError("nothing is left to happen, and somebody still waits")
+                    raise DeadlockError("a task is still waiting, but no events remain")
                 when, _, callback, args = heappop(events)
                 if when > self.now:
                     self.now, at_once = when, 0
                 elif (at_once := at_once + 1) > AT_ONCE_MAX:
-                    raise DeadlockError(f"time stands still at {self.now} ns: {callback} is called again and again")
+                    raise DeadlockError(f"virtual time is stuck at {self.now} ns: {callback} keeps being rescheduled")
                 callback(*args)
         finally:
             self._running = False
@@ -182,14 +181,15 @@ class VirtualLoop(asyncio.AbstractEventLoop):
             self.run_forever()
         except BaseException:
             if task.done() and not task.cancelled():
-                task.exception()  # what is raised here instead is the reason
+                task.exception()  # mark it as retrieved; the exception raised here is the cause
             raise
         finally:
             task.remove_done_callback(self._done)
         return task.result()
 
     def _done(self, future: asyncio.Future[Any]) -> None:
-        # What a signal ended has left the loop already, and is told of in the next run, which it must not stop.
+        # A task ended by a signal has already unwound the loop. Its callback fires in the next run and must not stop
+        # it.
         if future.cancelled() or not isinstance(future.exception(), SystemExit | KeyboardInterrupt):
             self._stopping = True
 
@@ -208,10 +208,10 @@ class VirtualLoop(asyncio.AbstractEventLoop):
         self._ready.clear()
 
     async def shutdown_asyncgens(self) -> None:
-        """None are watched: the testbed has none that outlive their caller."""
+        """Do nothing: the testbed has no async generators that outlive their caller."""
 
     async def shutdown_default_executor(self, timeout: float | None = None) -> None:
-        """There is none: a thread would bring the machine's time into the run."""
+        """Do nothing: there is no executor, because threads would make the run depend on real time."""
 
     # ---- tasks, futures, errors
 
@@ -240,7 +240,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
         return None
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
-        """A callback that fails is a fault of the testbed: it ends the run."""
+        """End the run, because a failing callback is a bug in the testbed."""
         problem = context.get("exception")
         if isinstance(problem, BaseException) and "never retrieved" not in str(context.get("message")):
             self._failure = self._failure or problem

@@ -1,16 +1,16 @@
-"""The network between nodes, and between clients and nodes.
+"""The simulated network between nodes, and between clients and nodes.
 
 Rules.
 
-1. A link is one direction between two nodes: a stream, as over TCP. Its messages arrive in order, each after a latency
-   of its own. Faults that TCP does not have (`duplicate`, `reorder`) are asked for by name.
-2. A cut link either holds what is sent, and lets it go on when it is mended, or swallows it (a connection that is
-   given up and opened again); each cut draws which. What was on its way already arrives.
-3. What arrives at a node that is dead is lost; whether it is paused is the node's own matter.
-4. A connection of a client is a stream in both directions, made by a handshake that a dead node refuses and a paused
-   one's kernel completes. A client whose connection ends hears of it a latency later, and so does the node.
-5. Where a run wants that (`cluster.places.simulation_options`), copies of messages come late, on no connection of this
-   time: to whoever bears the receiver's name by then.
+1. A link is a one-way, TCP-like stream between two nodes. Messages arrive in order, each with its own latency. Faults
+   that TCP prevents (`duplicate`, `reorder`) occur only on request.
+2. Each cut randomly either buffers messages until it is healed, or drops them, as a reconnect would. Messages already
+   in flight arrive.
+3. Messages to a dead node are lost. A paused node does its own buffering.
+4. A client connection is a two-way stream. A dead node refuses the handshake; a paused node's kernel completes it. When
+   one side closes, the other notices one latency later.
+5. Optionally (`cluster.places.simulation_options`), duplicates arrive late and outside any connection, at whichever
+   incarnation of the receiver is running by then.
 """
 
 from __future__ import annotations
@@ -38,20 +38,20 @@ Ts = TypeVarTuple("Ts")
 US = 1_000
 MS = 1_000_000
 
-#: Between a client and its node: they are near each other.
+#: Clients are close to their nodes.
 CLIENT_LATENCY_NS = (50 * US, 500 * US)
 
-#: What a cut link holds before what comes on top is lost.
+#: The number of messages that a cut link buffers before it drops new ones.
 HELD_MAX = 4_096
 
-#: Opening a connection again after it was given up.
+#: The time to reconnect after a reset.
 RECONNECT_NS = 20 * MS
 
-#: TCP's first wait for an acknowledgement, and the longest.
+#: TCP's initial and maximum retransmission timeouts.
 RETRANSMISSION_NS = int(RETRANSMISSION_S * 1_000) * MS
 RETRANSMISSION_NS_MAX = int(RETRANSMISSION_S_MAX * 1_000) * MS
 
-#: How much later than a message a copy of it comes that nobody expects any more.
+#: The range of delays for late duplicates.
 LATE_NS = (10 * MS, 10_000 * MS)
 
 PLAIN = Shaping()
@@ -62,7 +62,7 @@ _HEADER = 4
 
 @dataclass(frozen=True, slots=True)
 class Latency:
-    """Even between `low` and `high` ns, and now and then, in a `slow_share` of all messages, up to `slow`."""
+    """A latency that is uniform between `low` and `high` ns, except for a fraction `slow_share` that reaches `slow`."""
 
     low: int
     high: int
@@ -78,13 +78,13 @@ class Latency:
 
 @dataclass(frozen=True, slots=True)
 class Copies:
-    """Rule 5: of a `share` of the messages, heartbeats left out."""
+    """Late duplicates (rule 5) of a fraction `share` of the messages, excluding heartbeats."""
 
     share: float
     draws: random.Random
 
     def later(self, message: Any) -> int | None:
-        """How much later a copy comes, in ns; None: there is none. Short and long times are equally frequent."""
+        """Return the duplicate's log-uniform delay in ns, or None for no duplicate."""
         if idle(message) or self.draws.random() >= self.share:
             return None
         return int(LATE_NS[0] * (LATE_NS[1] / LATE_NS[0]) ** self.draws.random())
@@ -103,7 +103,7 @@ class Receiver(Protocol):
 
 
 class SimLink:
-    """Rules 1 to 3."""
+    """A one-way link between two nodes (rules 1 to 3)."""
 
     def __init__(
         self,
@@ -123,7 +123,7 @@ class SimLink:
         self._shaping = PLAIN
         self._stalled = self._stuck = False
         self._busy_until = 0
-        self._missing = 0  # the loss that is being made up for, and holds up what is behind it; 0: none
+        self._missing = 0  # the id of the loss whose retransmission blocks later messages, or 0
         self._sent = self._duplicated = self._reordered = self._corrupted = self._lost = 0
 
     def send(self, message: Any) -> None:
@@ -141,10 +141,10 @@ class SimLink:
             self._transmit(message)
 
     def _send_again(self, missing: int, wait_ns: int) -> None:
-        """What was lost, as TCP does it: if it is lost once more, again after that time, and so on. A
-        link that was cut for long carries something again soon after."""
+        """Retransmit with exponential backoff, like TCP. The backoff is capped so that a link recovers soon after a
+        long cut."""
         if missing != self._missing:
-            return  # its connection was given up
+            return  # the connection was reset
         if self._cut or self._draws.random() < self._shaping.loss:
             self._lost += 1
             self._loop.after(wait_ns, self._send_again, missing, min(2 * wait_ns, RETRANSMISSION_NS_MAX))
@@ -153,8 +153,8 @@ class SimLink:
         self._let_go()
 
     def probe(self, arrived: Callable[[], None]) -> None:
-        """Send something that calls `arrived` when it comes through, whatever the node there does with it. A probe has
-        a connection of its own, so a cut holds it even where messages are swallowed, and a stall lets it pass."""
+        """Send a probe that calls `arrived` on delivery, whatever the node's state. A probe has its own connection, so
+        a cut always buffers it and a stall does not affect it."""
         if self._cut:
             self._held.append((None, arrived))
         else:
@@ -169,8 +169,8 @@ class SimLink:
         self._cut = cut
 
     def shape(self, shaping: Shaping) -> None:
-        """What waits in a connection that stalls goes on when it no longer does; what waits behind a piece that is too
-        large is lost, as that connection is given up."""
+        """Change the link's shaping. Ending a stall delivers the buffered messages. Messages stuck behind an oversized
+        one are lost, because that connection is reset."""
         if self._stuck:
             self._stuck = False
             self.reset()
@@ -181,13 +181,13 @@ class SimLink:
         self._shaping = shaping
 
     def reset(self) -> None:
-        """What is on its way is lost; a new connection takes a moment."""
+        """Drop the messages in flight. Reconnecting takes RECONNECT_NS."""
         self._reset_at = self._loop.now
         self._held = deque(item for item in self._held if item[1] is not None)
         self._missing = 0
 
     def measure(self) -> LinkCounts:
-        """Bytes are not counted, messages are; of a link with a limited rate, the bytes that it has yet to carry."""
+        """Return the link's counters, in messages. Only the backlog of a rate limit is in bytes."""
         waiting_ns = max(0, self._busy_until - self._loop.now) if self._shaping.rate is not None else 0
         waiting = len(self._held) + waiting_ns * (self._shaping.rate or 0) // (1_000 * MS)
         return LinkCounts(self._sent, waiting, self._duplicated, self._reordered, self._corrupted, self._lost)
@@ -230,7 +230,7 @@ class SimLink:
     def _shaped(self, message: Any, arrival: int) -> tuple[int, int]:
         shaping, draws = self._shaping, self._draws
         if shaping.corrupt and draws.random() < shaping.corrupt:
-            # Whoever receives it finds the seal broken, and gives the connection up.
+            # The receiver would detect the bad MAC and drop the connection.
             self._corrupted += 1
             self.reset()
             return arrival, 0
@@ -249,7 +249,7 @@ class SimLink:
             self._duplicated += 1
         if shaping.reorder and draws.random() < shaping.reorder:
             self._reordered += 1
-            return arrival + int(draws.random() * 20 * MS), copies  # and whatever comes after may overtake it
+            return arrival + int(draws.random() * 20 * MS), copies  # later messages may overtake it
         arrival = self._last = max(arrival, self._last)
         return arrival, copies
 
@@ -260,7 +260,7 @@ class SimLink:
 
 @dataclass(slots=True, eq=False)
 class Gateway:
-    """The clients' side of one node: `cut` holds bytes in both directions."""
+    """The route between a node and its clients. While `cut`, it buffers traffic in both directions."""
 
     cut: bool = False
     held: deque[Callable[[], object]] = field(default_factory=deque)
@@ -278,14 +278,13 @@ class Gateway:
 
 
 class _NoSocket:
-    """Takes what callers would tell the kernel of a connection."""
+    """A stand-in socket that ignores socket options."""
 
-    def setsockopt(self, *_: object) -> None:
-        """Nothing is to be set."""
+    def setsockopt(self, *_: object) -> None: ...
 
 
 class Connection(asyncio.Transport):
-    """Rule 4. The transport of a client; for the node, what it answers on. `number` is the node's name for it."""
+    """A client connection (rule 4): the client's transport and the node's reply channel. The node assigns `number`."""
 
     def __init__(
         self,
@@ -316,7 +315,7 @@ class Connection(asyncio.Transport):
         return 0
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
-        """Takes whole frames, as the client library writes them."""
+        """Send `data`, which must consist of whole frames."""
         data = bytes(data)
         while data and self._open:
             end = _HEADER + int.from_bytes(data[:_HEADER], "big")
@@ -339,12 +338,12 @@ class Connection(asyncio.Transport):
             self._to_client(self._tell, message)
 
     def drop(self) -> None:
-        """The node closes it, or is gone."""
+        """Close the connection from the node's side."""
         if self._served:
             self._served = False
             self._to_client(self._lost)
 
-    # ---- between them
+    # ---- in transit
 
     def _to_node(self, step: Callable[[Unpack[Ts]], None], *args: *Ts) -> None:
         arrival = self._loop.now + self._draws.between(*CLIENT_LATENCY_NS)
@@ -356,7 +355,7 @@ class Connection(asyncio.Transport):
         self._down = arrival if arrival > self._down else self._down
         self._loop.at(self._down, self._gateway.through, step, *args)
 
-    # ---- what arrives, if there is still somebody there
+    # ---- delivery, if the receiving end is still open
 
     def _ask(self, message: Any) -> None:
         if self._served and self._life == self._node.life:
@@ -380,7 +379,7 @@ class Connection(asyncio.Transport):
 async def connect(
     loop: VirtualLoop, node: Receiver, gateway: Gateway, protocol: asyncio.Protocol, draws: SplitMix64
 ) -> Connection:
-    """Raises ConnectionRefusedError when nobody listens there."""
+    """Open a client connection. Raises ConnectionRefusedError if the node is not listening."""
     answered: asyncio.Future[Connection] = loop.create_future()
 
     def arrive() -> None:

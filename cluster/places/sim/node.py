@@ -1,10 +1,9 @@
-"""One simulated node: the core between a simulated disk, network and clock, as `cluster.node.server` is in reality.
+"""A core with a simulated disk, network and clock: the counterpart of `cluster.node.server`.
 
-Every input goes to the core at once, and what the core wants done is collected right after it; what a paused node gets
-waits, and is taken in as one batch when it goes on, before what its clock says is due.
+Each input goes to the core immediately, and its outputs are collected right after it. A paused node buffers its inputs
+and processes them as one batch when it resumes, before its timer fires.
 
-A node that fails by itself, by an assertion or any other exception of the core, is dead from then on, and says why in
-`failures`: on a real machine that is a process that crashed.
+If the core raises an exception, the node dies as a real process would, and records the reason in `failures`.
 """
 
 from __future__ import annotations
@@ -35,25 +34,25 @@ from cluster.places.sim.random_streams import stream
 from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.systems.base import Member, NodeStatus
 
-#: What is called with the core, the reading of its clock, and what comes with it.
+#: A function and its extra arguments. It is called with the core and the clock reading first.
 Input = tuple[Callable[..., object], tuple[Any, ...]]
 
 #: A batch for the disk, and the messages that wait for it.
 Write = tuple[Batch | None, list[tuple[str, Any]]]
 
-#: From the start of a process until it listens.
+#: The time from process start until the node listens.
 BOOT_NS = (20 * MS, 150 * MS)
 
-#: What a node's CPU works on an input, on the whole.
+#: The average CPU time per input.
 INPUT_NS = 200_000
 
-#: A wall clock begins here: some time in 2026.
+#: The initial wall-clock time, in 2026.
 WALL_START_NS = 1_780_000_000_000_000_000
 
 
 class SimNode:
-    """`links` are this node's ways to its peers; they are filled in once all nodes are there. `elections` are told of
-    its votes, and of each term that it begins to lead."""
+    """One simulated node. `links` to its peers are added once all nodes exist. It reports its votes and election wins
+    to `elections`."""
 
     def __init__(
         self,
@@ -71,13 +70,13 @@ class SimNode:
         self.id, self.life = id, 0
         self.links: dict[str, SimLink] = {}
         self.core: Core | None = None
-        #: What was applied, in which life and when.
+        #: The applied entries, as (incarnation, time, entry).
         self.applied: list[tuple[int, int, Applied]] = []
         self.proposed: list[Proposed] = []
         self.failures: list[str] = []
-        #: What the core reaches is noted only where somebody asks for it.
+        #: Coverage, collected only on request.
         self.reached: Reached | None = None
-        #: How often the core has had something to do.
+        #: The number of times that the core has run.
         self.steps = 0
         self.log: list[str] = []
         self._loop, self._seed, self._members, self._elections = loop, seed, members, elections
@@ -106,7 +105,7 @@ class SimNode:
         self._writing: deque[Write] = deque()
         self._in_fsync = 0
         self._timer_at = 0
-        self._timer_reading = 0  # what the lease clock says then
+        self._timer_reading = 0  # the lease clock's reading at `_timer_at`
         self._role: Role | None = None
         self._term = 0
         self._leader: str | None = None
@@ -151,7 +150,7 @@ class SimNode:
                 snapshot_every=self._snapshot_every,
                 **more,
             )
-        except DamageError as problem:  # as a node has to
+        except DamageError as problem:  # refusing damaged data is correct
             self._say(f"event=refused reason={str(problem)!r}")
             return
         except StorageError as problem:
@@ -186,13 +185,13 @@ class SimNode:
         self._say(f"event={why}")
 
     def stop(self) -> None:
-        """The end of a clean stop: what was handed to the disk is on it."""
+        """Complete a graceful stop, syncing pending writes."""
         if self.state is not ProcessState.DEAD:
             self._disk.sync()
             self._die("stopped")
 
     def leave(self) -> bool:
-        """Ask somebody else to lead; whether that is worth waiting for."""
+        """Start a leadership transfer. Return whether there is one to wait for."""
         core = self.core
         if core is None or self._paused is not None:
             return False
@@ -216,7 +215,8 @@ class SimNode:
             step(core, now, *args)
 
     def starve(self, share: float | None) -> None:
-        """The node takes its inputs one after the other, and each for as long as the share makes of INPUT_NS."""
+        """Limit the node to a CPU share: inputs are queued and each takes INPUT_NS / `share`. None removes the
+        limit."""
         self._share = share
         if share is None:
             while self._backlog and self.core is not None and self._paused is None:
@@ -286,7 +286,7 @@ class SimNode:
         self.log.append(traceback.format_exc())
 
     def receive(self, sender: str, message: Any) -> None:
-        """As `_input`, which it would be most of the calls of, were it not for what a call costs."""
+        """Deliver a peer message. This is the hot path, so it inlines `_input`."""
         core = self.core
         if core is None or self._paused is not None or self._share is not None or self._backlog or self._batch_ns:
             self._input(self._receive, sender, message)
@@ -389,7 +389,7 @@ class SimNode:
         self._set_timer(core)
 
     def _set_timer(self, core: Core) -> None:
-        """One timer is on its way at most that is not later than the deadline; an early one is set again."""
+        """Keep one active timer, no later than the core's deadline. A timer that fires early is set again."""
         reading = core.deadline()
         if self._timer_at and reading >= self._timer_reading:
             return
@@ -405,7 +405,7 @@ class SimNode:
     # ---- disk
 
     def _begin_fsync(self) -> None:
-        """Everything that waits goes to the disk together, with one fsync."""
+        """Write all pending batches with one fsync."""
         self._in_fsync = len(self._writing)
         batches = [batch for batch, _ in self._writing if batch is not None]
         if batches and self._mode is not None:
@@ -416,7 +416,7 @@ class SimNode:
                 return
         self._disk.write(batches)
         if self._mode in (DiskMode.STALL, DiskMode.HELD) and batches:
-            return  # goes on when the disk is whole again
+            return  # continues when the disk is healed
         took = self._fsync.draw(self._disk_draws) if batches else 0
         self._loop.after(max(took, self._slow_ns), self._synced, self.life)
 
@@ -461,7 +461,7 @@ class SimNode:
         self._disk.replace(files.get(LOG_NAME, b""))
 
     def wipe(self) -> None:
-        """Without data, it is told of no cluster either."""
+        """Erase the node's data and initial membership, so that it restarts as a joining node."""
         self._disk.replace(b"")
         self._members = Members(())
 
@@ -476,15 +476,15 @@ class SimNode:
         self._clock_turned()
 
     def _clock_turned(self) -> None:
-        """What is due may be due earlier now."""
+        """Reschedule the timer, because the deadline may now come earlier."""
         self._timer_at = 0
         if self.core is not None:
             self._set_timer(self.core)
 
-    # ---- looking at it
+    # ---- inspection
 
     def seen(self) -> NodeStatus | None:
-        """What it would say of itself (`_status`), without the way over words; None while it doesn't answer."""
+        """Return the node's status without a network round trip, or None if it is down or paused."""
         core = self.core
         if core is None or self._paused is not None:
             return None
@@ -503,7 +503,7 @@ class SimNode:
 
 
 def _timing(odd: SimulationOptions) -> Timing:
-    """A leader speaks several times before it is given up."""
+    """Return the Raft timing, with several heartbeats per election timeout."""
     return Timing() if odd.election_ms is None else Timing(odd.election_ms * MS // 6, odd.election_ms * MS)
 
 

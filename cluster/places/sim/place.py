@@ -3,8 +3,8 @@
 Nodes are the cores of `lockd` (or of a mutant); the testbed's clients, nemesis and monitor run as they do anywhere, on
 a `VirtualLoop`, through the client library of `lockd`. The same scenario and seed give the same history, byte for byte.
 
-Beside its faults a seed also draws the conditions of the run: how fast links and disks are, and how often a node takes
-a snapshot.
+Besides the faults, the seed also determines the conditions of the run: how fast links and disks are, and how often a
+node takes a snapshot.
 """
 
 from __future__ import annotations
@@ -43,17 +43,17 @@ from cluster.places.sim.tables import differences
 from cluster.places.simulation_options import USUAL
 from cluster.systems.base import Address, NodeStatus, System, TakesSnapshots
 
-#: Clients and whoever watches connect to different ports: faults of clients spare the latter.
+#: Clients and the monitor use different ports, so that client faults do not affect the monitor.
 CLIENT_PORT, WATCH_PORT = 1, 2
 
-#: As long as a real process may take to stop.
+#: The same time that a real process gets to stop.
 STOP_BUDGET_S = 3.0
 STOP_POLL_S = 0.01
 
 
 @dataclass(frozen=True, slots=True)
 class RunConditions:
-    """What is the same for a whole run."""
+    """The conditions that stay constant throughout a run."""
 
     latency: Latency
     fsync: Latency
@@ -61,7 +61,7 @@ class RunConditions:
 
     @classmethod
     def of(cls, seed: int) -> RunConditions:
-        # The name is older than the class: with another one, every seed would give another run.
+        # Renaming this stream would change the run of every seed.
         draws = stream(seed, "weather")
         far = draws.choice((1, 2, 2, 5))
         disk = draws.choice((1, 2, 2, 8))
@@ -73,7 +73,7 @@ class RunConditions:
 
 
 class SimPlace:
-    """See `cluster.places.base.Place`. It has to be used on the loop that `new_loop` made."""
+    """The simulated `cluster.places.base.Place`. It must run on a loop created by `new_loop`."""
 
     name = "sim"
     capabilities = frozenset(Capability) - {
@@ -188,7 +188,7 @@ class SimPlace:
         return self._node(node).account()
 
     async def close(self) -> None:
-        """Every node ends where it is; what they logged goes into the run's folder."""
+        """Stop all nodes immediately and write their logs to the run directory."""
         if self._closed:
             return
         self._closed = True
@@ -209,7 +209,7 @@ class SimPlace:
             wire.set_cut(link in cut)
 
     async def probe_link(self, link: Link, timeout: float) -> bool:
-        """The way there obeys the link, the way back is always whole; a node that is dead or paused answers nothing."""
+        """Return whether a probe crosses the link in time. The reply is never cut; a dead or paused node sends none."""
         passed: asyncio.Future[bool] = self._loop.create_future()
         target = self._node(link.target)
 
@@ -248,7 +248,7 @@ class SimPlace:
 
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
         if self._node(node).state is ProcessState.DEAD:
-            raise PlaceError(f"{node} isn't running: it has no clock to turn")
+            raise PlaceError(f"cannot skew the clock of {node}: it isn't running")
         self._node(node).skew_clock(clock, setting)
 
     async def reset_clock(self, node: str, clock: Clock) -> None:
@@ -274,7 +274,7 @@ class SimPlace:
             raise PlaceError(f"{node} runs: its data can't be replaced")
         return self._node(node)
 
-    # ---- looking at it
+    # ---- inspection
 
     async def read_log(self, node: str, offset: int) -> tuple[bytes, int]:
         lines = self._node(node).log
@@ -283,31 +283,31 @@ class SimPlace:
         return "".join(f"{line}\n" for line in lines[offset:]).encode(), len(lines)
 
     def applied(self) -> Mapping[str, Sequence[tuple[int, int, Applied]]]:
-        """What each node has applied, in the order in which it did: in which of its lives, and when (ns)."""
+        """Return each node's applied entries in order, as (incarnation, time in ns, entry)."""
         return {name: node.applied for name, node in self._nodes.items()}
 
     def proposed(self) -> Mapping[str, Sequence[Proposed]]:
-        """What came into each node's log for tagged requests while it led."""
+        """Return each node's proposals for tagged requests."""
         return {name: node.proposed for name, node in self._nodes.items()}
 
     def note_edges(self) -> None:
-        """Before the start: have `edges` to tell."""
+        """Enable coverage collection for `edges`. Call this before `start`."""
         self._reached = Reached()
 
     def edges(self) -> frozenset[int]:
-        """What the nodes' cores have reached (`cluster.places.sim.coverage`)."""
+        """Return the coverage edges reached (see `cluster.places.sim.coverage`)."""
         return frozenset(() if self._reached is None else self._reached.edges())
 
     def steps(self) -> int:
-        """How often a core has had something to do."""
+        """Return the total number of times that the cores have run."""
         return sum(node.steps for node in self._nodes.values())
 
     def seen(self, node: str) -> NodeStatus | None:
         return self._node(node).seen()
 
     def failures(self) -> Sequence[str]:
-        """Nodes that ended by themselves, terms with two leaders, leaders without a majority, and nodes that held
-        different locks after the same entries when the place was closed."""
+        """Describe node crashes, terms with two leaders, leaders without a majority, and lock tables that had diverged
+        when the place was closed."""
         ended = (failure for node in self._nodes.values() for failure in node.failures)
         return [*self._elections.wrong, *ended, *self._differences]
 

@@ -1,7 +1,7 @@
-"""Random numbers by name: a stream for every link, node and connection, all from one seed.
+"""Named random streams for every link, node and connection, all derived from one seed.
 
-What happens on one link must not change what is drawn for another: else leaving out one event would give another run,
-and no failing run could be made smaller. So nothing here is shared, and every stream is named by what it is for.
+Events on one link must not affect the random numbers of another. Otherwise removing one event would change the whole
+run, and failing runs could not be shrunk.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ _GOLDEN = 0x9E3779B97F4A7C15
 
 
 def stream(seed: int, *name: object) -> random.Random:
-    """The stream of that name; the same numbers in every process (text, unlike `hash`, seeds alike everywhere)."""
+    """Return the named stream. It is seeded with a string, which unlike `hash` is the same in every process."""
     return random.Random("/".join(map(str, (seed, *name))))
 
 
 class SplitMix64:
-    """A stream that costs nothing to make, for things as short-lived as a connection (SplitMix64: Steele, Lea, Flood
-    2014). `name` is any sequence of whole numbers."""
+    """A generator that is cheap to create, for short-lived objects such as connections (Steele, Lea and Flood 2014). It
+    is seeded with the integers `name`."""
 
     __slots__ = ("_state",)
 
@@ -30,7 +30,7 @@ class SplitMix64:
         self._state = state
 
     def between(self, low: int, high: int) -> int:
-        """Even over the whole numbers low..high, both included."""
+        """Return a uniform random integer from `low` to `high` inclusive."""
         self._state = (self._state + _GOLDEN) & _MASK
         return low + (_mix(self._state) * (high - low + 1) >> 64)
 

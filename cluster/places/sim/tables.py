@@ -1,7 +1,7 @@
-"""The nodes' lock tables side by side.
+"""Compares the nodes' lock tables.
 
-What nodes applied tells nothing of a lock that one of them has lost some other way, as in a snapshot, until somebody
-asks that node for that very key.
+The applied entries do not reveal a lock that a node lost in another way, such as through a snapshot, until that key is
+used again.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from cluster.node.core import Core
 
 
 def differences(cores: Iterable[Core]) -> Iterator[str]:
-    """In words, between those that have applied equally many entries."""
+    """Describe the differences between the tables of cores that have the same applied index."""
     firsts: dict[int, Core] = {}
     for core in cores:
         first = firsts.setdefault(core.applied, core)

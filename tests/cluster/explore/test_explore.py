@@ -24,7 +24,7 @@ def test_grants_crashes_and_ended_leases_are_valid_as_far_as_is_said() -> None:
     assert explored.violation is None
     assert explored.depth == 5
     assert not explored.complete
-    assert "Nothing is said of what lies beyond" in explored.verdict()
+    assert "Longer traces were not checked" in explored.verdict()
 
 
 @pytest.mark.parametrize(

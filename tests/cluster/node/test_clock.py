@@ -114,7 +114,7 @@ def test_a_file_that_is_none_is_refused(tmp_path: Path, content: bytes | None) -
     path = tmp_path / "clock"
     if content is not None:
         path.write_bytes(content)
-    with pytest.raises(ClockFileError, match="the testbed makes it"):
+    with pytest.raises(ClockFileError, match="the testbed must create it"):
         FileClock(path)
 
 

@@ -77,7 +77,7 @@ async def test_the_admin_port_and_the_dumps(tmp_path: Path) -> None:
 
 def test_a_dump_names_each_result_and_token(tmp_path: Path) -> None:
     missing = lockd("log", "dump", str(tmp_path / "nowhere"))
-    assert (missing.returncode, "name the data folder of a node" in missing.stderr) == (255, True)
+    assert (missing.returncode, "specify a node's data directory" in missing.stderr) == (255, True)
 
 
 async def test_an_admin_port_that_is_taken_is_named(tmp_path: Path) -> None:
@@ -120,7 +120,7 @@ async def test_members_and_leadership_from_the_command_line(three: RealCluster) 
     three.join("n4")
     at = f"n4=127.0.0.1:{three.ports['n4']}"
     added = await asyncio.to_thread(lockd, "members", "add", at, node=port)
-    assert (added.returncode, added.stdout) == (0, "n4 votes\n")
+    assert (added.returncode, added.stdout) == (0, "n4 is now a voter\n")
     listed = json.loads((await asyncio.to_thread(lockd, "members", "list", "--json", node=port)).stdout)
     assert [(one["id"], one["voter"]) for one in listed] == [(f"n{i}", True) for i in range(1, 5)]
     assert await (await three.serving("n4")).inspect("a") == Reply("ok", token=1)
@@ -131,7 +131,7 @@ async def test_members_and_leadership_from_the_command_line(three: RealCluster) 
             await asyncio.sleep(0.02)
     await three.serving("n1")  # it has heard of the new leader, and that has committed an entry of its term
     removed = await asyncio.to_thread(lockd, "members", "remove", "n4", node=port)
-    assert (removed.returncode, removed.stdout) == (0, "n4 is no member any more\n")
+    assert (removed.returncode, removed.stdout) == (0, "n4 is no longer a member\n")
     async with asyncio.timeout(PATIENCE_S):
         while await three.leader() == "n4":  # it serves until its next heartbeat
             await asyncio.sleep(0.02)
@@ -197,7 +197,7 @@ async def test_a_node_whose_log_is_gone_votes_for_nobody_and_joins_again(three: 
     (three.folder / "n2" / "log").unlink()
     three.start("n2")
     assert await asyncio.to_thread(three.processes["n2"].wait, PATIENCE_S) == 255
-    assert "log is gone" in (three.folder / "n2.log").read_text()
+    assert "log is missing" in (three.folder / "n2.log").read_text()
     three.start("n1")
     three.start("n3")
     client = await three.serving("n3")
@@ -216,7 +216,7 @@ async def test_a_secret_where_none_is_asked_for_is_named(three: RealCluster) -> 
     await three.serving("n1")
     client = await connect("127.0.0.1", three.ports["n1"], timeout_s=PATIENCE_S, secret=b"correct horse battery staple")
     reply = await client.inspect("a")
-    assert reply == Reply("fail", error="this node asks for no secret; connect without one")
+    assert reply == Reply("fail", error="this node has no secret configured; connect without one")
 
 
 def test_silent_connections_lock_nobody_out(tmp_path: Path) -> None:
@@ -284,7 +284,7 @@ async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.Monk
     async with asyncio.timeout(PATIENCE_S):
         while not transport.closed:
             await asyncio.sleep(0.01)
-    assert b"nothing was said within 0.2 s" in transport.written
+    assert b"no message received within 0.2 s" in transport.written
     assert not other.closed
     quiet._storage.close()
 
@@ -292,9 +292,9 @@ async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.Monk
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [
-        (["release", "a", "99999999999999999999999"], 254, "a token is a number from 0 to"),
-        (["acquire", "k" * 100_000, "--lease", "1s"], 254, "a key has 1 to 512 bytes, this one has 100000"),
-        (["acquire", b"\xff\xfe", "--lease", "1s"], 254, "a key is Unicode text"),
+        (["release", "a", "99999999999999999999999"], 254, "the token must be a number from 0 to"),
+        (["acquire", "k" * 100_000, "--lease", "1s"], 254, "the key must be 1 to 512 bytes long, not 100000"),
+        (["acquire", b"\xff\xfe", "--lease", "1s"], 254, "the key must be valid Unicode"),
         (["members", "remove", "nx"], 254, "nx is no member of this cluster"),
     ],
 )

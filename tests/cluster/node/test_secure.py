@@ -55,7 +55,7 @@ def test_a_ping_needs_no_secret_and_nothing_else_goes_without() -> None:
     ("opens", "accepts", "words"),
     [
         (b"one secret of length", b"another of that length", "does not know"),
-        (SECRET, None, "asks for no secret"),
+        (SECRET, None, "has no secret configured"),
         (None, SECRET, "must begin with a proof"),
     ],
 )

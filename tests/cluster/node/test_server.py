@@ -229,24 +229,28 @@ async def test_the_command_line(one: tuple[RealCluster, Client]) -> None:
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [
-        (["acquire", "a", "--lease", "ten"], 254, "'ten' is no duration; expected a number with a unit"),
+        (["acquire", "a", "--lease", "ten"], 254, "'ten' is not a duration; expected a number with a unit"),
         (["acquire", "a"], 254, "Missing option '--lease'"),
-        (["acquire", "a", "--lease", "1s", "--node", "nowhere"], 254, "'nowhere' is no HOST:PORT"),
+        (["acquire", "a", "--lease", "1s", "--node", "nowhere"], 254, "'nowhere' is not a valid HOST:PORT"),
         (["acquire", "a", "--lease", "1s", "--node", "127.0.0.1:1"], 255, "no answer from 127.0.0.1:1"),
         (["unlock"], 254, "No such command 'unlock'"),
-        (["serve", "--id", "n 1", "--listen", "127.0.0.1:1", "--data", "d"], 254, "'n 1' is no node name"),
-        (["serve", "--id", "n1", "--listen", "x", "--data", "d"], 254, "'x' is no HOST:PORT"),
-        (["serve", "--id", "n1", "--listen", "127.0.0.1:1", "--data", "d", "--peer", "n2"], 254, "no NAME=HOST:PORT"),
+        (["serve", "--id", "n 1", "--listen", "127.0.0.1:1", "--data", "d"], 254, "'n 1' is not a valid node name"),
+        (["serve", "--id", "n1", "--listen", "x", "--data", "d"], 254, "'x' is not a valid HOST:PORT"),
+        (
+            ["serve", "--id", "n1", "--listen", "127.0.0.1:1", "--data", "d", "--peer", "n2"],
+            254,
+            "not a valid NAME=HOST:PORT",
+        ),
         (
             ["serve", "--id", "n1", "--listen", "127.0.0.1:1", "--data", "d", "--peer", "n1=127.0.0.1:2"],
             254,
-            "--peer names this very node",
+            "--peer names this node itself",
         ),
-        (["serve", "--id", "n1", "--listen", "127.0.0.1:1", "--data", "."], 254, "or say --insecure to do without"),
+        (["serve", "--id", "n1", "--listen", "127.0.0.1:1", "--data", "."], 254, "or --insecure, but not both"),
         (
             ["serve", "--id", "n1", "--listen", "0.0.0.0:7000", "--data", ".", "--insecure"],
             254,
-            "--insecure needs a loopback address, and 0.0.0.0 is none",
+            "--insecure needs a loopback address, not 0.0.0.0",
         ),
     ],
 )

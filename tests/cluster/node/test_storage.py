@@ -97,7 +97,7 @@ def test_a_file_that_was_cut_short_stops_the_node(tmp_path: Path, records: int, 
     fill(tmp_path, *(Batch(HardState(i, None), (Entry(i, 1, Grant("k" * 400, 1000)),)) for i in range(1, records + 1)))
     used = len((tmp_path / "log").read_bytes().rstrip(b"\0"))
     os.truncate(tmp_path / "log", int(used * kept))
-    with pytest.raises(StorageError, match="was cut short"):
+    with pytest.raises(StorageError, match="was truncated"):
         reopen(tmp_path)
 
 
@@ -123,7 +123,7 @@ def test_two_nodes_cannot_share_a_folder(tmp_path: Path) -> None:
 
 def test_a_file_of_somebody_else_is_left_as_it_is(tmp_path: Path) -> None:
     (tmp_path / "log").write_text("2026-01-01 a web server's log\n")
-    with pytest.raises(StorageError, match="is no lockd log"):
+    with pytest.raises(StorageError, match="is not a lockd log"):
         Storage(tmp_path, "n1")
     assert (tmp_path / "log").read_text() == "2026-01-01 a web server's log\n"
 
@@ -132,7 +132,7 @@ def test_a_folder_that_is_refused_is_let_go(tmp_path: Path) -> None:
     (tmp_path / "log").write_text("not ours")
     before = len(os.listdir("/proc/self/fd")) if os.path.isdir("/proc/self/fd") else 0
     for _ in range(5):
-        with pytest.raises(StorageError, match="is no lockd log"):
+        with pytest.raises(StorageError, match="is not a lockd log"):
             Storage(tmp_path, "n1")
     after = len(os.listdir("/proc/self/fd")) if before else 0
     assert after == before
@@ -163,7 +163,7 @@ def test_a_node_whose_log_is_gone_does_not_start_anew(tmp_path: Path) -> None:
     for lose in (log.unlink, lambda: log.write_bytes(b""), lambda: log.write_bytes(bytes(5000))):
         lose()
         for _ in range(2):  # nor does a second try
-            with pytest.raises(DamageError, match=r"log is gone.*members remove n1.*--join.*members add n1"):
+            with pytest.raises(DamageError, match=r"log is missing.*members remove n1.*--join.*members add n1"):
                 Storage(tmp_path, "n1")
     joined = Storage(tmp_path, "n1", joins=True)
     joined.close()
@@ -175,7 +175,7 @@ def test_a_folder_that_an_earlier_lockd_filled_is_watched_from_then_on(tmp_path:
     (tmp_path / "lock").write_bytes(b"")
     assert reopen(tmp_path) == (HardState(1, "n1"), [entry(1)])
     (tmp_path / "log").unlink()
-    with pytest.raises(DamageError, match="log is gone"):
+    with pytest.raises(DamageError, match="log is missing"):
         Storage(tmp_path, "n1")
 
 

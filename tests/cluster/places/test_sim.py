@@ -198,7 +198,7 @@ def test_waiting_for_what_can_never_happen_is_told() -> None:
         await asyncio.get_running_loop().create_future()
 
     loop = VirtualLoop()
-    with pytest.raises(DeadlockError, match="nothing is left to happen"):
+    with pytest.raises(DeadlockError, match="no events remain"):
         loop.run_until_complete(body())
 
 

@@ -58,7 +58,7 @@ def test_searches_and_other_processes_have_ours_too(theirs: Path) -> None:
 
 def test_lockd_starts_among_them(theirs: Path) -> None:
     result = ran("lockd", "inspect", "a", "--node", "nowhere", cwd=theirs, path=[theirs, ROOT])
-    assert (result.returncode, "'nowhere' is no HOST:PORT" in result.stderr) == (254, True), result
+    assert (result.returncode, "'nowhere' is not a valid HOST:PORT" in result.stderr) == (254, True), result
 
 
 @pytest.mark.parametrize(("script", "words"), [("fencepost", ["runs"]), ("lockd", ["status"])])

@@ -54,10 +54,10 @@ def test_an_interrupt_tells_how_far_all_was_valid(
     [
         (("--bound", "nods=3"), "--bound: found 'nods=3'; expected NAME=N, with one of nodes, clients, in_flight"),
         (("--bound", "nodes=9"), "--bound: found 'nodes=9'; nodes is from 1 to 5"),
-        (("--bound", "beats=0"), "--led: to elect a leader takes a time-out and a heartbeat, at least"),
+        (("--bound", "beats=0"), "--led: electing a leader takes at least one timeout and one heartbeat"),
         (
             ("--led", "--bound", "in_flight=1"),
-            "--led: to elect a leader more has to be on one link at once (in_flight)",
+            "--led: electing a leader needs more messages per link; raise in_flight",
         ),
         (("--for", "soon"), "--for: found 'soon'"),
     ],
