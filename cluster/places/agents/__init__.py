@@ -1,1 +1,1 @@
-"""Control of a node's network from beside it, for Docker and SSH."""
+"""Sidecar agents that control a node's network, for Docker and SSH."""

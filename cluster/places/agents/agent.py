@@ -67,7 +67,7 @@ _CONNECTED = b'{"ok": true}\n'
 
 
 class AgentError(Exception):
-    """A request that could not be done, and why."""
+    """A request failed."""
 
 
 class Agent:
@@ -91,8 +91,8 @@ class Agent:
         *,
         limit: int = LINE_BYTES_MAX,
     ) -> None:
-        """Until it is told to end by SIGTERM. `ready` is told on which port it listens; `limit` is how many bytes a
-        request may have. Raises AgentError."""
+        """Serve until SIGTERM. Call `ready` with the listening port. `limit` is the maximum request size in bytes.
+        Raises AgentError."""
         await self._choose_filter()
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._ended.set)
         server = await asyncio.start_server(self._take, host, port, limit=limit)
@@ -104,7 +104,7 @@ class Agent:
         server.close()
 
     async def _choose_filter(self) -> None:
-        """The first whose rules the kernel takes. Raises AgentError when it takes none."""
+        """Install the first filter that the kernel accepts. Raises AgentError if there is none."""
         refusals = []
         for candidate in self._filters:
             try:
@@ -118,7 +118,7 @@ class Agent:
 
     async def _take(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            # ValueError: a line that is too long, or no JSON.
+            # ValueError means that the line is too long or is not JSON.
             with contextlib.suppress(OSError, ValueError):
                 request = json.loads(await reader.readline())
                 if not hmac.compare_digest(str(request.get("secret", "")), self._secret):
@@ -141,7 +141,7 @@ class Agent:
         await writer.drain()
 
     async def _do(self, request: dict[str, Any]) -> Any:
-        """What it is asked for. Raises AgentError, OSError."""
+        """Execute a request and return its result. Raises AgentError, OSError."""
         match request["do"]:
             case "block":
                 kinds = {kind: who for kind, who in request.items() if isinstance(who, list)}
@@ -179,14 +179,14 @@ class Agent:
                 self._expiry = asyncio.get_running_loop().call_later(seconds, self._expire)
 
     def _thinning(self) -> SupportsPacketLoss:
-        """The filter, if it can do that. Raises AgentError."""
+        """Return the filter. Raises AgentError unless it supports random packet loss."""
         if not isinstance(self._filter, SupportsPacketLoss):
             used = "no packet filter" if self._filter is None else self._filter.name
             raise AgentError(f"a share of the packets can be lost by nft alone, and {used} is used here")
         return self._filter
 
     def _expire(self) -> None:
-        """Nobody renewed the blocks: with nft they have ended already."""
+        """Remove blocks that were not renewed. With nft they have already timed out."""
         print("the blocks were not renewed: they end", file=sys.stderr, flush=True)
         self._expiring = asyncio.get_running_loop().create_task(self._block(Blocked(), 0))
 
@@ -227,7 +227,7 @@ class Agent:
                 await self._lead_to(host, port, reader, writer, greet=False)
             writer.close()
 
-        # Through the proxy first, and from there as a probe.
+        # Route through the shaping proxy first, then out from a probe port.
         behind = await asyncio.start_server(lead_on, LOOPBACK, 0)
         try:
             via = Address(LOOPBACK, behind.sockets[0].getsockname()[1])
@@ -271,7 +271,7 @@ async def run_steps(steps: Sequence[Step]) -> None:
 
 
 async def run_step(step: Step) -> str:
-    """What it says. Raises AgentError when it fails and is not optional."""
+    """Run a command and return its stdout. Raises AgentError if it fails and is not optional."""
     tool = step.argv[0]
     try:
         process = await asyncio.create_subprocess_exec(

@@ -1,6 +1,6 @@
-"""The testbed's side of the agents that hold nodes' networks: cuts, their renewal, and probes.
+"""The client for the network agents: cuts, their renewal, and probes.
 
-Cuts end by themselves CUT_LASTS_S after the last renewal, so that a harness that is killed leaves no network cut.
+Cuts expire CUT_LASTS_S after the last renewal, so a killed harness leaves no partition behind.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ from cluster.places.agents.probing import Streams, relay
 from cluster.places.base import LOOPBACK, Link, LinkCounts, PortCut, Shaping
 from cluster.systems.base import MAIN_PORT, Address
 
-#: Renewals come three times as often, so that one that is late does no harm.
+#: Three renewal intervals, so that one late renewal is harmless.
 CUT_LASTS_S = 9.0
 RENEWAL_INTERVAL_S = 3.0
 
-#: An agent answers within milliseconds, on a loaded machine later.
+#: Replies normally take milliseconds; this allows for a loaded machine.
 REQUEST_BUDGET_S = 5.0
 
 logger = logging.getLogger(__name__)
@@ -36,46 +36,45 @@ logger = logging.getLogger(__name__)
 
 @dataclass(slots=True, eq=False)
 class _Agent:
-    """`control` is where it listens for us, `ports` where its node listens for the others, by name, MAIN_PORT among
-    them."""
+    """One agent's `control` address, and its node's `ports` by name, including MAIN_PORT."""
 
     control: Address
     ports: Mapping[str, Address]
     blocked: Blocked = field(default_factory=Blocked)
-    lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # one change of its filter at a time
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)  # serializes filter changes
 
 
 class AgentUnreachableError(PlaceError):
-    """It gave no answer; it may have done what it was asked for."""
+    """The agent did not reply. It may still have executed the request."""
 
 
 class Agents:
-    """The agents of one run, by the names of their nodes. They share a secret, since whoever reaches an agent's port
-    could cut links."""
+    """A run's agents, by node name. They share a secret, since anyone who can reach an agent could otherwise cut
+    links."""
 
-    #: How many bytes an answer may have.
+    #: The maximum reply size in bytes.
     _answer_max = 64 * 1024
 
     def __init__(self) -> None:
         self.secret = secrets.token_hex(16)
         self._agents: dict[str, _Agent] = {}
         self._cuts = Cuts()
-        self._lossy = False  # a share of the packets is lost somewhere, or was
+        self._lossy = False  # whether packet loss has ever been enabled
         self._renewal: asyncio.Task[None] | None = None
 
     def add(
         self, name: str, control: Address, node: Address, ports: Mapping[str, Address] = MappingProxyType({})
     ) -> None:
-        """`ports`: where the node listens beside `node`, by the names of its system."""
+        """Register an agent. `node` is its node's main address; `ports` are the others, by name."""
         self._agents[name] = _Agent(control, {MAIN_PORT: node, **ports})
         self._cuts.add(name, self._agents[name].ports)
 
     async def check(self, name: str) -> None:
-        """Whether the agent is up. Raises PlaceError."""
+        """Raise PlaceError unless the agent responds."""
         await self._ask(name, {"do": "blocked"})
 
     async def blocked(self, name: str) -> Blocked:
-        """What the agent blocks, by its own word. Raises PlaceError."""
+        """Return the blocks that the agent reports. Raises PlaceError."""
         says = await self._ask(name, {"do": "blocked"})
         return Blocked.of(says)
 
@@ -85,13 +84,13 @@ class Agents:
         await self._apply()
 
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
-        """Cut exactly these beside the whole links. Raises PlaceError."""
+        """Replace the per-port cuts, which apply in addition to whole-link cuts. Raises PlaceError."""
         self._cuts.set_ports(cuts)
         await self._apply()
 
     async def cut_clients(self, clients: Mapping[str, str]) -> None:
-        """Cut exactly these nodes off from clients, in both directions: to each node, the address that they come from.
-        Raises PlaceError."""
+        """Cut exactly these nodes off from clients, in both directions. `clients` maps each node to its clients' source
+        address. Raises PlaceError."""
         self._cuts.set_clients({node: [address] for node, address in clients.items()})
         await self._apply()
 
@@ -117,15 +116,14 @@ class Agents:
         }
 
     def direct(self, name: str) -> dict[str, dict[str, Address]]:
-        """Under which addresses the node reaches each port of the others where nothing is proxied."""
+        """Return the unproxied addresses of the node's peers, by port name and peer."""
         others = {other: agent for other, agent in self._agents.items() if other != name}
         return {
             port: {other: agent.ports[port] for other, agent in others.items()} for port in self._agents[name].ports
         }
 
     async def shape_links(self, shapings: Mapping[Link, Shaping]) -> None:
-        """Shape exactly these links. Packets are lost where they arrive; all else is done by proxies. Raises
-        PlaceError."""
+        """Shape exactly these links. The receiver's filter drops packets; proxies do the rest. Raises PlaceError."""
         losses = {link: shaping.loss for link, shaping in shapings.items() if shaping.loss}
         self._cuts.set_losses(losses)
         self._lossy = self._lossy or bool(losses)
@@ -134,13 +132,13 @@ class Agents:
         await all_of(self._ask(name, {"do": "shape", "shapings": listed}) for name in self._agents)
 
     async def reset_links(self, links: Collection[Link]) -> int:
-        """Reset every connection that the links' sources opened; says how many. Raises PlaceError."""
+        """Reset every connection that the links' sources opened, and return the count. Raises PlaceError."""
         by_source = {link.source: [list(other) for other in links if other.source == link.source] for link in links}
         counts = await all_of(self._ask(name, {"do": "reset", "links": listed}) for name, listed in by_source.items())
         return sum(counts)
 
     async def link_counts(self, link: Link) -> LinkCounts:
-        """Of both ends' agents: each proxies what its own node opens. Raises PlaceError."""
+        """Sum the counts of both ends' agents, since each proxies its own node's connections. Raises PlaceError."""
         counts = await all_of(self._ask(name, {"do": "counts", "link": list(link)}) for name in link)
         both = LinkCounts(*map(sum, zip(*counts, strict=True)))
         if not self._lossy:
@@ -155,7 +153,7 @@ class Agents:
             await asyncio.wait({renewal})
 
     async def _renew(self) -> None:
-        """Each by itself: an agent that is out of reach must not end the cuts of the others."""
+        """Renew at each agent independently, so that an unreachable one does not let the others' cuts expire."""
         await asyncio.gather(*map(self._renew_at, self._agents))
 
     async def _renew_at(self, name: str) -> None:
@@ -167,7 +165,7 @@ class Agents:
                 logger.error("a cut could not be renewed: %s", problem)
 
     async def _block(self, name: str, *, renew: bool = False) -> None:
-        """Have the agent block what the cuts say by now."""
+        """Update the agent's blocks to match the current cuts."""
         agent = self._agents[name]
         async with agent.lock:
             blocked = self._cuts.blocked_at(name)
@@ -177,8 +175,7 @@ class Agents:
             agent.blocked = blocked
 
     def probe_address(self, link: Link, port: str = MAIN_PORT) -> AbstractAsyncContextManager[Address]:
-        """An address on this machine that leads, from within the source's network, to a port of the target's node.
-        Raises PlaceError."""
+        """Open a local relay that connects from the source's network to a port of the target. Raises PlaceError."""
         self._cuts.check([link])
         target = self._agents[link.target].ports.get(port)
         if target is None:
@@ -194,7 +191,7 @@ class Agents:
         return self._line({"do": "blocked"})
 
     async def _dial(self, link: Link, port: str, target: Address) -> Streams:
-        """Through the source's agent. Raises OSError."""
+        """Connect through the source's agent. Raises OSError."""
         control = self._agents[link.source].control
         reader, writer = await asyncio.open_connection(control.host, control.port)
         asked = {"do": "connect", "host": target.host, "port": target.port, "link": list(link), "named": port}
@@ -229,7 +226,7 @@ class Agents:
 
 
 def _answer(line: bytes) -> Any:
-    """Raises PlaceError with what the agent says went wrong, and OSError when it says nothing."""
+    """Decode a reply. Raises PlaceError for an error reply and OSError for an empty one."""
     if not line:
         raise ConnectionError("it closed the connection")
     answer = json.loads(line)

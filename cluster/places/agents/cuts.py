@@ -1,4 +1,4 @@
-"""What is cut between hosts, and what the packet filter of each has to block for that."""
+"""Translates cuts between hosts into the blocks for each host's packet filter."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cluster.systems.base import MAIN_PORT, Address
 
 
 class Cuts:
-    """Of one run. Where something is replaced, PlaceError is raised for what there isn't."""
+    """The current cuts of one run. Setters raise PlaceError for an unknown node, link or port."""
 
     def __init__(self) -> None:
         self._ports: dict[str, Mapping[str, Address]] = {}
@@ -29,20 +29,20 @@ class Cuts:
         return self._ports.keys()
 
     def add(self, name: str, ports: Mapping[str, Address]) -> None:
-        """A host: where its node listens, by the names of its system, MAIN_PORT among them."""
+        """Register a host with its node's addresses by port name, including MAIN_PORT."""
         self._ports[name] = ports
 
     def address(self, name: str) -> str:
         return self._ports[name][MAIN_PORT].host
 
     def set_links(self, links: Iterable[Link]) -> None:
-        """Cut exactly these links, whatever the port."""
+        """Cut exactly these links, on all ports."""
         cuts = frozenset(links)
         self.check(cuts)
         self._links = cuts
 
     def set_ports(self, cuts: Iterable[PortCut]) -> None:
-        """Cut exactly these beside the whole links."""
+        """Replace the per-port cuts, which apply in addition to whole-link cuts."""
         wanted = frozenset(cuts)
         self.check(cut.link for cut in wanted)
         for cut in wanted:
@@ -51,18 +51,18 @@ class Cuts:
         self._port_cuts = wanted
 
     def set_clients(self, clients: Mapping[str, Collection[str]]) -> None:
-        """Cut exactly these nodes off from clients, in both directions: to each node, the addresses of its clients."""
+        """Cut exactly these nodes off from the given client addresses, in both directions."""
         if strangers := clients.keys() - self._ports.keys():
             raise PlaceError(f"there is no node {', '.join(sorted(strangers))}")
         self._clients = {node: frozenset(addresses) for node, addresses in clients.items()}
 
     def set_losses(self, losses: Mapping[Link, float]) -> None:
-        """Lose such shares of the packets, on exactly these links."""
+        """Replace the packet loss rates of all links."""
         self.check(losses)
         self._losses = dict(losses)
 
     def check(self, links: Iterable[Link]) -> None:
-        """Whether there are such links."""
+        """Raise PlaceError if any of the links does not exist."""
         for link in links:
             if link.source == link.target or not {link.source, link.target} <= self._ports.keys():
                 raise PlaceError(f"there is no link {link.source}->{link.target}")
@@ -75,7 +75,7 @@ class Cuts:
         for link, port in self._port_cuts:
             if link.target == name:
                 both = link.reverse in self._links or PortCut(link.reverse, port) in self._port_cuts
-                # The other's and ours: connections lead to either.
+                # Block the port at both ends, since either may have accepted the connection.
                 for node in link:
                     if port in self._ports[node]:
                         where = self.address(link.source), self._ports[node][port].port

@@ -1,27 +1,24 @@
-"""Cutting links by packet filter, where the packets arrive: scripts for nft and iptables, for IPv4 and IPv6.
+"""Generates the nft and iptables rules that cut links, for IPv4 and IPv6.
 
 Rules.
 
-1. A cut from A to B is made at B, against packets that come from A. To A it looks as if the network lost them; a rule
-   at A would make A's own kernel complain to the process that sends.
-2. All rules live in a table (nft) or chains (iptables) of the run's own, which bear its name where a machine may have
-   those of several. What is blocked is replaced as a whole, in one
-   transaction of the kernel; nothing else of the host's rules is read or changed.
-3. Both directions cut: every packet is dropped. One direction, from A to B: TCP connections that B has to A go on
-   towards A, so what must come back for that passes (acknowledgements without data, and answers to B's own SYN), while
-   A's data, its new connections, its FIN and RST are dropped. Dropping all of A's packets would stop both directions
-   of TCP, and "A hears B, but B doesn't hear A", in which protocols break, could not be had. For the same reason IPv6's
-   neighbour discovery passes, by which B finds A's hardware address, as IPv4's does, which is no IP.
-   A cut may be about one port: about connections to it, whoever of the two opened these.
-4. Probes measure one direction, so answers to them always pass: they come from ports that no other connection of any
-   host is given (`probe_ports`).
-5. A share of the packets from an address may be lost at random, with nft. Probes are spared, so that the evidence for
-   other faults does not hang on luck.
-6. With nft each address is blocked for a number of seconds and must be blocked anew before they are over: a cut ends
-   by itself when nobody renews it. iptables has no such thing; whoever runs the scripts has to keep the time.
+1. A cut from A to B drops A's packets at B, so to A it looks like network loss. A rule at A would make A's kernel
+   return errors to the sender.
+2. All rules are in a dedicated table (nft) or chains (iptables), named after the run where several runs may share a
+   machine. The blocks are replaced as a whole, in one kernel transaction. No other rule on the host is read or changed.
+3. A two-way cut drops every packet. A one-way cut from A to B must keep TCP data flowing from B to A, so A's empty ACKs
+   and SYN-ACKs pass, while its data, SYN, FIN and RST are dropped. Dropping everything would stall both directions and
+   rule out the asymmetric partitions that break protocols. IPv6 neighbour discovery passes for the same reason; ARP is
+   not IP and is unaffected. A cut may be limited to connections to one port, whichever side opened them.
+4. Probes measure one direction, so replies to them always pass. Probes use source ports outside every host's ephemeral
+   range (`probe_ports`).
+5. With nft, a random fraction of an address's packets can be dropped. Probes are exempt, so that the evidence for other
+   faults does not depend on chance.
+6. With nft, each block has a timeout and expires unless renewed. iptables has no timeouts, so the caller must remove
+   expired blocks.
 
-Dropping A's RST shows under a one-way cut: B's new connection to a dead A hangs instead of being refused. With
-iptables, data of 1 to 3 bytes in a packet of its own passes a one-way cut: u32 reads four bytes at a time.
+Limits. Under a one-way cut, B's new connection to a dead A hangs instead of being refused, because A's RST is dropped.
+With iptables, a packet with 1 to 3 bytes of data passes a one-way cut, because u32 reads four bytes at a time.
 """
 
 from __future__ import annotations
@@ -31,9 +28,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields
 from typing import Any, NamedTuple, Protocol, runtime_checkable
 
-#: Where probes come from: above the ports that Linux gives to outgoing connections (32768-60999).
+#: Probe source ports, above Linux's default ephemeral range (32768-60999).
 PROBE_PORTS = range(61_000, 62_000)
-#: And where a host gives those too: ports that only root may take, and hardly anybody does.
+#: The fallback if a host's ephemeral range overlaps those: rarely used privileged ports.
 ROOTS_PROBE_PORTS = range(700, 1000)
 
 #: Where nodes listen.
@@ -42,26 +39,27 @@ NODE_PORT = 7420
 #: Marks the link proxies' own connections, which must not be redirected to them again.
 PROXY_MARK = 0xFE
 
-#: What shares are told in.
+#: The denominator of loss rates.
 WHOLE = 10_000
 
-#: What the table or the chains are called.
+#: The name prefix of the table or chains.
 TABLE = "fencepost"
 
 
 def probe_ports(given: Iterable[tuple[int, int]]) -> range:
-    """For the probes of hosts that all can be filtered. `given`: from which port to which each host gives them to
-    outgoing connections."""
+    """Choose probe source ports outside the hosts' inclusive ephemeral ranges, `given`."""
     meets = any(first < PROBE_PORTS.stop and PROBE_PORTS.start <= last for first, last in given)
     return ROOTS_PROBE_PORTS if meets else PROBE_PORTS
 
 
 @dataclass(frozen=True, slots=True)
 class Blocked:
-    """Whose packets (addresses) don't arrive: `lost`, none at all; `mute`, none that begin or say something; `lost_at`
-    and `mute_at` (address, port), none from or to that port. `away` are clients, at whose side nothing can be filtered:
-    between them and the node's port nothing passes either way. `thinned` (address, share of `WHOLE`): so many of
-    the packets, drawn one by one."""
+    """The source addresses that one host blocks.
+
+    `lost` drops all packets. `mute` drops new connections and data (a one-way cut). `lost_at` and `mute_at` do the same
+    for (address, port). `away` lists clients, which have no filter of their own, so their traffic with the node's port
+    is dropped in both directions. `thinned` holds (address, loss rate out of `WHOLE`) for independent random loss.
+    """
 
     lost: frozenset[str] = field(default_factory=frozenset)
     mute: frozenset[str] = field(default_factory=frozenset)
@@ -74,7 +72,7 @@ class Blocked:
         return any(asdict(self).values())
 
     def plain(self) -> dict[str, list[Any]]:
-        """As JSON has it; `of` is the inverse."""
+        """Return a JSON-compatible form; `of` is the inverse."""
         return {kind: sorted(map(_listed, who)) for kind, who in asdict(self).items()}
 
     @staticmethod
@@ -103,28 +101,28 @@ class Filter(Protocol):
     name: str
 
     def install(self) -> Sequence[Step]:
-        """Make the rules, blocking nobody; again, if need be."""
+        """Return idempotent steps that install the rules with nothing blocked."""
 
     def replace(self, blocked: Blocked, seconds: float | None) -> Sequence[Step]:
-        """Block exactly these; None: until they are replaced."""
+        """Return steps that block exactly `blocked` for `seconds`, or until replaced if that is None."""
 
     def redirect(self, proxies: Mapping[str, int]) -> Sequence[Step]:
         """Redirect new TCP connections to each IPv4 address to a loopback port, except those of probes and proxies.
         `remove` does not undo it: use it only in a network namespace that ends with the run."""
 
     def remove(self) -> Sequence[Step]:
-        """Leave nothing behind. Also works where nothing was installed."""
+        """Return steps that remove all rules. They also succeed if nothing was installed."""
 
 
 @runtime_checkable
 class SupportsPacketLoss(Protocol):
-    """A filter that takes `Blocked.thinned`."""
+    """A filter that supports `Blocked.thinned`."""
 
     def tell_lost(self) -> Step:
-        """The command whose output `lost` understands."""
+        """Return the command whose output `lost` parses."""
 
     def lost(self, told: str, address: str) -> int:
-        """How many packets from there were lost so, since the rules were installed."""
+        """Return the number of packets from `address` dropped at random since the rules were installed."""
 
 
 class Nft:
@@ -155,8 +153,8 @@ class Nft:
         return [Step(("nft", "-f", "-"), "\n".join(lines) + "\n")]
 
     def _thin(self, thinned: Iterable[tuple[str, int]]) -> Iterator[str]:
-        """Whose packets are thinned out the sets say, which keep the time; by how much, this chain. Counters go on
-        when it is filled anew."""
+        """Yield the rules for the loss rates. The sets select the addresses and hold the timeouts. Named counters
+        survive when the chain is flushed."""
         chain = f"inet {self._table} thin"
         yield f"flush chain {chain}"
         yield f"add rule {chain} tcp sport {self._probes} return"
@@ -189,7 +187,7 @@ class Nft:
         return [Step(("nft", "-f", "-"), self._empty())]
 
     def _empty(self) -> str:
-        """Deleting a table that isn't there is an error, adding one that is there isn't."""
+        """Return a script that deletes the table. It adds the table first, since deleting a missing one is an error."""
         return f"table inet {self._table}\ndelete table inet {self._table}\n"
 
 
@@ -198,7 +196,7 @@ def _counter(address: str) -> str:
 
 
 def _nft_table(name: str, node_port: int, probes: str) -> str:
-    # @ih is what follows the TCP header; where nothing does, the comparison can't be made, and the rule doesn't match.
+    # @ih is the TCP payload, so that rule does not match packets without one.
     return f"""\
 table inet {name} {{
   set lost4 {{ type ipv4_addr; flags timeout; }}
@@ -269,7 +267,7 @@ class Iptables:
     def install(self) -> Sequence[Step]:
         steps = list(self.replace(Blocked(), 0))
         for tool, optional in self._tools():
-            # Twice the same jump would do no harm to packets, but removing it once would not be enough.
+            # Delete before inserting: a duplicate jump would survive `remove`.
             for hook, chain in self._chains.hooks:
                 steps.append(Step((tool, "-w", "-D", hook, "-j", chain), optional=True))
                 steps.append(Step((tool, "-w", "-I", hook, "1", "-j", chain), optional=optional))
@@ -297,14 +295,14 @@ class Iptables:
         return [Step((f"iptables{self._suffix}-restore", "-w", "--noflush"), f"*nat\n{rules}COMMIT\n")]
 
     def _tools(self) -> tuple[tuple[str, bool], tuple[str, bool]]:
-        """For IPv4, and for IPv6, which a host need not have."""
+        """Return (tool, optional) for IPv4 and for IPv6, which a host may lack."""
         return (f"iptables{self._suffix}", False), (f"ip6tables{self._suffix}", True)
 
 
-#: There are four bytes behind the TCP header, whose length and whose IP header's length are read first.
+#: u32 expressions for IPv4 and IPv6 that skip the headers and match four bytes of TCP payload.
 _U32_PAYLOAD = ("0>>22&0x3C@12>>26&0x3C@0>>24=0:255", "52>>26&0x3C@40>>24=0:255")
 
-#: The messages of neighbour discovery, as ICMP numbers them: none with IPv4, and two with IPv6.
+#: The ICMP types of neighbour discovery, for IPv4 and IPv6.
 _DISCOVERY = ((), (135, 136))
 
 
@@ -316,7 +314,8 @@ class _Chains:
         self.hooks = (("INPUT", self._input), ("OUTPUT", self._away))
 
     def filled(self, payload: str, blocked: Blocked, family: int) -> str:
-        """Naming a chain empties it; iptables-restore applies all or nothing. `family` 0: IPv4, 1: IPv6."""
+        """Return an atomic iptables-restore script; declaring a chain flushes it. `family` is 0 for IPv4, 1 for
+        IPv6."""
         lost, mute, away = (_by_family(who)[family] for who in (blocked.lost, blocked.mute, blocked.away))
         lines = [
             "*filter",
@@ -340,7 +339,7 @@ class _Chains:
 
 
 def _of_ports(ports: Iterable[tuple[str, int]], family: int) -> Iterator[str]:
-    """What iptables calls the packets from or to these."""
+    """Yield the iptables matches for packets from or to these ports."""
     for address, port in sorted(ports):
         if (":" in address) == bool(family):
             yield from (f"-s {address} -p {p} --{end} {port}" for p in ("tcp", "udp") for end in ("dport", "sport"))
@@ -352,7 +351,7 @@ def _by_family(addresses: Iterable[str]) -> tuple[list[str], list[str]]:
 
 
 def filters(run: str = "", node_port: int = NODE_PORT, probes: range = PROBE_PORTS) -> tuple[Filter, ...]:
-    """In the order in which they are tried."""
+    """Return the filters in order of preference."""
     given = run, node_port, probes
     return Nft(*given), Iptables(*given), Iptables(*given, legacy=True)
 

@@ -1,5 +1,5 @@
-"""Connections for probes: from ports of their own, so that answers pass whatever is cut (`packet_filter`, rule 4), and
-with nothing left of them once they are over."""
+"""Probe connections. They use reserved source ports, so that replies pass every cut (`packet_filter`, rule 4), and are
+reset when closed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from cluster.places.agents.packet_filter import PROBE_PORTS
 from cluster.places.base import LOOPBACK
 from cluster.systems.base import Address
 
-#: How long a connection for a probe may take; whoever probes gives up earlier.
+#: An upper bound for connecting; callers time out earlier.
 CONNECT_BUDGET_S = 10.0
 PIECE_BYTES = 64 * 1024
 
@@ -24,7 +24,7 @@ Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 class ProbePorts:
-    """`make` makes a socket in the network that probes start from; None: in this thread's."""
+    """Connects from the probe ports. `make` creates a socket in the source's network (default: this thread's)."""
 
     def __init__(
         self, make: Callable[[int, int], Awaitable[socket.socket]] | None = None, ports: range = PROBE_PORTS
@@ -45,7 +45,7 @@ class ProbePorts:
             sock = socket.socket(*kind) if self._make is None else await self._make(*kind)
             sock.setblocking(False)
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            # Nothing of a probe may go through later, when the link is mended.
+            # Reset on close, so that no probe data is delivered after the link heals.
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_ON_CLOSE)
             try:
                 try:
@@ -63,7 +63,7 @@ class ProbePorts:
 
 @contextlib.asynccontextmanager
 async def relay(dial: Callable[[], Awaitable[Streams]]) -> AsyncIterator[Address]:
-    """An address of this machine that leads on to where `dial` leads; gone when the context ends."""
+    """Yield a loopback address that relays each connection to `dial()`, until the context exits."""
     tasks: set[asyncio.Task[object]] = set()
 
     async def lead_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -71,7 +71,7 @@ async def relay(dial: Callable[[], Awaitable[Streams]]) -> AsyncIterator[Address
         assert task is not None
         tasks.add(task)
         try:
-            # The streams of Python 3.11 complain about a handler that ends by being cancelled.
+            # Python 3.11's streams log an error if a handler is cancelled.
             with contextlib.suppress(OSError, asyncio.CancelledError):
                 await pipe((reader, writer), await dial())
         finally:
@@ -90,7 +90,7 @@ async def relay(dial: Callable[[], Awaitable[Streams]]) -> AsyncIterator[Address
 
 
 async def pipe(here: Streams, there: Streams) -> None:
-    """Pass on in both directions until one ends; then `there` is reset."""
+    """Relay in both directions until either ends, then reset `there`."""
     ways = [asyncio.create_task(_pass_on(*way)) for way in ((here[0], there[1]), (there[0], here[1]))]
     try:
         await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)

@@ -1,1 +1,1 @@
-"""Hosts by namespaces of this machine, and links between hosts that a packet filter cuts."""
+"""Networks for the place `local`: namespace-based hosts with packet filters, or proxies on loopback."""

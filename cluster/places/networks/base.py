@@ -1,4 +1,4 @@
-"""What the place `local` asks of a network: hosts for its nodes, and links between them that can be cut and shaped."""
+"""The network interface of the place `local`: hosts for its nodes, and links that can be cut and shaped."""
 
 from __future__ import annotations
 
@@ -16,31 +16,31 @@ P = ParamSpec("P")
 
 
 class Network(Protocol):
-    """Of one run. Everything here raises PlaceError; starting something, OSError too."""
+    """The network of one run. Methods raise PlaceError; those that start a process also raise OSError."""
 
     async def open(self, nodes: Mapping[str, Path]) -> None:
-        """Make hosts for these nodes, whose folders these are."""
+        """Create a host for each node, given its directory."""
 
     async def add_client(self, client: str, home: Path) -> Mapping[str, Address]:
-        """Make a host for a client that is a process; where it reaches each node."""
+        """Create a host for a client process. Return the address at which it reaches each node."""
 
     def port(self, node: str, name: str = MAIN_PORT) -> Port:
-        """Where the node listens, and under which addresses it reaches that port of the others."""
+        """Return the node's listening address for this port, and its addresses for the same port of its peers."""
 
     def address(self, node: str) -> Address:
-        """Where the testbed asks it, whatever clients are cut off from."""
+        """Return the address that the testbed uses, which client partitions do not affect."""
 
     def client_address(self, node: str) -> Address: ...
 
     async def start(self, host: str, *argv: str, **options: Any) -> Process:
-        """Start a process there; `options` are those of `subprocess.Popen`."""
+        """Start a process on the host; `options` are those of `subprocess.Popen`."""
 
     async def mounter(self, host: str, *argv: str, **options: Any) -> TalkingProcess:
-        """Start one that makes a file system, which is seen on that host. It ends by itself when nobody talks to it,
-        after it has put the files back."""
+        """Start a process that mounts a file system on the host. When its stdin closes, it restores the files and
+        exits."""
 
     async def do(self, host: str, work: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
-        """Call this where the host's files are seen."""
+        """Call `work` with the host's view of the file system."""
 
     @property
     def links(self) -> Links: ...
@@ -51,4 +51,4 @@ class Network(Protocol):
     async def cut_clients(self, nodes: Collection[str]) -> None: ...
 
     async def close(self) -> None:
-        """End what still runs, and leave nothing. Idempotent."""
+        """Stop the remaining processes and free all resources. Idempotent."""

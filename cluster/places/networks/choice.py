@@ -1,4 +1,4 @@
-"""Which network the nodes of the place `local` get."""
+"""Chooses the network for the place `local`."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ NAMES = (NAMESPACES, PROXIES)
 
 
 class Choice(NamedTuple):
-    """`why`: what speaks against the other network, and what would help; None when it was asked for, or is the better
-    one."""
+    """The chosen network. If it is a fallback, `why` gives the reason and a remedy."""
 
     name: str
     why: str | None = None
@@ -32,13 +31,14 @@ class Choice(NamedTuple):
         )
 
     def make(self, ports: Sequence[str], equipment: Collection[Capability], outside: Collection[Address]) -> Network:
-        """`ports` are those of the system beside the main one, `equipment` is what the run is going to need, `outside`
-        are servers that nodes have to reach; with proxies they reach all that this machine does."""
+        """Create the network. `ports` names the system's additional ports, and `equipment` the capabilities that the
+        run needs. `outside` lists the external servers that nodes must reach; with proxies, they reach whatever this
+        machine can."""
         return HostNetwork(ports, equipment, outside) if self.name == NAMESPACES else ProxiedNetwork(ports, equipment)
 
 
 def choose(wanted: str | None = None) -> Choice:
-    """None: namespaces, where this process may make them. Raises PlaceError when it can't have what is wanted."""
+    """Return the `wanted` network, by default namespaces if permitted. Raises PlaceError if it is unavailable."""
     if wanted == PROXIES:
         return Choice(PROXIES)
     why = privileges.unsupported()

@@ -1,7 +1,7 @@
-"""Ways from hosts to servers outside: to those that somebody names, under the addresses that they have there.
+"""Lets namespaced hosts reach listed external servers at their real addresses.
 
-A host's network leads nowhere (`hosts`). So each host has the servers' addresses as its own, and we listen there, and
-lead on from the machine's network what connects: by sockets of a thread that has stayed in it.
+A host's network has no route out (see `hosts`). Each host therefore gets the servers' addresses on its loopback, where
+a proxy listens. The proxy's outgoing sockets come from a thread that stayed in the machine's network namespace.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ _OURS = ipaddress.ip_network((NETWORK.format(0, 0), PREFIX))
 
 
 class Outside:
-    """Made in the machine's network, before there are hosts. Raises PlaceError."""
+    """The egress proxies. Create this before the hosts, while in the machine's network. Raises PlaceError."""
 
     def __init__(self, servers: Collection[Address]) -> None:
         self._found = {server: _look_up(server) for server in servers}
         self._home = ThreadPoolExecutor(1, thread_name_prefix="outside")
         if servers:
-            self._home.submit(int).result()  # which starts the thread, here
+            self._home.submit(int).result()  # start the thread now, in this namespace
         self._ways: list[ProxyListener] = []
 
     @property
@@ -40,7 +40,7 @@ class Outside:
         return {server.host: found.host for server, found in self._found.items() if server.host != found.host}
 
     async def lead_from(self, host: Host) -> None:
-        """Have the host reach the servers."""
+        """Make the servers reachable from `host`."""
         for server, found in self._found.items():
             address = ipaddress.ip_address(found.host)
             family = socket.AF_INET6 if address.version == 6 else socket.AF_INET

@@ -1,9 +1,9 @@
-"""Frames that come twice or out of order between hosts.
+"""Duplicates and reorders frames between namespaced hosts.
 
-TCP never does that, so it is done by proxies (`cluster.places.proxies`), one for each directed link, on the sender's
-host: while such a fault is active, that host's own rules lead its new connections there, whatever address they ask for.
-So nodes keep their addresses. As a connection can't be moved, all between nodes are reset when the first such fault
-begins, and when the last one ends.
+TCP hides both faults, so proxies inject them (`cluster.places.proxies`), one per directed link on the sender's host.
+While such a fault is active, NAT rules redirect the host's new connections to the proxies, so nodes keep their
+addresses. Established connections cannot be redirected, so all connections between nodes are reset when the first such
+fault starts and when the last one ends.
 """
 
 from __future__ import annotations
@@ -18,13 +18,14 @@ from cluster.places.networks.hosts import Host, Hosts
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import Address
 
-#: What the proxies' own connections bear, so that they aren't led there as well.
+#: Marks the proxies' own connections, so that they are not redirected again.
 MARK = 0xFE
 _TABLE = "table ip frames\ndelete table ip frames\n"
 
 
 class FrameLinks:
-    """`run` has a tool change a host's network, `reset` resets all connections between nodes. Raises PlaceError."""
+    """The frame proxies of one run. `run` executes a tool in a host's network; `reset` resets all connections between
+    nodes. Raises PlaceError."""
 
     def __init__(
         self, hosts: Hosts, run: Callable[[Host, Step], Awaitable[str]], reset: Callable[[], Awaitable[int]]
@@ -35,7 +36,7 @@ class FrameLinks:
         self._proxies: PortLinks | None = None
 
     async def shape(self, shapings: Mapping[Link, Shaping], nodes: Mapping[str, Mapping[str, Address]]) -> None:
-        """Shape exactly these links, as far as frames go. `nodes`: where each listens, by the names of its ports."""
+        """Replace the frame faults of all links. `nodes` gives each node's addresses by port name."""
         wanted = {
             link: Shaping(duplicate=shaping.duplicate, reorder=shaping.reorder)
             for link, shaping in shapings.items()
@@ -78,10 +79,10 @@ class FrameLinks:
         for host in self._hosts.values():
             await self._run(host, Step(("nft", "-f", "-"), _TABLE))
         proxies, self._proxies = self._proxies, None
-        proxies.close()  # which resets what goes through them
+        proxies.close()  # resets their connections
 
     def counts(self, link: Link) -> LinkCounts:
-        """Of the faults that are active."""
+        """Return the counts of the currently active frame faults."""
         return LinkCounts(0, 0, 0, 0, 0, 0) if self._proxies is None else self._proxies.counts(link)
 
     def close(self) -> None:

@@ -1,21 +1,19 @@
-"""The hosts of one run: each has an address, a network, processes, a name and a /tmp of its own, on this machine.
+"""Virtual hosts on this machine, each with its own address, network, host name and /tmp.
 
     hosts = Hosts()
     await hosts.open({"n1": folder / "n1", "n2": folder / "n2"})
     server = await hosts["n1"].start("etcd", "--listen-peer-urls", f"http://{hosts['n1'].address}:2380", ...)
 
-1. A host is a thread of this process. It has left the machine's namespaces for new ones, and what is done in it (`do`),
-   or started from it (`start`), is done on that host. Network namespaces last as long as somebody has them open, which
-   is this process alone.
-2. Each host has one cable to a bridge, which is in a network of the run's own. It leads nowhere else.
-3. The thread that opens the hosts, which is the event loop's, is in that network until it closes them, and so is each
-   thread that it starts meanwhile. So clients in this process reach every node under the address that all others know,
-   whatever library opens their sockets. Handing sockets over from another process would only do for libraries that
-   take one; a proxy would be no client's address.
-4. What hosts run has one process namespace. When its first process ends, the kernel ends all others, whatever they do.
-   That one ends when its standard input does, which this process holds open, and when this process dies.
+1. A host is a thread of this process with its own namespaces. Whatever it calls (`do`) or starts (`start`) runs on that
+   host. Only this process keeps the network namespaces open, so they end with it.
+2. A veth pair connects each host to a bridge in the run's own network namespace, which has no route out.
+3. The event loop's thread, which opens the hosts, stays in that namespace until it closes them, as do the threads that
+   it starts meanwhile. In-process clients therefore reach each node at its real address with any library. Passing
+   sockets from another process would work only for libraries that accept one, and a proxy would change the addresses.
+4. All hosts share one PID namespace. When its init process exits, the kernel kills all the others. Init exits when this
+   process closes its stdin or dies.
 
-All of this takes rights that root has, and every user in a user namespace of his own (`rights`).
+This needs root, or a user namespace (see `privileges`).
 """
 
 from __future__ import annotations
@@ -42,28 +40,28 @@ from cluster.places.networks.process import HostProcess, TalkingProcess
 T = TypeVar("T")
 P = ParamSpec("P")
 
-#: The run's own network, in which no other run is: 10.77.0.1 is the first host's, and the last one ours.
+#: The run's private subnet. The first host is 10.77.0.1, and the harness has the last address.
 NETWORK = "10.77.{}.{}"
 PREFIX = 16
 GATEWAY = NETWORK.format(255, 254)
 HOSTS_MAX = 250 * 250
 
-#: Starts the processes' namespace, says that it is there, and ends with our end of its input. Meanwhile it waits for
-#: what becomes its child there, as orphans do. By the signal it also ends where a copy of this process lives on.
+#: The init process of the PID namespace. It prints "ready", reaps orphans, and exits when its stdin closes. The
+#: parent-death signal kills it even if a fork of this process still holds the pipe.
 _FIRST = ("setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--fork", "--kill-child=KILL")
 _FIRST_DOES = "exec 3<&0; echo ready; { read -r _ <&3; } & wait $!"
 
-#: Tools answer within milliseconds, on a loaded machine later.
+#: Tools normally take milliseconds; this allows for a loaded machine.
 TOOL_BUDGET_S = 20.0
 END_BUDGET_S = 5.0
 
 
 class HostError(Exception):
-    """A host could not be made, or something could not be done there, and why."""
+    """Creating a host, or an operation on it, failed."""
 
 
 class Host:
-    """Made by `Hosts`."""
+    """One virtual host, created by `Hosts`."""
 
     def __init__(self, name: str, number: int) -> None:
         self.name = name
@@ -75,24 +73,24 @@ class Host:
 
     @property
     def network(self) -> str:
-        """A path that stands for its network, also for other processes of this user."""
+        """A path to the host's network namespace, which other processes of this user can also open."""
         return f"/proc/{os.getpid()}/fd/{self._network}"
 
     async def do(self, work: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
-        """Call this on the host: what it opens and starts, it does from there. One thing at a time."""
+        """Call `work` in the host's thread and namespaces. Calls run one at a time."""
         loop = asyncio.get_running_loop()
         return await loop.run_in_executor(self._thread, lambda: work(*arguments, **options))
 
     async def socket(self, family: int, kind: int) -> socket.socket:
-        """One that is connected, or listens, from there."""
+        """Create a socket in the host's network."""
         return await self.do(socket.socket, family, kind)
 
     async def start(self, *argv: str, **options: Any) -> HostProcess:
-        """Start a process there; `options` are those of `subprocess.Popen`. Raises OSError."""
+        """Start a process on the host; `options` are those of `subprocess.Popen`. Raises OSError."""
         return HostProcess(await self.do(self._popen, argv, **options))
 
     async def converse(self, *argv: str, mounts: bool = False, **options: Any) -> TalkingProcess:
-        """The same, and talk to it by its standard input and output; `mounts`: it may mount file systems there. Raises
+        """Start a process with its stdin and stdout connected to us. With `mounts`, it may mount file systems. Raises
         OSError."""
         start = self._popen_with_rights if mounts else self._popen
         return await TalkingProcess.start(partial(self.do, start, argv), **options)
@@ -107,7 +105,7 @@ class Host:
             return self._popen(argv, **options)
 
     def _reap(self) -> None:
-        """The kernel has killed what runs here; a namespace lasts until somebody has waited for the last process."""
+        """Wait for the killed processes, because the PID namespace lasts until all are reaped."""
         for process in self._started:
             process.wait(END_BUDGET_S)
 
@@ -129,7 +127,7 @@ class Host:
                 "mount --make-rprivate /",
                 *_mounts(temporary, folder),
                 f"mount --bind {shlex.quote(str(self.names))} /etc/hosts",
-                # Some containers don't allow it. Then what runs here sees the machine's processes.
+                # Some containers forbid this. The host then sees the machine's processes.
                 "mount -t proc proc /proc 2>/dev/null || true",
                 f"ip -batch - <<END\nlink set lo up\naddr add {self.address}/{PREFIX} dev eth0\nlink set eth0 up\nEND",
             )
@@ -147,15 +145,15 @@ class Host:
 
 
 class Hosts(Mapping[str, Host]):
-    """By name. Where hosts are made, each has a folder for its files: `tmp` there is its /tmp. `others`: names that are
-    known there as well, and their addresses. Everything here raises HostError."""
+    """A run's hosts, by name. Each has a directory whose `tmp` becomes its /tmp. `others` adds names and addresses to
+    /etc/hosts. Methods raise HostError."""
 
     def __init__(self, others: Mapping[str, str] = MappingProxyType({})) -> None:
         self._others = others
         self._hosts: dict[str, Host] = {}
         self._first: subprocess.Popen[bytes] | None = None
         self._processes = -1
-        self._home = -1  # the network that the event loop's thread was in before
+        self._home = -1  # the original network namespace of the event loop's thread
 
     def __getitem__(self, name: str) -> Host:
         return self._hosts[name]
@@ -167,7 +165,7 @@ class Hosts(Mapping[str, Host]):
         return len(self._hosts)
 
     async def open(self, homes: Mapping[str, Path]) -> None:
-        """Make the network and these hosts, and move this thread in."""
+        """Create the network and the hosts, and move this thread into the network."""
         try:
             self._home = namespaces.network()
             self._start_first()
@@ -183,7 +181,7 @@ class Hosts(Mapping[str, Host]):
             raise
 
     async def add(self, homes: Mapping[str, Path]) -> None:
-        """More hosts, on the same network."""
+        """Add hosts to the network."""
         new = []
         for name in homes:
             if name in self._hosts or len(self._hosts) >= HOSTS_MAX:
@@ -221,7 +219,7 @@ class Hosts(Mapping[str, Host]):
         self._processes = os.open(f"/proc/{children[0]}/ns/pid", os.O_RDONLY | os.O_CLOEXEC)
 
     async def close(self) -> None:
-        """End everything that runs on the hosts, and bring this thread back. Idempotent."""
+        """Kill all processes on the hosts and return this thread to its original network. Idempotent."""
         if self._first is not None:
             first, self._first = self._first, None
             await asyncio.to_thread(self._end, first)
@@ -233,7 +231,7 @@ class Hosts(Mapping[str, Host]):
             self._processes = -1
         if self._home >= 0:
             home, self._home = self._home, -1
-            # Only root may enter the machine's own; others give each run a process of its own (`rights`).
+            # Only root may re-enter the machine's namespace. Other users fork for each run (see `privileges`).
             with contextlib.suppress(PermissionError):
                 namespaces.enter(home, Kind.NETWORK)
             os.close(home)
@@ -255,12 +253,12 @@ class Hosts(Mapping[str, Host]):
 
 
 def port_of(host: Host) -> str:
-    """What the bridge's end of a host's cable is called."""
+    """Return the name of the host's veth interface on the bridge."""
     return "to-" + "-".join(host.address.split(".")[2:])
 
 
 def _mounts(temporary: Path, folder: Path) -> Iterator[str]:
-    """Commands that make /tmp the host's own, but for what a run is made of, which may be there as well."""
+    """Yield commands that give the host a private /tmp, keeping the paths under /tmp that the run needs."""
     shared = Path("/tmp")
     needed = {folder.resolve(), Path.cwd(), *map(Path, (sys.prefix, sys.base_prefix, *filter(None, sys.path)))}
     below = [path.relative_to(shared).parts for path in needed if path.is_relative_to(shared)]

@@ -1,4 +1,4 @@
-"""Links between hosts: cut by the packet filter where packets arrive, and probed from where they come."""
+"""Links between namespaced hosts, cut by the receiver's packet filter and probed from the sender."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from cluster.places.networks.hosts import GATEWAY, Host, Hosts
 from cluster.places.networks.packets import PacketLinks
 from cluster.systems.base import MAIN_PORT, Address
 
-#: The ports that Linux gives to those who open a connection.
+#: Linux's default ephemeral port range.
 OPENED_FROM = range(32_768, 61_000)
 
 
@@ -39,7 +39,7 @@ class HostLinks:
         self._changing = asyncio.Lock()
 
     def add(self, name: str, ports: Mapping[str, Address], *, node: bool = True) -> None:
-        """A host, and where its node listens, by the names of its system, MAIN_PORT among them; a client has none."""
+        """Register a host with its addresses by port name, including MAIN_PORT. `node` is False for a client."""
         if node:
             self._nodes[name] = ports
         self._ports[name] = ports
@@ -47,12 +47,12 @@ class HostLinks:
         self._probes[name] = ProbePorts(self._hosts[name].socket)
 
     async def set_cuts(self, links: Iterable[Link]) -> None:
-        """Cut exactly these links, whatever the port."""
+        """Cut exactly these links, on all ports."""
         self._cuts.set_links(links)
         await self._apply()
 
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
-        """Cut exactly these beside the whole links."""
+        """Replace the per-port cuts, which apply in addition to whole-link cuts."""
         self._cuts.set_ports(cuts)
         await self._apply()
 
@@ -63,7 +63,7 @@ class HostLinks:
         await self._apply()
 
     async def _apply(self) -> None:
-        """What was begun by somebody who is cancelled must not come into force after what others want later."""
+        """Apply the cuts, finishing even if cancelled, so that a stale update cannot overwrite a later one."""
         await to_its_end(self._apply_now())
 
     async def _apply_now(self) -> None:
@@ -71,12 +71,12 @@ class HostLinks:
             await all_of(self._block(self._hosts[name]) for name in self._cuts.names)
 
     async def _block(self, host: Host) -> None:
-        """Have the host's filter block what the cuts say by now."""
+        """Update the host's filter to match the current cuts."""
         blocked = self._cuts.blocked_at(host.name)
         if blocked == self._blocked.get(host.name, Blocked()):
             return
         install = self._filter.install() if host.name not in self._blocked else ()
-        # For good: the hosts end with us.
+        # No timeout is needed, because the hosts end with this process.
         for step in (*install, *self._filter.replace(blocked, None)):
             await self._run(host, step)
         self._blocked[host.name] = blocked
@@ -101,7 +101,7 @@ class HostLinks:
         return counts._replace(lost=self._filter.lost(told, self._cuts.address(link.source)))
 
     async def reset_links(self, links: Collection[Link]) -> int:
-        """Reset every connection that the links' sources opened; says how many."""
+        """Reset every connection that the links' sources opened, and return the count."""
         self._cuts.check(links)
         return sum(await all_of(map(self._reset, links)))
 
@@ -111,14 +111,14 @@ class HostLinks:
         )
 
     async def _reset(self, link: Link) -> int:
-        # Who opens a connection has the port that the kernel gave it.
+        # The side that opened a connection has an ephemeral port.
         ours = ("sport", "ge", f":{OPENED_FROM[0]}", "and", "sport", "le", f":{OPENED_FROM[-1]}")
         selected = ("dst", self._cuts.address(link.target), "and", *ours)
         argv = ("ss", "--kill", "--no-header", "--tcp", "--numeric", *selected)
         return len((await self._run(self._hosts[link.source], Step(argv))).splitlines())
 
     async def _run(self, host: Host, step: Step) -> str:
-        """Have a tool look at the host's network, or change it."""
+        """Run a tool in the host's network namespace."""
         try:
             return await run_step(step._replace(argv=("nsenter", f"--net={host.network}", *step.argv)))
         except AgentError as problem:
@@ -132,12 +132,12 @@ class HostLinks:
         return self._way(link.source, target)
 
     def close(self) -> None:
-        """While the hosts are still open."""
+        """Stop shaping. Call this before closing the hosts."""
         self._packets.close()
         self._frames.close()
 
     def way_past(self, name: str) -> AbstractAsyncContextManager[Address]:
-        """An address that leads to the host's node from that host itself, whatever is cut."""
+        """Open a relay that connects to the node from its own host, bypassing all cuts."""
         return self._way(name, self._ports[name][MAIN_PORT])
 
     def _way(self, source: str, target: Address) -> AbstractAsyncContextManager[Address]:

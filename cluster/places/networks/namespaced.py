@@ -1,4 +1,4 @@
-"""Nodes on hosts of their own, by namespaces: one address for each, the same for everybody."""
+"""The namespace network, in which each node has its own host and one address for all peers and clients."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ P = ParamSpec("P")
 
 
 class HostNetwork:
-    """See `cluster.places.networks.base.Network`. `ports` are those of the system beside the main one, `outside` the
-    servers that can be reached beside the hosts."""
+    """See `cluster.places.networks.base.Network`. `ports` names the system's additional ports, and `outside` the
+    reachable external servers."""
 
     def __init__(
         self, ports: Sequence[str], equipment: Collection[Capability], outside: Collection[Address] = ()
@@ -46,7 +46,7 @@ class HostNetwork:
             self.links.add(node, {name: self._listen(node, name) for name in self._numbers})
             await self._outside.lead_from(self._hosts[node])
         if Capability.CUT_CLIENTS in self._equipment:
-            # What is asked from a node's own host gets there, whoever is cut off.
+            # Connections from a node's own host bypass client partitions.
             for node in nodes:
                 self._asked_at[node] = await self._ways_past.enter_async_context(self.links.way_past(node))
 
@@ -81,7 +81,7 @@ class HostNetwork:
         return await self._hosts[host].do(work, *arguments, **options)
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
-        return ()  # a host has one address, and what comes from there is cut, whatever it is
+        return ()  # cuts apply to a host's only address, so nothing can bypass them
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         if strangers := [node for node in nodes if node not in self._asked_at]:

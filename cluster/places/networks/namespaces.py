@@ -1,6 +1,6 @@
-"""The system calls by which a thread leaves the machine's namespaces for others, or comes back.
+"""System calls for creating and entering Linux namespaces.
 
-On Linux a thread that asks for them has namespaces of its own, and what it starts is in the same.
+Namespaces are per thread, and child processes inherit them.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ from pathlib import Path
 
 
 class Kind(IntFlag):
-    """What is the thread's own; the values are the kernel's."""
+    """The kernel's CLONE_* flags."""
 
     FILES = 0x0000_0200  # working directory and root, which threads share; needed to change mounts
     MOUNTS = 0x0002_0000
     NAME = 0x0400_0000
-    USERS = 0x1000_0000  # of the whole process, which must have a single thread
-    PROCESSES = 0x2000_0000  # of what it starts; it stays where it is itself
+    USERS = 0x1000_0000  # affects the whole process, which must be single-threaded
+    PROCESSES = 0x2000_0000  # affects only children, not the calling thread
     NETWORK = 0x4000_0000
 
 
-#: By number, as in capabilities(7): what it takes to mount a file system and to write the files below it.
+#: The capabilities(7) needed to mount a file system and write its backing files.
 _CAP_DAC_OVERRIDE, _CAP_SYS_ADMIN = 1, 21
 _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, _PR_CAP_AMBIENT_CLEAR_ALL = 47, 2, 4
 _PR_SET_PDEATHSIG = 1
@@ -40,25 +40,25 @@ def leave(kinds: Kind) -> None:
 
 
 def enter(file: int, kind: Kind) -> None:
-    """Have this thread in the namespace that the file stands for. Raises OSError."""
+    """Move this thread into the namespace that the descriptor refers to. Raises OSError."""
     _call("setns", file, kind.value)
 
 
 def network() -> int:
-    """A file that stands for the network of this thread, which lasts as long as the file is open. Raises OSError."""
+    """Open this thread's network namespace, which lasts while the descriptor is open. Raises OSError."""
     return os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
 
 def leave_users() -> None:
-    """Give this process, which must have a single thread, a user namespace where it has all rights and the user keeps
-    his own number; what it starts has them too. Raises OSError."""
+    """Move this single-threaded process into a new user namespace, keeping its uid. It and its children get all
+    capabilities there. Raises OSError."""
     user, group = os.geteuid(), os.getegid()
     leave(Kind.USERS)
     for file, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
         Path("/proc/self", file).write_text(text)
     header, sets = (ctypes.c_uint32 * 2)(_CAPABILITIES_V3, 0), (ctypes.c_uint32 * 6)()
     _call("capget", header, sets)
-    # Effective, permitted, inheritable: for the first 32 rights, then for the others.
+    # The layout is effective, permitted, inheritable for the first 32 capabilities, then for the rest.
     sets[2], sets[5] = sets[1], sets[4]
     _call("capset", header, sets)
     permitted = sets[1] | sets[4] << 32
@@ -69,19 +69,19 @@ def leave_users() -> None:
 def end_with(parent: int) -> None:
     """Have the kernel kill this process when its parent ends, in whatever way. Raises OSError."""
     _call("prctl", _PR_SET_PDEATHSIG, signal.SIGKILL.value, 0, 0, 0)
-    if os.getppid() != parent:  # it was faster
+    if os.getppid() != parent:  # the parent has already exited
         os.kill(os.getpid(), signal.SIGKILL)
 
 
 def hand_on_no_rights() -> None:
-    """What this thread starts from now on has none of the rights that a user has in namespaces of his own; root's
-    processes keep theirs. Raises OSError."""
+    """Clear the ambient capabilities, so that this thread's future children are unprivileged unless they run as root.
+    Raises OSError."""
     _call("prctl", _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0)
 
 
 @contextlib.contextmanager
 def rights_handed_on() -> Iterator[None]:
-    """What this thread starts in here may mount file systems. Raises OSError."""
+    """Let processes that this thread starts in the context mount file systems. Raises OSError."""
     if os.geteuid() != 0:
         for right in (_CAP_DAC_OVERRIDE, _CAP_SYS_ADMIN):
             _call("prctl", _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, right, 0, 0)

@@ -1,12 +1,11 @@
-"""Links between hosts that are late, narrow, stuck or faulty: for packets, so for every protocol and open connections.
+"""Packet-level delay, bandwidth limits, stalls and corruption, which affect every protocol and open connection.
 
-Kernels that can do this (`tc netem`) are rare. So while a link is shaped, the bridge between the hosts drops its
-packets, and they are taken from the sender's end of the bridge and put into the receiver's, when they are due. Both
-happens in the run's own network, where the event loop's thread is; a link that is not shaped costs nothing.
+`tc netem` is often unavailable. Instead, the bridge drops a shaped link's packets, and this process captures them at
+the sender's bridge port and injects them at the receiver's when they are due. Both ports are in the event loop's
+network namespace. Unshaped links cost nothing.
 
-The kernel hands over packets as the sender's card would get them: up to 64 KB at once, and without a checksum, which
-nothing on this machine needs. So a bit that is changed here is not noticed by TCP, as where it is changed in a program
-or in memory between two hosts.
+The kernel delivers packets as it would to a network card with offloading: up to 64 KB each, without a checksum. TCP
+therefore does not detect a flipped bit, just as with corruption in a middlebox or in memory.
 """
 
 from __future__ import annotations
@@ -37,12 +36,12 @@ table bridge shaped {
 }
 """
 
-# What Python has no names for, from linux/if_packet.h, if_ether.h and virtio_net.h.
+# Constants that Python lacks, from linux/if_packet.h, if_ether.h and virtio_net.h.
 _SOL_PACKET, _VNET_HEADER, _IGNORE_OUTGOING = 263, 15, 23
-_IP, _ALL = b"\x08\x00", 0x0003  # what asks for less than all is not asked before the bridge
+_IP, _ALL = b"\x08\x00", 0x0003  # only ETH_P_ALL sockets see packets before the bridge does
 _VNET_BYTES, _ETHERNET_BYTES, _TCP, _SYN = 10, 14, 6, 0x02
 PACKET_BYTES_MAX = 65_536 + 64
-#: So many packets are taken at a time before others get their turn.
+#: The number of packets read before yielding to the event loop.
 BATCH = 64
 
 
@@ -56,7 +55,7 @@ class PacketLinks:
 
     async def shape(self, shapings: Mapping[Link, Shaping]) -> None:
         """Shape exactly these links."""
-        # Packets are lost by the filter, and frames are no matter of packets.
+        # The packet filter handles loss, and `frames` handles duplication and reordering.
         wanted = {link: replace(shaping, loss=0.0, duplicate=0.0, reorder=0.0) for link, shaping in shapings.items()}
         wanted = {link: shaping for link, shaping in wanted.items() if shaping != PLAIN}
         if not wanted and not self._taps:
@@ -84,7 +83,7 @@ class PacketLinks:
                 shaped.shape(PLAIN)
 
     async def _drop(self, links: Mapping[Link, Shaping]) -> None:
-        """Have the bridge leave these links to us."""
+        """Make the bridge drop these links' packets, so that only the injected copies arrive."""
         pairs = [f"{self._hosts[link.source].address} . {self._hosts[link.target].address}" for link in links]
         elements = f"add element bridge shaped links {{ {', '.join(pairs)} }}\n" if pairs else ""
         try:
@@ -105,7 +104,7 @@ class PacketLinks:
 
 
 class _Tap:
-    """Takes what comes from a host; `links` are those that are shaped, by the address of the receiver."""
+    """Captures one host's outgoing packets. `links` maps destination addresses to shaped links."""
 
     def __init__(self, port: str) -> None:
         self.links: dict[bytes, _ShapedLink] = {}
@@ -138,10 +137,10 @@ class _ShapedLink:
         self._timer: asyncio.TimerHandle | None = None
         self._line_free_at = self._last_due = 0.0
         self._queued_bytes = self._stuck_bytes = self._forwarded_bytes = self._corrupted = 0
-        self._new: set[bytes] = set()  # connections that were made since others stalled
+        self._new: set[bytes] = set()  # connections opened after the stall began
 
     def shape(self, shaping: Shaping) -> None:
-        """What waits goes on at once."""
+        """Change the shaping, and send the queued packets immediately."""
         if shaping == self._shaping:
             return
         if shaping.stall and not self._shaping.stall:
@@ -159,7 +158,7 @@ class _ShapedLink:
             self._send(packet)
             return
         if stalled or (shaping.largest is not None and carried > shaping.largest):
-            self._stuck_bytes += size  # its sender has it still, and sends it again
+            self._stuck_bytes += size  # dropped; the sender will retransmit it
             return
         if self._queued_bytes + size > QUEUE_BYTES_MAX and self._queue:
             return
@@ -190,11 +189,11 @@ class _ShapedLink:
         self._forwarded_bytes += size
         try:
             self._socket.send(packet)
-        except OSError:  # no room: it is lost, as on any network
+        except OSError:  # the buffer is full: drop the packet, as a network would
             return
 
     def _stalled(self, packet: bytes, header: int) -> bool:
-        """Whether it belongs to a connection that was there when others stalled."""
+        """Return whether the packet's connection predates the stall."""
         if not self._shaping.stall or not header:
             return False
         ports = packet[header : header + 4]
@@ -203,7 +202,7 @@ class _ShapedLink:
         return ports not in self._new
 
     def _changed(self, packet: bytes, carried: int) -> bytes:
-        """One bit of what the connection carries is another."""
+        """Return the packet with one payload bit flipped."""
         if not carried:
             return packet
         self._corrupted += 1
@@ -221,7 +220,7 @@ class _ShapedLink:
 
 
 def _payload(packet: bytes) -> tuple[int, int]:
-    """Where the TCP header begins, and how many bytes the packet carries behind it; (0, 0): it is no TCP."""
+    """Return the TCP header's offset and the payload size, or (0, 0) if the packet is not TCP."""
     network = _VNET_BYTES + _ETHERNET_BYTES
     if packet[network + 9] != _TCP:
         return 0, 0
@@ -230,13 +229,14 @@ def _payload(packet: bytes) -> tuple[int, int]:
 
 
 def _helps_a_probe(packet: bytes, header: int, carried: int) -> bool:
-    """Probes measure what happens once to what is sent in one direction: so answers to them pass, and handshakes."""
+    """Return whether this is a probe's handshake or reply. These bypass shaping, so that a probe measures a single
+    one-way trip."""
     source, target = (int.from_bytes(packet[at : at + 2], "big") for at in (header, header + 2))
     return target in PROBE_PORTS or (source in PROBE_PORTS and not carried)
 
 
 def _raw_socket(port: str, protocol: int) -> socket.socket:
-    """Of one end of the bridge; with protocol 0 it only sends."""
+    """Open a packet socket on a bridge port. With protocol 0 it only sends."""
     sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
     try:
         sock.setsockopt(_SOL_PACKET, _VNET_HEADER, 1)

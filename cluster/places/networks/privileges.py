@@ -1,8 +1,8 @@
-"""Whether this process may make hosts, and how it comes to that right without being root.
+"""Checks and obtains the privileges needed to create namespaced hosts.
 
-Every user may have all rights in a user namespace of his own, where the kernel allows those. A process can enter one
-only before it has threads (`take`; `fencepost.runs.userns_fork` gives each run such a process). The user keeps his own
-number there: servers refuse to run as root.
+Where the kernel allows it, any user has all capabilities in their own user namespace. Only a single-threaded process
+can enter one (`take`), so `fencepost.runs.userns_fork` forks for each run. The uid stays the same, because some servers
+refuse to run as root.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from pathlib import Path
 
 from cluster.places.networks import namespaces
 
-#: What hosts take: CAP_NET_ADMIN, CAP_NET_RAW and CAP_SYS_ADMIN.
+#: CAP_NET_ADMIN, CAP_NET_RAW and CAP_SYS_ADMIN.
 _NEEDED = 1 << 12 | 1 << 13 | 1 << 21
 
-#: All that hosts are made of, tried out in namespaces that end with it.
+#: Tests every feature that hosts need, in throwaway namespaces.
 _TRIAL = """
 ip link add trial0 type bridge && ip link add trial1 type veth peer name trial2 && ip link set trial1 master trial0 &&
 mount --make-rprivate / && mount --rbind /tmp /tmp && nsenter --version >/dev/null && setpriv --version >/dev/null &&
@@ -42,7 +42,7 @@ _USER_NAMESPACES = {
 
 
 def held() -> bool:
-    """Whether this process has the rights now."""
+    """Return whether this process currently has the required capabilities."""
     try:
         status = Path("/proc/thread-self/status").read_text()
     except OSError:  # not Linux
@@ -53,7 +53,7 @@ def held() -> bool:
 
 @functools.cache
 def unsupported() -> str | None:
-    """Why there can be no hosts by namespaces on this machine, and what would help; None if there can."""
+    """Return why namespaced hosts are unavailable on this machine, with a remedy, or None if they work."""
     if not sys.platform.startswith("linux"):
         return "there are no namespaces: Linux has them"
     enter = ("unshare", "--net") if held() else ("unshare", "--user", "--map-current-user", "--keep-caps", "--net")
@@ -77,7 +77,7 @@ def unsupported() -> str | None:
 
 
 def _path() -> str:
-    """Where tools are for networks, also where only root is used to look for them."""
+    """Return PATH with the sbin directories, which ordinary users often lack."""
     return os.pathsep.join([os.environ.get("PATH", os.defpath), "/usr/sbin", "/sbin"])
 
 
@@ -97,6 +97,6 @@ def _explained(complaint: str) -> str:
 
 
 def take() -> None:
-    """Give them to this process, which must have a single thread. Raises OSError."""
+    """Gain the privileges by entering a user namespace. The process must be single-threaded. Raises OSError."""
     namespaces.leave_users()
     os.environ["PATH"] = _path()

@@ -1,4 +1,4 @@
-"""A process on a host, for the event loop: what asyncio's own have, for one that a thread of the host has started."""
+"""An asyncio-style wrapper for processes started by a host's thread."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class HostProcess:
     async def wait(self) -> int:
         loop = asyncio.get_running_loop()
         while (code := self._process.poll()) is None:
-            # Nobody else waits for the process, so the number is still its own.
+            # Only this object reaps the process, so its pid cannot have been reused.
             ended, file = asyncio.Event(), pidfd_open(self.pid)
             loop.add_reader(file, ended.set)
             try:
@@ -37,7 +37,7 @@ class HostProcess:
 
 
 class TalkingProcess(HostProcess):
-    """`writer` and `reader` are its standard input and output."""
+    """A process whose stdin and stdout are connected to `writer` and `reader`."""
 
     def __init__(
         self, process: subprocess.Popen[bytes], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -48,7 +48,7 @@ class TalkingProcess(HostProcess):
 
     @staticmethod
     async def start(popen: Callable[..., Awaitable[subprocess.Popen[bytes]]], **options: Any) -> TalkingProcess:
-        """`popen` starts it with these options, and those for its input and output. Raises OSError."""
+        """Start a process by calling `popen` with `options` and the connected stdin and stdout. Raises OSError."""
         ours, theirs = socket.socketpair()
         with theirs:
             try:
@@ -60,5 +60,5 @@ class TalkingProcess(HostProcess):
 
 
 async def talking_process(*argv: str, **options: Any) -> TalkingProcess:
-    """One on this machine. Raises OSError."""
+    """Start a `TalkingProcess` directly on this machine. Raises OSError."""
     return await TalkingProcess.start(partial(asyncio.to_thread, subprocess.Popen, argv), **options)

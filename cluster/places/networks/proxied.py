@@ -1,6 +1,6 @@
-"""Nodes on the machine's own loopback, each at ports of its own, and a proxy for each directed link.
+"""The proxy network: nodes on separate loopback ports, with a proxy for each directed link.
 
-For where there can be no hosts. Nobody but the testbed can cut a link here: what finds another way goes there.
+This is the fallback when namespaces are unavailable. Cuts do not affect connections that bypass the proxies.
 """
 
 from __future__ import annotations
@@ -31,16 +31,15 @@ P = ParamSpec("P")
 
 #: A link has a listener and, for each connection, two sockets: one connection in use and one that is being replaced.
 FILES_PER_LINK = 5
-#: Whatever else the harness has open: its clients, the history, logs.
+#: The harness's other open files: clients, the history and logs.
 FILES_BASE = 1_000
 
 
 class ProxiedNetwork:
-    """See `cluster.places.networks.base.Network`. `ports` are those of the system beside the main one.
+    """See `cluster.places.networks.base.Network`. `ports` names the system's additional ports.
 
-    A node keeps its ports for the whole run, also while it is dead: they stay bound without anybody listening, so that
-    no outgoing connection of this machine is given such a number in the meantime. The node can bind them beside that,
-    as servers set SO_REUSEADDR.
+    A node's ports stay bound, without listening, for the whole run, so that no outgoing connection takes one while the
+    node is down. The node can still bind them, because servers set SO_REUSEADDR.
     """
 
     def __init__(self, ports: Sequence[str], equipment: Collection[Capability]) -> None:
@@ -50,7 +49,7 @@ class ProxiedNetwork:
         self._listens: dict[str, dict[str, Address]] = {}
         self._proxies: PortLinks | None = None
         self._reaper = Reaper()
-        self._started: dict[str, psutil.Process] = {}  # the last one of each host
+        self._started: dict[str, psutil.Process] = {}  # each host's latest process
 
     @property
     def proxies(self) -> PortLinks:
@@ -101,7 +100,7 @@ class ProxiedNetwork:
         try:
             self._watch(host, process.pid)
         except PlaceError:
-            process.kill()  # nobody else knows of it
+            process.kill()  # nothing else would clean it up
             await process.wait()
             raise
         return process
@@ -113,7 +112,7 @@ class ProxiedNetwork:
         return await asyncio.to_thread(work, *arguments, **options)
 
     def _watch(self, host: str, pid: int) -> None:
-        # A child that nobody has waited for keeps its number, so this is that process even if it has ended already.
+        # An unreaped child keeps its pid, so this is the right process even if it has already exited.
         with contextlib.suppress(psutil.NoSuchProcess):
             process = psutil.Process(pid)
             self._started[host] = process
@@ -123,7 +122,7 @@ class ProxiedNetwork:
                 raise PlaceError(f"the reaper is gone: {host} could outlive the harness ({problem})") from problem
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
-        """A connection that leads through a proxy has its other end there, not at another node."""
+        """Return the links whose nodes are connected directly instead of through a proxy."""
         wanted = list(links)
         hosts = sorted({host for link in wanted for host in link})
         found = await asyncio.gather(*(asyncio.to_thread(_connections, self._started.get(host)) for host in hosts))
@@ -145,7 +144,7 @@ class ProxiedNetwork:
 
 
 def _connections(process: psutil.Process | None) -> set[tuple[Any, Any]]:
-    """The two ends of each TCP connection that it has, or what it has started."""
+    """Return the local and remote address of each TCP connection of the process and its descendants."""
     found: set[tuple[Any, Any]] = set()
     if process is not None:
         with contextlib.suppress(psutil.Error):
@@ -198,7 +197,7 @@ def _known() -> Iterator[None]:
 
 
 def _allow_files(count: int) -> None:
-    """See that this process may have `count` files open. Raises PlaceError when the hard limit is lower."""
+    """Raise the open-file limit to at least `count`. Raises PlaceError if the hard limit is lower."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != resource.RLIM_INFINITY and soft < count:
         if hard != resource.RLIM_INFINITY and hard < count:

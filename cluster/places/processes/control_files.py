@@ -1,8 +1,8 @@
-"""Faults of a node that need no rights and no tools: files in its folder tell its lease clock and its disk what to do.
+"""Control files in a node's directory, which inject lease-clock and disk faults without privileges or tools.
 
-The node maps or reads them (`cluster.node.clock`, `cluster.faulty`); so they work wherever the folder is the node's and
-ours, containers on this machine included, which share its monotonic clock. A run gets only those that it is going to
-use, and a node without them runs on the true clock and the true disk.
+The node maps or reads them (`cluster.node.clock`, `cluster.faulty`), so they work wherever it shares the directory and
+the monotonic clock with us, including local containers. A run creates only the files that it needs. Without them, a
+node uses the real clock and disk.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ CLOCK_NAME, DISK_NAME = "clock", "disk"
 
 
 class ControlPaths(NamedTuple):
-    """Of one node, as the node sees them; None: it has none."""
+    """A node's control files, as the node sees them. None means absent."""
 
     clock: Path | None
     disk: Path | None
 
 
 def names(capabilities: Collection[Capability]) -> tuple[str, ...]:
-    """The files that are needed to do this to a node."""
+    """Return the names of the control files that these capabilities need."""
     wanted = ((Capability.TURN_LEASE_CLOCKS, CLOCK_NAME), (Capability.BREAK_DISKS, DISK_NAME))
     return tuple(name for capability, name in wanted if capability in capabilities)
 
 
 def paths(wanted: Collection[str], seen_as: PurePath) -> ControlPaths:
-    """Where a node finds them that sees its folder as `seen_as`."""
+    """Return the paths for a node that sees its directory as `seen_as`."""
     clock, disk = (Path(seen_as / name) if name in wanted else None for name in (CLOCK_NAME, DISK_NAME))
     return ControlPaths(clock, disk)
 
@@ -51,12 +51,12 @@ class Controls:
         self._wanted = usable(capabilities, system)
 
     def lay_out(self, node: str, home: Path, seen_as: PurePath) -> ControlPaths:
-        """Make the files in the node's folder `home`, which it sees as `seen_as`. Raises OSError."""
+        """Create the files in the node's directory `home`, which it sees as `seen_as`. Raises OSError."""
         self.lay_out_files(node, home, names(self._wanted))
         return paths(names(self._wanted), seen_as)
 
     def lay_out_files(self, node: str, home: Path, wanted: Collection[str]) -> None:
-        """Make those of the files that have these names. Raises OSError."""
+        """Create the control files named in `wanted`. Raises OSError."""
         if CLOCK_NAME in wanted:
             self._clocks[node] = ControlledClock(home / CLOCK_NAME)
         if DISK_NAME in wanted:

@@ -1,8 +1,7 @@
-"""A limit on the CPU time of a running process, without root and without a control group: it is stopped whenever it has
-used up its share, and goes on when it has earned some again.
+"""Limits a running process's CPU time without root or cgroups, by stopping it whenever it exceeds its share.
 
-What it has used is read from the kernel's clock of its CPU time. It earns its share of one core all the time, and keeps
-no more than BURST_S of it, as the kernel's own quota does. What it started itself is stopped with it, and not counted.
+Usage comes from the process's CPU-time clock. Credit accrues continuously at its share of one core, up to BURST_S, like
+the kernel's quota. Child processes are stopped with it, but their usage is not counted.
 """
 
 from __future__ import annotations
@@ -11,21 +10,20 @@ import asyncio
 import time
 from collections.abc import Callable
 
-#: How much CPU time may be saved up: what the process runs for at a stretch.
+#: The maximum CPU credit, and so the longest uninterrupted run.
 BURST_S = 0.01
-#: The kernel's own period is longer; a shorter one than this measures the scheduler.
+#: The shortest sleep. The kernel's period is longer, and anything shorter would only measure the scheduler.
 REST_S_MIN = 0.002
 
 
 def cpu_time_ns(pid: int) -> int:
-    """What a process has used since it began. Raises OSError when there is none of that number."""
+    """Return the total CPU time of a process. Raises OSError if it does not exist."""
     # clock_getcpuclockid(3), which Python has no function for.
     return time.clock_gettime_ns((~pid << 3) | 2)
 
 
 class CpuQuota:
-    """`pid` says which process it is, if there is one now; `stop` and `go_on` act on it, and may be called again and
-    again."""
+    """Throttles the process that `pid()` returns, if any. `stop` and `go_on` must be idempotent."""
 
     def __init__(
         self, share: float, pid: Callable[[], int | None], stop: Callable[[], object], go_on: Callable[[], object]
@@ -40,12 +38,12 @@ class CpuQuota:
         self._task = asyncio.create_task(self._keep(), name="cpu quota")
 
     def abandon(self) -> None:
-        """Leave the process as it is; for one that has ended for good."""
+        """Stop throttling without resuming the process, which has exited for good."""
         if self._task is not None:
             self._task.cancel()
 
     async def end(self) -> None:
-        """The process goes on. Idempotent."""
+        """Stop throttling and resume the process. Idempotent."""
         if self._task is not None:
             task, self._task = self._task, None
             task.cancel()
@@ -54,7 +52,7 @@ class CpuQuota:
 
     async def _keep(self) -> None:
         burst_ns = BURST_S * 1e9
-        saved_ns, at, known = burst_ns, time.monotonic_ns(), (-1, 0)  # the process and what it had used
+        saved_ns, at, known = burst_ns, time.monotonic_ns(), (-1, 0)  # `known` is the last (pid, CPU time)
         while True:
             pid = self._pid()
             try:

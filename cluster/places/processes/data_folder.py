@@ -1,4 +1,4 @@
-"""A node's data folder as bytes: what was in it, and having other contents in its place."""
+"""Reads and replaces the contents of a node's data directory."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from pathlib import Path
 
 from cluster.errors import PlaceError
 
-#: What data may come to in one message, as base64. A node of a run has a few megabytes.
+#: The maximum base64 size of the data in one message. A node typically has a few megabytes.
 ENCODED_BYTES_MAX = 256 * 1024 * 1024
 
 
 def encode(files: Mapping[str, bytes]) -> dict[str, str]:
-    """For a message in JSON."""
+    """Encode the contents as base64, for JSON messages."""
     return {name: base64.b64encode(content).decode() for name, content in files.items()}
 
 
@@ -23,8 +23,8 @@ def decode(files: Mapping[str, str]) -> dict[str, bytes]:
 
 
 def read(folder: Path) -> dict[str, bytes]:
-    """Every file below `folder`, by its path there. The node may be running: a file that goes away meanwhile is left
-    out, and one that is written to is as it was at some moment. Raises PlaceError."""
+    """Return all files under `folder` by relative path. The node may be running: files that vanish are skipped, and
+    each file is read at an arbitrary moment. Raises PlaceError."""
     files: dict[str, bytes] = {}
     try:
         for path in sorted(folder.rglob("*")):
@@ -39,7 +39,7 @@ def read(folder: Path) -> dict[str, bytes]:
 
 
 def replace(folder: Path, files: Mapping[str, bytes]) -> None:
-    """Have exactly these files below `folder`. Raises PlaceError."""
+    """Replace the contents of `folder` with `files`. Raises PlaceError."""
     try:
         for entry in folder.iterdir():
             if entry.is_dir() and not entry.is_symlink():

@@ -1,8 +1,8 @@
-"""Wall clocks by libfaketime, for where a process' memory can't be written: steps only, and prepared from the start.
+"""Wall-clock steps through libfaketime, for when process memory is not writable. It must be set up at process start.
 
-The library is that of the package `libfaketime` from PyPI, an extra. (Debian's breaks the waits of CPython.) It is
-preloaded into the node, and reads by how much to lie from a file, at each call: 2 to 3 us. Programs that read the clock
-past libc, as those in Go do, don't see it; then the fault is not shown to take effect, and is skipped.
+The library comes from the optional PyPI package `libfaketime`; Debian's build breaks CPython's timed waits. It is
+preloaded into the node and reads the offset from a file on every call, in 2 to 3 us. Programs that bypass libc, such as
+Go programs, are unaffected; the fault then has no evidence and is skipped.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from pathlib import Path
 
 from cluster.errors import PlaceError
 
-#: Starting an interpreter; on a loaded machine that takes longer.
+#: Enough to start an interpreter on a loaded machine.
 TRIAL_BUDGET_S = 20.0
-#: Says whether the library is there and harmless: the time is off by a day, and waits take no day.
+#: Tests that the library shifts the time by a day without making waits last a day.
 _TRIAL = """
 import sys, threading, time
 sys.path[:] = []
@@ -33,7 +33,7 @@ print(time.time())
 
 
 def installed() -> bool:
-    """Whether the package is there, which is cheap to know; it need not work (see `library`)."""
+    """Cheaply check whether the package is installed. `library` checks whether it works."""
     return _file() is not None
 
 
@@ -47,7 +47,7 @@ def _file() -> Path | None:
 
 @functools.cache
 def library() -> Path | None:
-    """The library, if a Python here is fooled by it and still waits as it should."""
+    """Return the library's path if it shifts Python's clock without breaking its waits, else None."""
     path = _file()
     if path is None:
         return None
@@ -77,8 +77,8 @@ def _environment(path: Path) -> dict[str, str]:
 
 
 class FaketimeClock:
-    """One node's wall clock, true until it is turned. `turn` and `right` are those of
-    `cluster.places.processes.vdso.VdsoClock`; they raise PlaceError."""
+    """One node's wall clock, initially correct. `turn` and `right` are as in `cluster.places.processes.vdso.VdsoClock`,
+    but raise PlaceError."""
 
     def __init__(self, library: Path, file: Path) -> None:
         self._library = library
@@ -88,11 +88,11 @@ class FaketimeClock:
 
     @property
     def environment(self) -> Mapping[str, str]:
-        """What the process has to be started with."""
+        """The environment variables that the process must be started with."""
         return {**_environment(self._library), "FAKETIME_TIMESTAMP_FILE": str(self._file)}
 
     def turn(self, step_ns: int, rate: float = 1.0) -> None:
-        """`step_ns` is added to what the clock says now."""
+        """Shift the clock by `step_ns`."""
         if rate != 1.0:
             raise PlaceError(
                 "libfaketime moves a clock by steps; for rates the process' memory would have to be written"

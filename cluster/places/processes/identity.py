@@ -1,7 +1,7 @@
-"""Which process it is. Numbers are used again, so a process is known by when it started as well.
+"""Identifies a process by pid and start time, because pids are reused.
 
-Linux counts that in ticks since the machine started, which no change of the wall clock moves. A time of day would move:
-it is computed from when the machine started, and that is when the clock now says that it was.
+On Linux the start time is in ticks since boot, which wall-clock changes do not affect. A wall-clock start time would
+change with them, because it is derived from the current estimate of the boot time.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from pathlib import Path
 
 import psutil
 
-#: Releases that took the time of day wrote it down as a number alone; it is compared with this much patience.
+#: Older releases stored the wall-clock start time as a plain number, which is compared with this tolerance.
 TIME_OF_DAY_TOLERANCE_S = 1.0
 
 _BOOT = Path("/proc/sys/kernel/random/boot_id")
 
 
 def start_of(pid: int) -> str:
-    """When the process started, as text without blanks that nothing else has. Raises psutil.Error."""
+    """Return an identifier of the process's start time, without spaces. Raises psutil.Error."""
     if not sys.platform.startswith("linux"):
         return repr(psutil.Process(pid).create_time())
     try:
@@ -29,7 +29,7 @@ def start_of(pid: int) -> str:
 
 
 def is_start(text: str) -> bool:
-    """Whether `start_of` may have said that, in this release or another."""
+    """Return whether `text` is a valid result of `start_of` in any release."""
     ticks, at, boot = text.partition("@")
     if at:
         return ticks.isdecimal() and bool(boot)
@@ -40,7 +40,7 @@ def is_start(text: str) -> bool:
 
 
 def identify(pid: int, start: str) -> psutil.Process | None:
-    """The process `pid` if it is still the one that started then."""
+    """Return process `pid` if its start time matches, else None."""
     try:
         process = psutil.Process(pid)
         if "@" in start or not sys.platform.startswith("linux"):

@@ -1,4 +1,4 @@
-"""A node's log: a file in the run's folder, to which each of its processes appends what it prints."""
+"""A node's log file in the run directory, which collects its output across restarts."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ class NodeLog:
         self._start = 0
 
     def begin(self) -> None:
-        """A new process is going to write from here on."""
+        """Mark the start of a new process's output."""
         self._start = self._size()
 
     def tail(self) -> str:
-        """The last lines that the node's current process wrote, for a message."""
+        """Return the current process's last lines, formatted for an error message."""
         try:
             with self.path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)
@@ -33,8 +33,7 @@ class NodeLog:
         return "its log ends:\n" + "\n".join(f"  {line}" for line in lines[-TAIL_LINES:])
 
     def read(self, offset: int, bytes_max: int | None = None) -> tuple[bytes, int]:
-        """What was logged since `offset`, at most `bytes_max` of it, and the offset behind it; -1: nothing, and where
-        it ends now."""
+        """Return up to `bytes_max` bytes from `offset`, and the next offset. With -1, return only the end offset."""
         end = self._size()
         if offset < 0 or end <= offset:
             return b"", end

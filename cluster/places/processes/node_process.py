@@ -1,6 +1,6 @@
-"""A node's process on the machine that this runs on: its life, its end, its wall clock.
+"""Controls a node's process on this machine: its life cycle, resource limits and wall clock.
 
-The process leads a group of its own, and signals go to the group.
+The process leads its own process group, which receives all signals.
 """
 
 from __future__ import annotations
@@ -35,8 +35,11 @@ STATE_POLL_S = 0.002
 
 
 class NodeProcess:
-    """`log` is where it writes. `wall`: how its wall clock is turned, if not by its vDSO. `start` starts it, and gets
-    `options`: a user, a group, a folder. Every method that changes something is idempotent, and raises PlaceError."""
+    """A restartable node process that writes to `log`.
+
+    `wall` skews its wall clock instead of vDSO patching. `start` spawns it with `options`, such as user, group and
+    working directory. Methods that change its state are idempotent and raise PlaceError.
+    """
 
     def __init__(
         self,
@@ -54,19 +57,19 @@ class NodeProcess:
         self._options = options
         self._process: Process | None = None
         self._identity: psutil.Process | None = None
-        self._doomed = False  # told to end; it may be alive for a moment yet
+        self._doomed = False  # signalled to exit, but possibly still alive
         self._wall: TreeClock | None = None  # of the current process, once it was shifted
         self._detached: list[psutil.Process] = []  # paused descendants that have left the process group
         self._paused = False
-        self._halted = False  # by its quota
+        self._halted = False  # stopped by its CPU quota
         self._limits = Limits()
         self._quota: CpuQuota | None = None
-        self._address_space: tuple[int, int] | None = None  # the limits before ours
+        self._address_space: tuple[int, int] | None = None  # the original RLIMIT_AS
         self._lock = asyncio.Lock()  # one change at a time
 
     @property
     def pid(self) -> int | None:
-        """Of the last process; None: there was none yet."""
+        """The pid of the latest process, or None before the first start."""
         return None if self._process is None else self._process.pid
 
     async def start(
@@ -75,11 +78,11 @@ class NodeProcess:
         environment: Mapping[str, str],
         started: Callable[[psutil.Process], object] | None = None,
     ) -> None:
-        """Start the node if it is dead; `launch` is asked for the command then, and `started` is told of the process.
-        `environment` is all that it gets beside what the command brings."""
+        """Start the node if it is dead, with the command from `launch()`, and pass the process to `started`. It gets
+        only `environment` and the command's own variables."""
         async with self._lock:
             if self._doomed:
-                # Whoever told it to end was interrupted before it had; what dies now can't count as running.
+                # A stop was interrupted. Finish it, so that a dying process is not mistaken for a running one.
                 await self._kill()
             if self.state() is not ProcessState.DEAD:
                 return
@@ -109,9 +112,9 @@ class NodeProcess:
                     raise PlaceError(f"{self._node} could not be started: {command.argv[0]}: {problem}") from problem
 
     async def _begin(self, started: Callable[[psutil.Process], object] | None, *argv: str, **options: Any) -> None:
-        """Half of it would leave a process that nobody knows of, and the next one would find its data in use."""
+        """Spawn and register the process. If this were interrupted, an untracked process would keep the data locked."""
         self._process = await self._start(*argv, **options)
-        # A child that nobody has waited for keeps its number, so this is that process even if it has ended already.
+        # An unreaped child keeps its pid, so this is the right process even if it has already exited.
         with contextlib.suppress(psutil.NoSuchProcess):
             self._identity = psutil.Process(self._process.pid)
             if started is not None:
@@ -124,7 +127,7 @@ class NodeProcess:
     async def stop(self) -> None:
         async with self._lock:
             self._doomed = True
-            # A stopped process takes SIGTERM only when it goes on.
+            # A stopped process handles SIGTERM only after it resumes.
             self._paused = self._halted = False
             self.signal(signal.SIGTERM)
             self.signal(signal.SIGCONT)
@@ -157,7 +160,7 @@ class NodeProcess:
 
     @contextlib.asynccontextmanager
     async def kept_down(self) -> AsyncIterator[None]:
-        """Nobody starts the node while something is done to its data. Raises PlaceError if it runs."""
+        """Prevent the node from starting while its data is modified. Raises PlaceError if it is running."""
         async with self._lock:
             if self.state() is not ProcessState.DEAD:
                 raise PlaceError(f"{self._node} runs: its data can't be replaced")
@@ -172,22 +175,22 @@ class NodeProcess:
             return ProcessState.DEAD
         if status in (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD) or not self._identity.is_running():
             return ProcessState.DEAD
-        # One that its quota has stopped runs, if seldom.
+        # A process throttled by its quota counts as running.
         stopped = status == psutil.STATUS_STOPPED and not (self._halted and not self._paused)
         return ProcessState.PAUSED if stopped else ProcessState.RUNNING
 
     async def account(self) -> str:
         if self.state() is ProcessState.DEAD:
-            # The kernel shows its end a moment before the exit code has come to us.
+            # The kernel shows the exit slightly before we receive the exit code.
             await self.ended(SIGNAL_BUDGET_S)
         return f"{self._node} {self._fate()}; {self.log.tail()}"
 
     async def ended(self, budget_s: float) -> bool:
-        """Wait for the process to end, for `budget_s` at most."""
+        """Wait up to `budget_s` for the process to exit. Return whether it did."""
         if self._process is None:
             return True
         try:
-            # Not `wait_for`, which forgets that it was cancelled if the process ends in the same moment.
+            # `wait_for` would swallow a cancellation that coincides with the exit.
             async with asyncio.timeout(budget_s):
                 await self._process.wait()
         except TimeoutError:
@@ -222,15 +225,15 @@ class NodeProcess:
 
     async def true_wall_clock(self) -> None:
         async with self._lock:
-            # A process that was started since then has the true time.
+            # A restarted process already has the correct time.
             if self._faketime is not None:
                 self._faketime.right()
             if self._wall is not None and self.state() is not ProcessState.DEAD:
                 await patching(self._wall.reset)
 
     async def starve(self, limits: Limits) -> None:
-        """Replace what the process may use. Memory is a limit on its address space: it gets no more than what is
-        left, now, between what it has in memory and the limit."""
+        """Replace the resource limits. Memory is limited through the address space, which may grow only by the
+        difference between the limit and the current resident size."""
         async with self._lock:
             if self._quota is not None:
                 quota, self._quota = self._quota, None
@@ -242,7 +245,7 @@ class NodeProcess:
                 self._quota.start()
 
     def abandon(self) -> None:
-        """The process has ended, and no other will be started."""
+        """Stop throttling after the node's last process has exited."""
         if self._quota is not None:
             self._quota.abandon()
 
@@ -281,7 +284,7 @@ class NodeProcess:
             self._address_space = None
 
     def _running_pid(self) -> int | None:
-        """None also while somebody else deals with the process: what stops or starts it must not be crossed."""
+        """Return the pid to throttle, or None if the process is dead, paused, or in the middle of a state change."""
         busy = self._lock.locked() or self._paused or self._process is None or self.state() is ProcessState.DEAD
         return None if busy or self._process is None else self._process.pid
 

@@ -1,13 +1,12 @@
-"""Leaves no node behind when the harness dies, however it dies.
+"""Kills the nodes if the harness dies, however it dies.
 
-The harness can be killed with SIGKILL, alone or with its process group, and then runs no clean-up. So a small process
-in a session of its own holds the reading end of a pipe whose only writing end is the harness'. The kernel closes that
-end when the harness is gone; the reaper then kills every node that it was told of, stopped ones too, and ends. It is
-told of a node after the node was started; for what was started in between, and for processes that nodes started
-themselves, it also looks for the run's mark in the environment of every process.
+SIGKILL to the harness or its process group allows no clean-up. A small process in its own session therefore reads a
+pipe that only the harness writes to. When the kernel closes the pipe, the reaper kills all registered nodes, including
+stopped ones, and exits. To find nodes that were not registered yet, and the nodes' children, it also searches every
+process's environment for the run's marker.
 
-Run as `python -m cluster.places.processes.reaper MARK`; says "ready" on stdout, then reads lines "PID
-START". A last line "done" says that the harness has ended its nodes itself.
+Run as `python -m cluster.places.processes.reaper MARK`. It prints "ready", then reads "PID START" lines. A final "done"
+means that the harness stopped its nodes itself.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from cluster.places.processes.identity import identify, start_of
 #: The environment variable that marks the processes of one place.
 MARK_VARIABLE = "FENCEPOST_PLACE"
 
-#: A process that was just forked bears its parent's environment until it has executed its program.
+#: Sweep repeatedly, because a forked child has its parent's environment until it calls exec.
 SWEEPS_AFTER_CRASH = 3
 SWEEP_INTERVAL_S = 0.2
 
@@ -42,7 +41,7 @@ _DONE = "done"
 
 
 class Reaper:
-    """The harness' side: starts the reaper's process and tells it what to kill."""
+    """Starts the reaper process and registers processes with it."""
 
     def __init__(self, module: str = "cluster.places.processes.reaper", *arguments: str) -> None:
         """`module` is the program to run. It gets the mark, then `arguments`."""
@@ -51,7 +50,7 @@ class Reaper:
         self._process: subprocess.Popen[bytes] | None = None
 
     async def start(self) -> None:
-        """Returns when the reaper is watching. Raises OSError when it can't be started."""
+        """Start the reaper and wait until it is ready. Raises OSError."""
         argv = [sys.executable, "-P", "-m", *self._command]
         root = str(Path(__file__).parents[3])  # where `cluster` is imported from, installed or not
         path = os.pathsep.join(filter(None, [root, os.environ.get("PYTHONPATH")]))
@@ -80,7 +79,7 @@ class Reaper:
         self._process.stdin.flush()
 
     async def stop(self) -> None:
-        """Let the reaper end; it kills what is still alive of what it watches."""
+        """Stop the reaper, which first kills any watched process that is still alive."""
         if self._process is None:
             return
         process, self._process = self._process, None
@@ -98,7 +97,7 @@ class Reaper:
 
 
 def kill_marked(variable: str, mark: str) -> int:
-    """Kill every process that bears the mark in its environment, as what it has forked does too; says how many."""
+    """Kill every process with the marker in its environment, which children inherit. Return the count."""
     marked = [process for process in _suspects(mark) if _bears(process, variable, mark)]
     for process in marked:
         _kill(process)
@@ -106,7 +105,7 @@ def kill_marked(variable: str, mark: str) -> int:
 
 
 def _suspects(mark: str) -> Iterator[psutil.Process]:
-    """To take every environment apart is slow, and is done for each client that ends, beside hundreds of others."""
+    """Prefilter by a substring search. Parsing every environment is too slow when hundreds of clients exit."""
     for pid in psutil.pids():
         with contextlib.suppress(psutil.Error, OSError):
             if not psutil.LINUX or mark.encode() in Path(f"/proc/{pid}/environ").read_bytes():
@@ -127,7 +126,7 @@ def _kill(process: psutil.Process) -> None:
 
 def reap(mark: str) -> bool:
     """Wait for the harness to end, then kill its processes. Return whether it had cleaned up itself."""
-    # Whoever signals the harness' whole group, terminal or user must not take the reaper with it.
+    # Survive signals sent to the harness's process group, terminal or user.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     print("ready", flush=True)

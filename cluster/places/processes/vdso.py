@@ -1,24 +1,24 @@
-"""The wall clock of a running process, turned from outside: any process, static Go programs too, with no preload.
+"""Skews the wall clock of any running process, including static Go programs, without preloading.
 
-Problem. Nobody may set the machine's clock, libfaketime has to be there when a process starts and does not reach Go.
-But on Linux nearly every program reads the time through the vDSO, a page or two of code that the kernel maps into each
-process, and `/proc/PID/mem` lets whoever may trace a process write there, into a copy that is this process' own.
+Problem. The machine's clock must not change, and libfaketime must be loaded at start-up and does not affect Go.
+However, nearly every Linux program reads the time through the vDSO, a page or two of code that the kernel maps into
+each process. With ptrace permission, `/proc/PID/mem` can write to a process's private copy of it.
 
-How, so that a busy process survives it:
+These steps patch a busy process safely:
 
-1. The payload (real system call, then the offset) goes into the unused bytes behind the vDSO's contents, where no
-   thread can be. Its variables are at its end.
-2. The process is stopped. When no thread stands in the first bytes of the functions, one aligned word of eight bytes,
-   which holds a jump to the payload, replaces the beginning of each. The process goes on. (Without this, a thread that
-   stands between two old instructions goes on in the middle of a new one.)
-3. From then on a step is one aligned write of eight bytes, with no stop. For another rate three words change, and the
-   process is stopped for that moment.
-4. Healing writes zeros into the variables and leaves the jumps: taking them out would be step 2 again for nothing.
+1. The payload (the real system call, plus the offset) goes into the unused bytes at the end of the vDSO, where no
+   thread can be executing. Its variables follow it.
+2. The process is stopped. Once no thread is within the first bytes of the clock functions, an aligned eight-byte word
+   with a jump to the payload replaces the start of each, and the process resumes. Without that check, a thread could
+   resume in the middle of the new instruction.
+3. A step is then one aligned eight-byte write, without stopping. A rate change writes three words and briefly stops the
+   process.
+4. Healing zeroes the variables and leaves the jumps, since removing them would repeat step 2 for no benefit.
 
-A clock says `real + ahead + ((real - anchor) * drift >> 20)`. Only CLOCK_REALTIME and its coarse form are turned:
-programs hand absolute times of CLOCK_MONOTONIC to the kernel, which knows nothing of this.
+The clock reads `real + ahead + ((real - anchor) * drift >> 20)`. Only CLOCK_REALTIME and its coarse variant are skewed,
+because programs pass absolute CLOCK_MONOTONIC times to the kernel, which is unaware of the patch.
 
-x86-64 only. What a process does without the vDSO (a system call made directly) it does by the true clock.
+x86-64 only. Direct system calls bypass the vDSO and see the real time.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _PAYLOAD = bytes.fromhex(
 )
 #: Where each function's replacement begins in the payload.
 _ENTRIES = {"clock_gettime": 0x00, "gettimeofday": 0x60, "time": 0xA8}
-#: Behind the payload: mask, anchor, drift, ahead.
+#: The variables after the payload: mask, anchor, drift, ahead.
 _VARIABLES = struct.Struct("<Qqqq")
 _VARIABLES_AT = len(_PAYLOAD)
 _DRIFT_AT = _VARIABLES_AT + 16
@@ -67,10 +67,10 @@ _DRIFT_UNIT = 1 << 20
 _JUMP = struct.Struct("<Bi")
 _JUMP_OPCODE = 0xE9
 
-#: What Linux answers since 6.12 if it is configured so.
+#: Explains the EIO that Linux 6.12 and later can be configured to return.
 _PROTECTED = "this kernel protects code from it, unless it is started with proc_mem.force_override=always"
 
-#: What there is a payload for.
+#: The architectures that have a payload.
 MACHINES = ("x86_64",)
 
 #: Stopping takes microseconds, and a thread leaves the first bytes of a function within nanoseconds.
@@ -82,22 +82,22 @@ _SIGNED_WORD = struct.Struct("<q")
 
 
 class VdsoError(Exception):
-    """The clock of this process can't be turned; the message says why, and what would do where anything would."""
+    """The process's clock cannot be skewed."""
 
 
 def supported() -> bool:
-    """Whether processes of this machine can be treated so at all."""
+    """Return whether this platform supports vDSO patching."""
     return platform.system() == "Linux" and platform.machine() in MACHINES
 
 
 @functools.cache
 def refusal() -> str | None:
-    """Why the clock of a process that this one starts can't be turned, by trying; None if it can. That its memory can
-    be opened says little: newer kernels may protect code even from who may write data."""
+    """Try to patch a child process, and return the error or None. Opening its memory proves little, because newer
+    kernels may allow writes to data but not to code."""
     waiting = "print(flush=True); input()"
     child = subprocess.Popen([sys.executable, "-I", "-c", waiting], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert child.stdout is not None
-    child.stdout.readline()  # before it has begun it may have no vDSO yet
+    child.stdout.readline()  # it may have no vDSO until it has started
     try:
         VdsoClock(child.pid).turn(0)
     except VdsoError as problem:
@@ -184,8 +184,8 @@ class VdsoClock:
 
     @contextlib.contextmanager
     def _stopped(self, clear_of: Sequence[int] = ()) -> Iterator[None]:
-        """The process stands still inside this, with no thread in the first word at any of these addresses. One that
-        somebody else has stopped stays so."""
+        """Keep the process stopped, with no thread inside the first word at any address in `clear_of`. A process that
+        was already stopped stays stopped afterwards."""
         if _states(self.pid) <= {"T", "t"}:
             if _standing_in(self.pid, clear_of):
                 raise VdsoError(f"process {self.pid} was stopped in the middle of reading its clock; try again")
@@ -247,7 +247,7 @@ def _memory(pid: int) -> Iterator[int]:
 
 
 def _image(pid: int) -> tuple[int, bytes]:
-    """Where the vDSO of a process is, and all its bytes."""
+    """Return the address and contents of a process's vDSO."""
     try:
         with open(f"/proc/{pid}/maps") as maps:
             line = next((line for line in maps if line.rstrip().endswith("[vdso]")), None)
@@ -273,7 +273,7 @@ def exited(pid: int) -> bool:
 
 
 def _room(image: bytes) -> int:
-    """Where in the vDSO the payload fits: at its very end, if nothing is there."""
+    """Return the payload's offset at the end of the vDSO. Raises VdsoError if that space is in use."""
     at = (len(image) - _PAYLOAD_BYTES) // 16 * 16
     sections_at, section_size, section_count = (
         *struct.unpack_from("<Q", image, 40),
@@ -286,7 +286,7 @@ def _room(image: bytes) -> int:
 
 
 def _functions(image: bytes) -> dict[str, int]:
-    """Where the functions begin that are to be replaced. All of the vDSO's symbols are dynamic ones."""
+    """Return the offsets of the functions to replace. All vDSO symbols are dynamic."""
     sections_at, size, count = *struct.unpack_from("<Q", image, 40), *struct.unpack_from("<HH", image, 58)
     sections = [struct.unpack_from("<IIQQQQIIQQ", image, sections_at + size * number) for number in range(count)]
     symbols = next((section for section in sections if section[1] == 11), None)  # SHT_DYNSYM
@@ -308,7 +308,7 @@ def _functions(image: bytes) -> dict[str, int]:
 
 
 def _states(pid: int) -> set[str]:
-    """Those of the process' threads."""
+    """Return the scheduler states of the process's threads."""
     states = set()
     for thread in _threads(pid):
         with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{thread}/stat") as stat:
@@ -319,8 +319,7 @@ def _states(pid: int) -> set[str]:
 
 
 def _standing_in(pid: int, addresses: Sequence[int]) -> bool:
-    """Whether a thread of the stopped process would go on from within the first word at one of these addresses, or
-    that can't be told."""
+    """Return whether a thread of the stopped process is, or may be, inside the first word at one of the addresses."""
     if not addresses:
         return False
     for thread in _threads(pid):

@@ -1,7 +1,6 @@
-"""Nodes on hosts that people have, reached by SSH.
+"""Runs nodes on the user's hosts, over SSH.
 
-`place` is what a run sees. On each host runs `agent`, from a wheel that is uploaded, and is talked to through the
-connection (`connection`, `forward`); `script` is what can be run there without it, to look at a host and to clear what
-a run has left. `resources` keeps a record of what runs have on hosts, by which `fencepost heal` and `fencepost clean`
-find it.
+`place` is the interface for runs. Each host runs `agent` from an uploaded wheel, reached through the SSH connection
+(`connection`, `forward`). `cluster.places.host_script` inspects and cleans up a host without the agent. `resources`
+records what each run has on hosts, for `fencepost heal` and `fencepost clean`.
 """

@@ -48,15 +48,15 @@ from cluster.places.processes.node_process import NodeProcess
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.systems.base import Launch
 
-#: A harness asks several times a minute, also while its connection is being made again. One that is silent for so long
-#: is gone, and nobody has healed what it left.
+#: A live harness sends a request at least once a minute. After this much silence it is presumed to have died without
+#: being cleaned up.
 ORPHANED_AFTER_S = 900.0
 ORPHAN_POLL_S = 15.0
 
-#: A connection to another host; a packet that was lost on the way is sent again after one second.
+#: The timeout for connecting to another host. A lost packet is retransmitted after one second.
 REACH_BUDGET_S = 4.0
 
-#: Of a log, in one answer.
+#: The maximum log data per reply.
 LOG_BYTES_MAX = 256 * 1024
 
 LOG_NAME = "node.log"
@@ -94,7 +94,7 @@ class HostAgent(Agent):
         self._heard_at = time.monotonic()
 
     async def run(self, ready: Any) -> None:
-        """Until it is told to end, or forgotten. Raises AgentError when it can't begin."""
+        """Serve until terminated or orphaned. Raises AgentError if start-up fails."""
         if self._mount is not None:
             if problem := mount.unsupported():
                 raise AgentError(problem)
@@ -228,7 +228,7 @@ async def _hang_up(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Non
 
 
 def _in_background(config: AgentConfig, told: int) -> None:
-    """Serve, away from whoever started it; `told` gets the line about how that began."""
+    """Detach and serve. Write the start-up result as one JSON line to the descriptor `told`."""
     os.setsid()
     log = os.open(Path(config.home) / AGENT_LOG_NAME, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     for number, file in enumerate((os.open(os.devnull, os.O_RDONLY), log, log)):
@@ -253,7 +253,7 @@ def _in_background(config: AgentConfig, told: int) -> None:
 def main() -> None:
     given = json.loads(sys.stdin.readline())
     config = AgentConfig(**{**given, "listen": tuple(given["listen"]), "probes": tuple(given["probes"])})
-    # Where tools of the administrator are, which not every login has.
+    # Not every login has the sbin directories on its PATH.
     os.environ["PATH"] = f"{os.environ.get('PATH', os.defpath)}:/usr/local/sbin:/usr/sbin:/sbin"
     answer, told = os.pipe()
     if os.fork() == 0:

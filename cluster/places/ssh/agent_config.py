@@ -1,4 +1,4 @@
-"""What an agent is told when it starts."""
+"""The configuration that a host agent reads at start-up."""
 
 from __future__ import annotations
 
@@ -8,10 +8,13 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class AgentConfig:
-    """`home` is the node's folder, `user` the number of whom the node runs as, `listen` where it is going to listen.
-    `filters` are names of packet filters that may be used; none: no cuts. `controls`: names of the files by which the
-    node's faults are told (`cluster.places.processes.control_files`). `probes`: the first port that probes come from,
-    and the one behind the last. `mounts`: a file system makes the node's disk fail, not the node itself."""
+    """The settings of one agent.
+
+    `home` is the node's directory, `user` the uid that it runs as, and `listen` its listening address. `filters` names
+    the permitted packet filters; if empty, nothing can be cut. `controls` names the control files to create
+    (`cluster.places.processes.control_files`). `probes` is the half-open range of probe source ports. With `mounts`, a
+    FUSE file system injects disk faults instead of the node.
+    """
 
     secret: str
     run: str

@@ -1,7 +1,7 @@
-"""One SSH connection to one host: commands on it, and channels to its ports.
+"""An SSH connection to one host, for running commands and forwarding ports.
 
-A connection that is lost is made again by whoever needs it next, and that is told. All of it blocks and is safe to use
-from several threads; `paramiko` has a thread of its own for each connection.
+A lost connection is re-established on its next use, and this is reported. All calls block and are thread-safe;
+`paramiko` runs one thread per connection.
 """
 
 from __future__ import annotations
@@ -23,18 +23,19 @@ from cluster.places.ssh import keys
 from cluster.places.ssh.hosts import Host
 from cluster.places.ssh.quoting import for_any_shell
 
-#: To connect and to prove who we are. A host on another continent needs two seconds, a loaded one a few more.
+#: The timeout for connecting and authenticating. A host on another continent needs two seconds, a loaded one a few
+#: more.
 CONNECT_BUDGET_S = 20.0
-#: A lost connection is tried again for so long before whoever needs it is told.
+#: How long to try reconnecting before the caller gets an error.
 RECONNECT_BUDGET_S = 8.0
 RECONNECT_POLL_S = 0.2
 CHANNEL_BUDGET_S = 8.0
 
-#: A host that has gone without a word is noticed when it has not acknowledged something for so long.
+#: A host counts as gone after this long without a TCP acknowledgement.
 SILENCE_S = 10
 KEEPALIVE_S = 3
 
-#: Between two looks whether a command that says nothing has ended.
+#: How often to check whether a silent command has exited.
 EXIT_POLL_S = 0.02
 
 PIECE_BYTES = 256 * 1024
@@ -44,12 +45,12 @@ Say = Callable[[str], object]
 
 logger = logging.getLogger(__name__)
 
-# It logs a line for each channel that nobody answers; what matters comes as an exception.
+# paramiko logs every refused channel. Errors that matter are raised as exceptions.
 logging.getLogger("paramiko").setLevel(logging.CRITICAL)
 
 
 class ConnectionLostError(PlaceError):
-    """In the middle of something; whoever did it knows whether it may be done again."""
+    """The connection dropped during a command. The caller decides whether a retry is safe."""
 
 
 class Done(NamedTuple):
@@ -59,7 +60,7 @@ class Done(NamedTuple):
 
 
 class Connection:
-    """`say` is told when it was lost and made again, in the thread that made it. Everything here raises PlaceError."""
+    """A reconnecting SSH client. It reports each reconnect to `say`, in the reconnecting thread. Raises PlaceError."""
 
     def __init__(self, host: Host, say: Say = lambda _: None, *, accept_new: bool = False) -> None:
         self.host = host
@@ -71,13 +72,13 @@ class Connection:
         self._lost = False
 
     def connect(self) -> None:
-        """Connect, if it isn't."""
+        """Connect, unless already connected."""
         self._transport()
 
     def run(
         self, command: Sequence[str], *, stdin: bytes = b"", budget_s: float, sudo: bool = False, again: bool = False
     ) -> Done:
-        """Run a command on the host to its end. `again`: once more, if the connection is lost meanwhile."""
+        """Run a command on the host and wait for it. With `again`, retry once if the connection drops."""
         words = ["sudo", "-n", *command] if sudo else list(command)
         try:
             return self._run(words, stdin, budget_s)
@@ -89,7 +90,7 @@ class Connection:
     def output(
         self, command: Sequence[str], *, stdin: bytes = b"", budget_s: float, sudo: bool = False, again: bool = False
     ) -> bytes:
-        """What a command says that succeeds."""
+        """Run a command and return its stdout. Raises PlaceError if it fails."""
         done = self.run(command, stdin=stdin, budget_s=budget_s, sudo=sudo, again=again)
         if done.code != 0:
             lines = done.complaint.strip().splitlines()[-COMPLAINT_LINES_MAX:]
@@ -97,7 +98,7 @@ class Connection:
         return done.output
 
     def open(self, port: int) -> paramiko.Channel:
-        """A channel to a port of the host's loopback. Raises OSError when nobody listens there."""
+        """Open a channel to a loopback port of the host. Raises OSError if nothing listens there."""
         deadline = time.monotonic() + RECONNECT_BUDGET_S
         while True:
             transport = self._transport()
@@ -155,7 +156,7 @@ class Connection:
         return f"{self.host} {what}: {_words(problem)}"
 
     def _connect(self) -> paramiko.SSHClient:
-        """Raises OSError for a host that can't be reached, which may pass, and PlaceError for what will not."""
+        """Connect once. Raises OSError for possibly transient network failures and PlaceError for permanent ones."""
         host = self.host
         client = paramiko.SSHClient()
         known = keys.KnownKeys(host, accept_new=self._accept_new)
@@ -239,7 +240,7 @@ class Connection:
                 channel.sendall(stdin)
             channel.shutdown_write()
         except OSError:
-            # A command that has ended by then reads nothing more, and its exit status says why.
+            # The command may already have exited; its exit status then explains why.
             if not channel.exit_status_ready():
                 raise
 
@@ -259,9 +260,9 @@ class Connection:
             left = deadline - time.monotonic()
             if left <= 0:
                 raise PlaceError(f"{self.host}: not done within {budget_s:g} s: {shlex.join(command)[:80]}")
-            # An exit status makes nothing readable; so it is looked for now and then.
+            # An exit status does not make the channel readable, so poll for it.
             readable.poll(1000 * min(left, EXIT_POLL_S))
-        # What came between the last look and the exit status.
+        # Drain what arrived between the last read and the exit status.
         while piece := channel.recv(PIECE_BYTES):
             output += piece
         while piece := channel.recv_stderr(PIECE_BYTES):

@@ -1,4 +1,4 @@
-"""A port of this machine's loopback that leads to a port of a host's loopback, through its SSH connection."""
+"""Forwards a local loopback port to a host's loopback port over SSH."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 
 class Forward:
-    """Listens until it is closed. A connection that can't be led on is reset."""
+    """A port forward that listens until closed. It resets connections that it cannot forward."""
 
     def __init__(self, connection: Connection, port: int) -> None:
         self._connection = connection
@@ -34,7 +34,7 @@ class Forward:
         threading.Thread(target=self._accept, name=f"forward {connection.host}", daemon=True).start()
 
     def close(self) -> None:
-        # Closing alone would not wake who waits in `accept`.
+        # close() alone would not wake the thread blocked in `accept`.
         with contextlib.suppress(OSError):
             self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
@@ -63,7 +63,7 @@ class Forward:
 
 
 def _pipe(sock: socket.socket, channel: paramiko.Channel) -> bool:
-    """Pass on in both directions until both have ended; whether they did."""
+    """Relay in both directions. Return whether both ended cleanly."""
     with selectors.DefaultSelector() as ready:
         ready.register(sock, selectors.EVENT_READ)
         ready.register(channel, selectors.EVENT_READ)

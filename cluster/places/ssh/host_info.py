@@ -1,4 +1,4 @@
-"""What was found when a host was looked at."""
+"""The result of inspecting a host."""
 
 from __future__ import annotations
 
@@ -9,10 +9,13 @@ from cluster.image.content import Target, machine_name
 
 @dataclass(frozen=True, slots=True)
 class HostInfo:
-    """What a host has. `rights`: why its user can't do what root may; empty if it can. `filters`: the packet filters'
-    tools. `memory`: why a process' memory can't be written; empty if it can. `free`: nobody uses the node's port.
-    `ports`: the first and the last that outgoing connections are given. `systemd`: whose can start units for us,
-    "system" or "user"; empty if none can. `harness`: the address that we come from, as the host sees it."""
+    """A host's properties.
+
+    `rights` says why the user lacks root privileges, and `memory` why process memory is not writable; both are empty if
+    there is no problem. `filters` lists the installed packet filter tools. `free` means that the node's port is unused.
+    `ports` is the inclusive ephemeral port range. `systemd` is the manager that can start our units: "system", "user"
+    or empty. `harness` is this machine's address as the host sees it.
+    """
 
     python: tuple[int, ...]
     machine: str

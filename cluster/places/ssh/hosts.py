@@ -1,4 +1,4 @@
-"""Hosts as a user names them: how each is reached, and what it may be used for."""
+"""The user's description of each SSH host."""
 
 from __future__ import annotations
 
@@ -10,23 +10,26 @@ from cluster.places.agents.packet_filter import NODE_PORT
 
 SSH_PORT = 22
 
-#: Below the home of the user, if it is no absolute path: what runs have on a host is there while they go on.
+#: The working directory for runs on a host, relative to the user's home unless absolute.
 FOLDER = ".fencepost"
 
-#: What an agent does not do without: its syntax, and `python -P`.
+#: Required for the agent's syntax and for `python -P`.
 PYTHON_MIN = (3, 11)
 
 
 def known_hosts() -> Path:
-    """Where OpenSSH keeps a user's."""
+    """Return the path of the user's OpenSSH known_hosts file."""
     return Path(os.path.expanduser("~/.ssh/known_hosts"))
 
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """`address` and `port` are where sshd listens, `node_address` and `node_port` where the other nodes find the node
-    (an IP address). `key`: a private key's file; None: what an SSH agent and ~/.ssh have. `sudo` None: unless the user
-    is root. `systemd` None: where it runs. `python`: the command. `folder`: where runs keep what they need."""
+    """One SSH host.
+
+    sshd listens at `address` and `port`. Peers reach the node at the IP `node_address` and `node_port`. `key` is a
+    private key file; None uses the SSH agent and ~/.ssh. `sudo` None means unless the user is root, and `systemd` None
+    means if available. `python` is the interpreter command and `folder` the working directory for runs.
+    """
 
     address: str
     user: str

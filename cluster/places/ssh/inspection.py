@@ -1,4 +1,4 @@
-"""What hosts have and lack, before a run and for `fencepost doctor`."""
+"""Checks that hosts meet the requirements, before a run and for `fencepost doctor`."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ def look(hosts: Sequence[Host], *, accept_new: bool = False) -> list[HostInfo | 
         finally:
             connection.close()
 
-    # One that accepts keys writes them down: one host after the other.
+    # Accepting a key appends to known_hosts, so visit the hosts one at a time in that case.
     with ThreadPoolExecutor(1 if accept_new else THREADS) as threads:
         return list(threads.map(look_at, hosts))
 
 
 def lacks(host: Host, found: HostInfo, *, root: bool = False) -> list[str]:
-    """What a run can't do without, with what would help; `root`: it needs what only root may do."""
+    """Return the host's unmet requirements, with remedies. `root` means that the run needs root privileges."""
     problems = []
     if not found.free:
         problems.append(
@@ -50,7 +50,7 @@ def lacks(host: Host, found: HostInfo, *, root: bool = False) -> list[str]:
 
 
 def describe(found: HostInfo) -> str:
-    """In one line."""
+    """Return a one-line summary of the host."""
     rights = ("sudo" if found.sudo else "root") if not found.rights else f"no root ({found.rights})"
     parts = [
         f"Python {'.'.join(map(str, found.python))} on {found.machine}, Linux {found.release}",
@@ -63,15 +63,15 @@ def describe(found: HostInfo) -> str:
 
 
 def wall_clock(found: HostInfo) -> str:
-    """Why wall clocks can't be turned on the host; empty if they can."""
+    """Return why wall clocks cannot be skewed on the host, or "" if they can."""
     if found.target.machine not in vdso.MACHINES:
         return f"wall clocks can't be turned on {found.machine}"
     return f"wall clocks can't be turned: /proc/PID/mem: {found.memory}" if found.memory else ""
 
 
 def prepare(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:
-    """See that every host can be reached and has what any run needs, and that there is a wheel for each. Raises
-    PlaceError, which tells of all."""
+    """Check that every host is reachable and meets the basic requirements, and build its wheel. Raises PlaceError
+    listing all problems."""
     problems: list[str] = []
     looks = look(hosts, accept_new=accept_new)
     for host, found in zip(hosts, looks, strict=True):

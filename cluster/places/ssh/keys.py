@@ -1,4 +1,4 @@
-"""Whether a host is the one that it was; and the keys of who logs in."""
+"""Host key verification and private key loading."""
 
 from __future__ import annotations
 
@@ -17,18 +17,17 @@ from cluster.errors import PlaceError
 from cluster.places.ssh import known_hosts
 from cluster.places.ssh.hosts import Host
 
-#: What the machine's administrator knows.
 SYSTEM_KNOWN_HOSTS = Path("/etc/ssh/ssh_known_hosts")
 
-#: A key of type ssh-rsa signs by one of these; the last is refused by most servers, and newer versions of the library.
+#: The signature algorithms of an ssh-rsa key. Most servers and newer paramiko versions reject the last.
 _SIGNATURES = {"ssh-rsa": ("rsa-sha2-512", "rsa-sha2-256", "ssh-rsa")}
 
 
 class KnownKeys(paramiko.MissingHostKeyPolicy):
-    """Refuses a host whose key nobody has vouched for; or takes its word, once, and writes the key down.
+    """Rejects unknown host keys or, with `accept_new`, trusts and records them on first use.
 
-    The library's own files of known hosts stay empty, so that it asks here about every host: it stops at markers,
-    matches no patterns and compares one key of several.
+    paramiko's own known-hosts list is left empty so that it consults this policy for every host. Its parser fails on
+    markers, ignores patterns and compares only one of a host's keys.
     """
 
     def __init__(self, host: Host, *, accept_new: bool) -> None:
@@ -41,7 +40,7 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
             raise PlaceError(f"{problem.filename}: known host keys can't be read: {problem.strerror}") from problem
 
     def transport(self, sock: Any, **options: Any) -> paramiko.Transport:
-        """One that asks the host for a key that is known, if it has several."""
+        """Create a transport that prefers the host key types that are already known."""
         transport = paramiko.Transport(sock, **options)
         offers = transport.get_security_options()
         known = [name for kind in self._known.types for name in _SIGNATURES.get(kind, (kind,))]
@@ -80,8 +79,8 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
 
 
 def private(path: Path) -> tuple[paramiko.PKey | None, str]:
-    """A user's private key; where only an SSH agent can use it, that of the agent, or why it is needed. Raises
-    PlaceError, and SSHException for an agent that fails."""
+    """Load a private key, falling back to the SSH agent's copy. Return (key, "") or (None, why an agent is needed).
+    Raises PlaceError, or SSHException if the agent fails."""
     try:
         return paramiko.PKey.from_path(path), ""
     except TypeError:
@@ -95,17 +94,17 @@ def private(path: Path) -> tuple[paramiko.PKey | None, str]:
 
 
 def _held(path: Path) -> paramiko.PKey | None:
-    """The agent's key of that file, which begins with its public half as it is. To try all that an agent has is too
-    much for a server that counts."""
+    """Return the agent's key for this file, which contains the public key unencrypted. Trying all of the agent's keys
+    could exceed the server's limit on attempts."""
     try:
         content = base64.b64decode(b"".join(path.read_bytes().splitlines()[1:-1]))
-    except binascii.Error:  # an older format, which has no such thing
+    except binascii.Error:  # an older format without the public key
         return None
     return next((key for key in paramiko.Agent().get_keys() if key.asbytes() in content), None)
 
 
 def add(path: Path, line: str) -> None:
-    """Raises PlaceError."""
+    """Append a line to a known_hosts file. Raises PlaceError."""
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         before = path.read_bytes() if path.exists() else b""
@@ -119,11 +118,11 @@ def add(path: Path, line: str) -> None:
 
 
 def fingerprint(key: bytes) -> str:
-    """As `ssh-keygen -l` has it."""
+    """Return the key's type and its fingerprint as `ssh-keygen -l` prints it."""
     digest = base64.b64encode(hashlib.sha256(key).digest()).decode().rstrip("=")
     return f"{_type(key)} SHA256:{digest}"
 
 
 def _type(key: bytes) -> str:
-    """It comes first, after its length."""
+    """Return the key type, which is the first length-prefixed field."""
     return key[4 : 4 + int.from_bytes(key[:4], "big")].decode(errors="replace")

@@ -1,9 +1,9 @@
-"""What is known of a host's keys: OpenSSH's `known_hosts` files, as sshd(8) describes them.
+"""Reads OpenSSH `known_hosts` files, as described in sshd(8).
 
-A line has an optional marker, names, the key's type, the key, and a comment. Names are patterns with `*` and `?`, or
-one name that is hashed; `!` before a pattern keeps a host out that another one matches. A line that can't be read is
-passed over, as ssh does. At another port than the usual one a host is called `[name]:port`. Where nobody knows it by
-that name, a key of its plain one will do as well, and another key is no contradiction.
+A line has an optional marker, host names, the key type, the key and a comment. The names are patterns with `*` and `?`,
+or one hashed name; `!` excludes a host that another pattern matches. Invalid lines are skipped, as ssh does. A host on
+a non-standard port is named `[name]:port`. If that name has no entry, a key for the plain name is accepted too, and a
+different key does not count as changed.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ AUTHORITY, REVOKED = "@cert-authority", "@revoked"
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """Of a file, about one key. `marker` is empty for a key that is the host's own."""
+    """One known_hosts entry. `marker` is empty for an ordinary host key."""
 
     path: Path
     number: int
@@ -47,8 +47,8 @@ class Line:
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """Of one host: its keys, keys of authorities that sign such, and keys that nobody may trust any more. `nearly`:
-    keys of what runs at the usual port of the same host."""
+    """The entries for one host: its keys, certificate authorities and revoked keys. `nearly` holds the keys for the
+    same host on the standard port."""
 
     keys: tuple[Line, ...] = ()
     nearly: tuple[Line, ...] = ()
@@ -57,7 +57,7 @@ class Known:
 
     @property
     def types(self) -> list[str]:
-        """Which of its keys a host should be asked for."""
+        """The key types to request from the host."""
         revoked = {line.key for line in self.revoked}
         return list(dict.fromkeys(line.type for line in self.keys or self.nearly if line.key not in revoked))
 
@@ -66,12 +66,12 @@ class Known:
 
 
 def called(address: str, port: int) -> str:
-    """What a host is called in these files."""
+    """Return the host's name as written in known_hosts."""
     return address.lower() if port == SSH_PORT else f"[{address.lower()}]:{port}"
 
 
 def look_up(address: str, port: int, files: Iterable[Path]) -> Known:
-    """Files that don't exist say nothing. Raises OSError for those that can't be read."""
+    """Return the host's entries, skipping missing files. Raises OSError for unreadable ones."""
     name, plain = called(address, port), called(address, SSH_PORT)
     lines = [line for path in files for line in _read(path)]
     here = [line for line in lines if line.about(name)]
@@ -99,13 +99,13 @@ def _read(path: Path) -> Iterator[Line]:
             key = base64.b64decode(encoded, validate=True)
         except binascii.Error:
             continue
-        # A key begins with its type, and with how long that is.
+        # A valid key starts with its length-prefixed type.
         if key.startswith(len(kind).to_bytes(4, "big") + kind.encode()):
             yield Line(path, number, marker, names, kind, key)
 
 
 def _hashed(names: str, name: str) -> bool:
-    """`|1|salt|digest`, both in base64."""
+    """Return whether `name` matches a hashed entry `|1|salt|digest`, with both parts in base64."""
     parts = names.split("|")
     if len(parts) != 4 or parts[1] != "1":
         return False
@@ -117,6 +117,6 @@ def _hashed(names: str, name: str) -> bool:
 
 
 def _matches(pattern: str, name: str) -> bool:
-    """Brackets are what they are, unlike in names of files."""
+    """Match a host pattern. Unlike in shell globs, brackets are literal."""
     wild = {"*": ".*", "?": "."}
     return re.fullmatch("".join(wild.get(sign) or re.escape(sign) for sign in pattern), name, re.DOTALL) is not None

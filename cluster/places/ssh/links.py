@@ -1,4 +1,4 @@
-"""The testbed's side of the agents on hosts, over connections that may be lost and made again."""
+"""The client for host agents, which tolerates SSH reconnects."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from cluster.places.agents.clients import Agents, AgentUnreachableError
 from cluster.places.processes.data_folder import ENCODED_BYTES_MAX
 from cluster.systems.base import MAIN_PORT
 
-#: What a connection that is lost may take to come back before a step fails; shorter than what the nemesis gives one.
+#: How long to retry while the connection is down. Shorter than the nemesis's timeout for a step.
 AGAIN_BUDGET_S = 9.0
 AGAIN_POLL_S = 0.1
 
 
 class HostAgents(Agents):
-    """Whatever is asked is asked again when the answer was lost: all of it may be done twice."""
+    """Retries a request if its reply is lost. All requests may be repeated."""
 
     _answer_max = ENCODED_BYTES_MAX
 
     async def unreached(self) -> list[str]:
-        """Which nodes' ports others can't reach, while agents hold them. Raises PlaceError."""
+        """Describe the node ports that peers cannot reach while the agents listen on them. Raises PlaceError."""
         others = {
             name: (agent.ports[MAIN_PORT].host, agent.ports[MAIN_PORT].port) for name, agent in self._agents.items()
         }

@@ -1,8 +1,8 @@
-"""Commands as any login shell passes them on.
+"""Quotes commands so that they survive any login shell.
 
-sshd hands a command to the user's own shell (`SHELL -c COMMAND`), which need not be one of POSIX: csh and tcsh look for
-`!` within quotes as well and end them at a line's end, fish knows backslashes there. So the shell gets a command in
-which nothing can be misread: `sh`, and for it the real one, with each unusual byte as octal digits.
+sshd passes a command to the user's shell (`SHELL -c COMMAND`), which need not be POSIX. csh and tcsh expand `!` inside
+quotes and end quotes at a newline; fish interprets backslashes inside them. The login shell therefore only runs `sh`,
+and the real command is an argument in which every special byte is octal-escaped.
 """
 
 from __future__ import annotations

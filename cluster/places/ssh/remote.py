@@ -1,4 +1,4 @@
-"""What is done on one host by commands: it is looked at, laid out for a run, and cleared again. All of it blocks."""
+"""Blocking SSH commands that inspect a host, set it up for a run and clean it up."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_info import HostInfo
 from cluster.places.ssh.hosts import PYTHON_MIN, Host
 
-#: A command that looks at something; an interpreter that starts on a loaded host takes a second or two.
+#: The timeout for an inspection. Python takes a second or two to start on a loaded host.
 LOOK_BUDGET_S = 30.0
-#: Five megabytes, also over a slow line.
+#: Enough for five megabytes over a slow connection.
 UPLOAD_BUDGET_S = 60.0
 AGENT_BUDGET_S = 30.0
 END_BUDGET_S = 30.0
@@ -27,15 +27,16 @@ PACK_BUDGET_S = 60.0
 
 _SCRIPT = Path(host_script.__file__)
 
-#: Runs the script where stdin has more than that: after its length. Some shells take no argument that is so long.
+#: Runs the length-prefixed script from stdin and leaves the rest as its input. Some shells reject an argument as long
+#: as the script.
 _FIRST_PART = "import sys; stdin = sys.stdin.buffer; exec(stdin.read(int(stdin.readline())))"
 
-#: What a shell says of a command that it can't find.
+#: The shell's exit code for "command not found".
 _NOT_FOUND = 127
 
 
 class Remote:
-    """Everything here raises PlaceError."""
+    """The operations on one host. Every method may raise PlaceError."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -78,17 +79,17 @@ class Remote:
 
     @property
     def sudo(self) -> bool:
-        """Whether commands for root go through sudo."""
+        """Whether privileged commands use sudo."""
         if self._sudo is None:
             self._sudo = self.look().sudo
         return self._sudo
 
     def folder(self, home: str) -> str:
-        """Where runs keep what they need."""
+        """Return the absolute working directory for runs."""
         return str(PurePosixPath(home) / self.host.folder)
 
     def lay_out(self, run: str, folder: str, mark: Mapping[str, str], wheel: Path) -> str:
-        """Make the run's folder, with the mark first; and bring the wheel there. Returns where Python finds modules."""
+        """Create the run directory, write its marker first, and upload the wheel. Return the PYTHONPATH."""
         own = f"{folder}/{run}"
         source = _SCRIPT.read_bytes()
         self.connection.output(
@@ -100,7 +101,7 @@ class Remote:
         return f"{own}/compiled:{own}/{wheel.name}"
 
     def start_agent(self, config: AgentConfig, modules: str, *, root: bool) -> int:
-        """`modules`: where Python finds them. Returns on which port of the host's loopback it listens."""
+        """Start the agent with PYTHONPATH `modules`. Return its loopback port."""
         variables = [f"PYTHONPATH={modules}", f"{host_script.RUN_VARIABLE}={config.run}"]
         command = ["env", *variables, self.host.python, "-P", "-m", "cluster.places.ssh.agent"]
         system = self._systemd == "system"
@@ -118,24 +119,24 @@ class Remote:
             raise PlaceError(f"the agent could not start on {self.host}: {answer['error']}")
         return int(answer["ok"])
 
-    # ---- what works whatever is left of a run, and whichever version it was of
+    # ---- clean-up, which works on partial runs and on runs of any version
 
     def runs(self, folder: str) -> list[dict[str, Any]]:
-        """The runs that have left something on the host, as `script` lists them."""
+        """Return the runs with leftovers on the host, as `host_script` lists them."""
         found: list[dict[str, Any]] = json.loads(self._script("list", folder))
         return found
 
     def end(self, run: str) -> list[str]:
-        """End what belongs to the run, and remove its rules; what could not be."""
+        """Stop the run's processes and remove its filter rules. Return the failures."""
         return self._problems("end", run)
 
     def collect(self, folder: str, home: Path) -> None:
-        """Copy what is in a folder there into one here."""
+        """Copy the remote `folder` into the local directory `home`."""
         done = self._script("pack", folder, budget_s=PACK_BUDGET_S)
         _unpack(done, home)
 
     def clear(self, run: str, folder: str) -> list[str]:
-        """Remove the run's folder; what could not be."""
+        """Remove the run directory. Return the failures."""
         return self._problems("clear", run, folder)
 
     def _problems(self, *arguments: str) -> list[str]:
@@ -153,7 +154,7 @@ class Remote:
 
 
 def _unpack(archive: bytes, folder: Path) -> None:
-    """Files and folders alone, and none outside: what a host sends need not be well meant."""
+    """Extract only regular files and directories, and only inside `folder`, because the host is not trusted."""
     folder.mkdir(parents=True, exist_ok=True)
     root = folder.resolve()
     with tarfile.open(fileobj=io.BytesIO(archive)) as members:

@@ -1,8 +1,8 @@
-"""What runs have on hosts: a record of each, for whoever has to remove it when the harness is dead.
+"""Records each run's resources on hosts, so that they can be removed after the harness dies.
 
-A record is written before anything is made on a host, and removed when everything is gone again. There are two copies:
-in the run's folder, and in the user's folder for such state, where `fencepost clean` finds it whatever became of the
-run's.
+A record is written before anything is created on a host, and deleted once everything is removed. One copy is in the run
+directory. The other is in the user's state directory, where `fencepost clean` finds it even if the run directory is
+gone.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from cluster.places.ssh.hosts import Host
 if TYPE_CHECKING:
     from cluster.places.ssh.remote import Remote
 
-#: In the run's folder.
+#: The record's name in the run directory.
 RECORD = "hosts.json"
 
 THREADS = 32
@@ -31,7 +31,7 @@ THREADS = 32
 
 @dataclass(frozen=True, slots=True)
 class RunResources:
-    """All that one run has on hosts, by node."""
+    """The hosts that one run uses, by node."""
 
     run: str
     harness: Harness | None
@@ -62,7 +62,7 @@ def _files(left: RunResources) -> list[Path]:
 
 
 def keep(left: RunResources) -> None:
-    """Raises PlaceError."""
+    """Write both copies of the record. Raises PlaceError."""
     for path in _files(left):
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -80,7 +80,7 @@ def forget(left: RunResources) -> None:
 
 
 def find(folder: Path | None = None) -> list[RunResources]:
-    """Those that are recorded: of this user's runs, and of the run with this folder, if one is given."""
+    """Return the records of this user's runs, and of the run in `folder` if given."""
     paths = [*sorted(state_folder().glob("*.json")), *([] if folder is None else [folder / RECORD])]
     found: dict[str, RunResources] = {}
     for path in paths:
@@ -104,9 +104,11 @@ def _host(about: dict[str, Any]) -> Host:
 
 
 def remove(left: RunResources) -> list[str]:
-    """Undo all that the run left: end its processes, remove its rules, collect logs and data into the run's folder,
-    remove its folder on each host. Returns what could not be saved. Raises PlaceError, which says what could not be
-    undone where, when something stays; the record stays as well then."""
+    """Stop the run's processes, remove its rules, collect its logs and data, and delete its directory on each host.
+
+    Return what could not be collected. If anything remains on a host, keep the record and raise PlaceError with the
+    details.
+    """
     outcomes = _at_all(left.hosts, lambda node, host: _remove(left, node, host))
     stays = [problem for _, problems in outcomes for problem in problems]
     if stays:
@@ -121,7 +123,7 @@ def remove(left: RunResources) -> list[str]:
 
 
 def _remove(left: RunResources, node: str, host: Host) -> tuple[list[str], list[str]]:
-    """What could not be saved of a host's, and what could not be undone."""
+    """Clean up one host. Return what could not be collected and what could not be removed."""
     from cluster.places.ssh.connection import Connection
     from cluster.places.ssh.remote import Remote
 
@@ -135,8 +137,8 @@ def _remove(left: RunResources, node: str, host: Host) -> tuple[list[str], list[
 
 
 def clear(remote: Remote, left: RunResources, node: str, folder: str | None = None) -> tuple[list[str], list[str]]:
-    """As `_remove`, over a connection that there is; `folder`: where runs keep what they need there, if that is known.
-    Raises PlaceError."""
+    """Like `_remove`, over an existing connection. `folder` is the remote working directory, if known. Raises
+    PlaceError."""
     problems = remote.end(left.run)
     unsaved = []
     folder = folder or remote_folder(remote)
@@ -149,13 +151,13 @@ def clear(remote: Remote, left: RunResources, node: str, folder: str | None = No
 
 
 def remote_folder(remote: Remote) -> str:
-    """Where runs keep what they need on that host. Raises PlaceError."""
+    """Return the host's working directory for runs. Raises PlaceError."""
     home = remote.connection.output(["sh", "-c", 'cd && pwd -P || echo "$HOME"'], budget_s=30.0, again=True)
     return remote.folder(home.decode().strip())
 
 
 def left_on(hosts: Sequence[Host]) -> tuple[list[RunResources], list[str]]:
-    """What any runs have left on these hosts, whoever's they were; and which hosts could not be asked."""
+    """Return the leftovers of all runs on these hosts, whoever started them, and the errors from querying hosts."""
     found: dict[str, RunResources] = {}
     problems: list[str] = []
     for host, (runs, problem) in zip(hosts, _at_all({str(n): host for n, host in enumerate(hosts)}, _ask), strict=True):
@@ -184,6 +186,6 @@ def _ask(_: str, host: Host) -> tuple[list[dict[str, Any]], list[str]]:
 
 
 def _at_all(hosts: dict[str, Host], work: Callable[[str, Host], Any]) -> list[Any]:
-    """At all hosts at once, in their order."""
+    """Run `work` for all hosts in parallel. Return the results in order."""
     with ThreadPoolExecutor(THREADS) as threads:
         return list(threads.map(lambda one: work(*one), hosts.items()))
