@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-import fcntl
+import contextlib
 import os
 from pathlib import Path
+
+with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
+    import fcntl
 
 
 class Files:

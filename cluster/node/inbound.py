@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
-import resource
 import time
 from collections.abc import Callable
 from functools import partial
@@ -30,6 +30,10 @@ from cluster.node.protocol import (
 from cluster.node.secure import Channel
 from cluster.node.transport import tune
 from cluster.node.wire import FRAME_BYTES_MAX, REQUEST_BYTES_MAX, FrameError
+
+with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
+    import resource
+
 
 log = logging.getLogger("lockd")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import shutil
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
@@ -28,7 +29,18 @@ from fencepost.console.progress import Progress, shown
 from fencepost.exits import UserError
 from fencepost.files import NO_ROOM, unwritable, write_json, write_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis, budgets, event_loop, issue, node_evidence, phases, plan, tables, userns_fork
+from fencepost.runs import (
+    analysis,
+    budgets,
+    event_loop,
+    issue,
+    loopback_fallback,
+    node_evidence,
+    phases,
+    plan,
+    tables,
+    userns_fork,
+)
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.outcome import Outcome
@@ -97,7 +109,14 @@ def run(
     word of hosts that nobody knows, and writes their keys down.
     """
     work = partial(_run_here, scenario, store_folder, console, stop_at_first, accept_new_host_keys)
-    return userns_fork.run(work) if userns_fork.helps(scenario) else work()
+    outcome = userns_fork.run(work) if userns_fork.helps(scenario) else work()
+    if (retry := loopback_fallback.retry_of(outcome)) is not None:
+        console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
+        first, outcome = outcome, _run_here(retry, store_folder, console, stop_at_first, accept_new_host_keys)
+        with _harmless("the first attempt could not be moved"):
+            shutil.move(first.folder.path, outcome.folder.path / "in-namespaces")
+    console.print(tables.outcome_table(outcome), soft_wrap=True)
+    return outcome
 
 
 def _run_here(
@@ -126,7 +145,6 @@ def _run_here(
             # It may be why the run failed as well.
             others = [] if outcome.failure in (None, words) else [str(outcome.failure)]
             outcome = replace(outcome, failure="; ".join([*others, words]))
-    console.print(tables.outcome_table(outcome), soft_wrap=True)
     return outcome
 
 

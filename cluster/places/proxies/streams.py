@@ -28,12 +28,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import fcntl
 import random
 import select
 import socket
 import struct
-import termios
 import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
@@ -42,6 +40,11 @@ from typing import Protocol
 from cluster.places.base import LOOPBACK, Shaping
 from cluster.places.proxies.shaping import PLAIN, Flow, Tally
 from cluster.systems.base import Address
+
+with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
+    import fcntl
+    import termios
+
 
 #: What the kernel holds for each waiting direction of a connection; more would let a node send long into a cut link
 #: before it notices, less would slow down the traffic of whole links.

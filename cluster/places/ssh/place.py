@@ -22,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
@@ -46,18 +46,16 @@ from cluster.places.base import (
 from cluster.places.links import Linked
 from cluster.places.ownership import Harness
 from cluster.places.processes import control_files, data_folder
-from cluster.places.ssh import resources
+from cluster.places.ssh import inspection, resources
 from cluster.places.ssh.agent_config import AgentConfig
+from cluster.places.ssh.connection import Connection
+from cluster.places.ssh.forward import Forward
+from cluster.places.ssh.host_info import HostInfo
 from cluster.places.ssh.hosts import Host
 from cluster.places.ssh.links import HostAgents
+from cluster.places.ssh.remote import Remote
 from cluster.places.ssh.resources import RunResources
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports, packages
-
-if TYPE_CHECKING:
-    from cluster.places.ssh.connection import Connection
-    from cluster.places.ssh.forward import Forward
-    from cluster.places.ssh.host_info import HostInfo
-    from cluster.places.ssh.remote import Remote
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -149,8 +147,6 @@ class SshPlace(Linked):
     @staticmethod
     def prepare_hosts(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:
         """See that every host can be reached and has what a run needs. Raises PlaceError, which tells of all."""
-        from cluster.places.ssh import inspection
-
         inspection.prepare(hosts, say, accept_new=accept_new)
 
     def system_version(self) -> str | None:
@@ -190,7 +186,7 @@ class SshPlace(Linked):
         logger.info("clients reach nodes %s", "directly" if self._direct else "through SSH: there is no other way")
 
     def _connect(self, name: str, host: Host) -> _Node:
-        connection, remote = _library(host, partial(self._heard, name))
+        connection, remote = _connect(host, partial(self._heard, name))
         self._connections.append(connection)
         connection.connect()
         look = remote.look()
@@ -198,8 +194,6 @@ class SshPlace(Linked):
 
     def _check(self) -> None:
         """Raises PlaceError for what hosts lack."""
-        from cluster.places.ssh import inspection
-
         problems = []
         ours = {node.look.harness for node in self._nodes.values()}
         for name, node in self._nodes.items():
@@ -229,8 +223,6 @@ class SshPlace(Linked):
         return node.remote.start_agent(config, node.modules, root=bool(self._equipment & FOR_ROOT))
 
     async def _forward(self, node: _Node, port: int) -> Forward:
-        from cluster.places.ssh.forward import Forward
-
         way = await self._call(Forward, node.connection, port)
         self._forwards.append(way)
         return way
@@ -463,12 +455,7 @@ class SshPlace(Linked):
             raise PlaceError(f"there is no node {node}; the place has {', '.join(self._nodes) or 'none yet'}") from None
 
 
-def _library(host: Host, heard: Callable[[str], object]) -> tuple[Connection, Remote]:
-    try:
-        from cluster.places.ssh.connection import Connection
-        from cluster.places.ssh.remote import Remote
-    except ImportError as problem:
-        raise PlaceError(f"the place ssh needs paramiko ({problem}): pip install 'fencepost[ssh]'") from problem
+def _connect(host: Host, heard: Callable[[str], object]) -> tuple[Connection, Remote]:
     connection = Connection(host, heard)
     return connection, Remote(connection)
 

@@ -1,0 +1,33 @@
+"""Keeps system modules working that assume that their nodes are on this machine's loopback.
+
+The first release ran every local node there. A module may rely on that without declaring it: Redis's protected mode
+admits only loopback clients, and a server may bind 127.0.0.1 or use a database there. Other modules rely on namespaces
+just as silently. So a run that serves no client in namespaces is repeated once on loopback.
+"""
+
+from __future__ import annotations
+
+from cluster import registry, systems
+from cluster.places.networks import privileges
+from cluster.places.networks.choice import PROXIES
+from cluster.systems.server import Server
+from fencepost.runs.outcome import Outcome
+from fencepost.scenario import Scenario, ScenarioError, override
+
+NOTICE = "no client was served in namespaces; retrying on loopback (set `network: proxies` to start there)"
+
+
+def retry_of(outcome: Outcome) -> Scenario | None:
+    """Return the scenario to run on loopback in place of this run, or None if the outcome stands."""
+    scenario, results = outcome.scenario, outcome.results
+    if scenario.place != "local" or scenario.network is not None or not registry.is_own(scenario.system):
+        return None
+    served = outcome.folder.history.exists() if results is None else results.operations.get("ok", 0) > 0
+    if served or outcome.signal is not None or privileges.unsupported() is not None:
+        return None
+    if scenario.library is not None or isinstance(systems.create(scenario.system, scenario.mutant), Server):
+        return None  # both were released together with namespaces
+    try:
+        return override(scenario, network=PROXIES)
+    except ScenarioError:
+        return None
