@@ -1,14 +1,14 @@
-"""The clients of one run that has a library under test: a process each, which a `LockClient` speaks to.
+"""The clients of a run that tests a library: one process each, driven through the `LockClient` interface.
 
-What an adapter's call came to is put into the testbed's words here:
+Answers become outcomes as follows:
 
-- a lock, or None from `acquire`: `ok`, or `fail` with "held". A waiter that gave up may have had the lock for a moment,
-  so there it is an `info` with "gave up";
-- an exception: `info`, since nobody knows what has happened; `fail` where the adapter calls it certain;
-- no answer in time, or a process that ended: `info`, and a new process for the next call.
+- A grant is `ok`, and a refusal is `fail` with "held". A waiter that gave up may have held the lock briefly, so its
+  outcome is `info` with "gave up".
+- An exception is `info`, because its effect is unknown, or `fail` if the adapter lists it as `certain`.
+- A timeout or an exit of the process is `info`, and the next call gets a new process.
 
-After an `info` the testbed closes its client and opens another one. The process goes on then, as a program does that
-has caught an exception, with all that the library keeps in it.
+After an `info` the harness closes its `LockClient` and opens another. The process continues with all of the library's
+state, like a program that has caught an exception.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import asyncio
 import itertools
 import logging
 import os
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -29,17 +29,20 @@ from cluster import requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.libraries.adapter import Adapter
-from cluster.libraries.process import ClientGoneError, ClientProcess
+from cluster.libraries import launcher
+from cluster.libraries.process import CHANNEL, ClientGoneError, ClientProcess, Spawn
+from cluster.libraries.protocols import JsonProtocol
 from cluster.places import ownership
 from cluster.places.base import HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 
-#: What an adapter may take to connect, on a busy machine.
+DRIVER = Path(__file__).with_name("driver.py")
+#: The time that an adapter may take to connect on a busy machine.
 OPEN_BUDGET_S = 60.0
 
 HELD, NOT_HELD, GAVE_UP = "held", "not-held", "gave up"
-#: How the error of a call begins that ended in an exception of the library.
+#: The prefix of the error of a call that raised an exception.
 RAISED = "raised "
 
 logger = logging.getLogger(__name__)
@@ -55,7 +58,7 @@ class Server:
     lease_s: float
 
     def plain(self, client: str, clients: Collection[str], run: Path) -> dict[str, Any]:
-        """As the adapter gets it; `run` is the run's folder."""
+        """Return the attributes of the adapter's `server` argument. `run` is the run directory."""
         nodes = [{"name": name, "host": at.host, "port": at.port} for name, at in self.nodes.items()]
         own = self.nodes[self.node]
         folder = str(run / "nodes" / self.node / "data")
@@ -64,7 +67,7 @@ class Server:
 
 
 class LibraryClients:
-    """`python` is that of the library's environment, `folder` the run's."""
+    """`python` is the interpreter of the library's environment, and `folder` is the run directory."""
 
     def __init__(self, library: Adapter, python: Path, folder: Path) -> None:
         self.adapter = library
@@ -75,18 +78,18 @@ class LibraryClients:
         self._processes: dict[str, ClientProcess] = {}
         self._starting: dict[str, asyncio.Task[None]] = {}
         self._down: set[str] = set()
-        self._reaper = Reaper()
+        self._launcher = launcher.current.get()
+        self._reaper = Reaper() if self._launcher is None else self._launcher.reaper
         self._numbers = itertools.count(1)
 
     def version(self) -> str | None:
-        """Of the library's first package, as it is installed; None: it has none, or is a folder, which may change."""
+        """Return the installed version of the first package, or None if there is none or it is a local directory."""
         if not self.adapter.packages or requirements.is_folder(self.adapter.packages[0]):
             return None
         return venvs.installed(self._python).get(requirements.bare(self.adapter.packages[0]))
 
     async def start(self, servers: Mapping[str, Server], place: Place | None = None) -> None:
-        """Have a process for every client, by name; on a host of its own where the place has some for clients. Raises
-        PlaceError, also where the adapter can't be made."""
+        """Start a process for each named client, on its own host if the place offers hosts. Raises PlaceError."""
         self._servers = dict(servers)
         if isinstance(place, HostsClients):
             self._hosts = place
@@ -95,14 +98,15 @@ class LibraryClients:
                 self._servers[name] = replace(server, nodes={node: reached[node] for node in server.nodes})
         (self._folder / "clients").mkdir(exist_ok=True)
         try:
-            await self._reaper.start()
+            if self._launcher is None:
+                await self._reaper.start()
         except OSError as problem:
             raise PlaceError(f"the clients' processes could outlive the harness: {problem}") from problem
         await all_of(self._start(name) for name in servers)
 
     async def connect(self, name: str, timeout: float) -> LibraryClient:
-        """Raises NodeUnreachable while there is no process. One that has ended is replaced meanwhile: a start takes
-        long, and is no part of a call."""
+        """Raises NodeUnreachable while there is no process. A replacement starts in the background, so that its
+        start-up time is not counted as part of a call."""
         process = self._processes.get(name)
         if name not in self._starting and process is not None and process.usable:
             return LibraryClient(process, self._numbers, timeout)
@@ -117,22 +121,38 @@ class LibraryClients:
             logger.warning("%s", problem)
 
     async def _start(self, name: str) -> None:
-        spawn = asyncio.create_subprocess_exec if self._hosts is None else partial(self._hosts.start_client, name)
-        process = self._processes[name] = ClientProcess(name, self._folder / "clients", spawn)
+        if (previous := self._processes.get(name)) is not None:
+            await previous.kill()
+        process = self._processes[name] = ClientProcess(name, self._folder / "clients", JsonProtocol(), self._spawn(name))
+        server = self._servers[name].plain(name, self._servers, self._folder)
         try:
-            await process.start(self._python, self.adapter, self._environment(), self._watch)
-            server = self._servers[name].plain(name, self._servers, self._folder)
-            answer = await process.ask(OPEN_BUDGET_S, "open", server=server)
-        except ClientGoneError as gone:
-            await process.kill()
-            raise PlaceError(f"{name}: {self.adapter.class_name}(server): {gone}; {process.last_words()}") from gone
+            await self._open_adapter(process, server)
         except BaseException:
             await process.kill()
             raise
-        if "raised" in answer:
-            await process.kill()
-            raise PlaceError(f"{name}: {self.adapter.class_name}(server) {_words(answer)}; {process.last_words()}")
         process.opened = True
+
+    def _spawn(self, name: str) -> Spawn:
+        if self._hosts is not None:
+            return partial(self._hosts.start_client, name)
+        if self._launcher is not None and self._launcher.forks:
+            return self._launcher.spawn
+        return asyncio.create_subprocess_exec
+
+    async def _open_adapter(self, process: ClientProcess, server: Mapping[str, Any]) -> None:
+        adapter = self.adapter
+        argv = [self._python, "-u", DRIVER, CHANNEL, adapter.root, adapter.file, adapter.module, adapter.class_name]
+        stage = f"{process.name} did not start"
+        try:
+            answer = await process.start([str(word) for word in argv], self._environment(), self._watch)
+            if "raised" in answer:
+                raise PlaceError(f"{adapter.file} can't be loaded: {answer['raised']}: {answer['says']}")
+            stage = f"{process.name}: {adapter.class_name}(server)"
+            answer = await process.ask(OPEN_BUDGET_S, "open", server=server)
+        except ClientGoneError as gone:
+            raise PlaceError(f"{stage}: {gone}; {process.log_tail()}") from gone
+        if "raised" in answer:
+            raise PlaceError(f"{stage} {_describe(answer)}; {process.log_tail()}")
 
     def _environment(self) -> dict[str, str]:
         inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "PYTHONHOME")}
@@ -147,15 +167,19 @@ class LibraryClients:
             raise PlaceError(f"the reaper is gone: a client could outlive the harness ({problem})") from problem
 
     def process(self, name: str) -> ClientProcess | None:
-        """The client's current process."""
         return self._processes.get(name)
 
     def pids(self) -> list[int]:
-        """Of the clients that are at work."""
-        return [one.pid for one in self._processes.values() if one.opened and not one.doomed and one.pid is not None]
+        """Return the PIDs of the working clients and their descendants."""
+        return [pid for one in self._processes.values() if one.opened and not one.doomed for pid in one.pids()]
+
+    @property
+    def asynchronous(self) -> bool:
+        """Whether calls run in an event loop. For a factory of context managers, the first acquire decides that."""
+        return any(process.asynchronous for process in self._processes.values())
 
     async def kill(self, names: Collection[str]) -> None:
-        """End these clients, which stay down until `restart`."""
+        """Kill these clients, which stay down until `restart`."""
         self._down |= set(names)
         for name in names:
             if (task := self._starting.get(name)) is not None:
@@ -163,29 +187,42 @@ class LibraryClients:
         await all_of(self._processes[name].kill() for name in names)
 
     async def restart(self, names: Collection[str]) -> None:
-        """Have a new process for each. Raises PlaceError."""
+        """Start a new process for each client. Raises PlaceError."""
         self._down -= set(names)
         await all_of(self._start(name) for name in names)
 
     async def close(self) -> None:
-        """End every process, and what they have started."""
+        """Kill every client and its descendants."""
         for task in tuple(self._starting.values()):
             task.cancel()
         try:
             await all_of(process.kill() for process in self._processes.values())
         finally:
-            await self._reaper.stop()
+            if self._launcher is None:
+                await self._reaper.stop()
 
 
 class LibraryClient:
-    """A `LockClient` of one process. Grants are known by numbers of the testbed's own."""
+    """The `LockClient` of one thread of a process. The harness numbers the grants."""
 
     def __init__(self, process: ClientProcess, numbers: itertools.count[int], timeout: float) -> None:
         self._process = process
         self._numbers = numbers
         self._timeout = timeout
-        #: In the middle of a call of its own. The process may already be in one of the next client.
+        #: Whether this client, rather than its successor in the same process, has an open call.
         self._busy = False
+        self._usage: Mapping[str, Any] = {}
+
+    def using(self, **usage: Any) -> LibraryClient:
+        """Apply the fields of `cluster.libraries.usage` to the next call."""
+        self._usage = usage
+        return self
+
+    def report_losses(self, listener: Callable[[int], object]) -> None:
+        self._process.on_lost = listener
+
+    async def fork(self, key: str, token: int) -> Outcome:
+        return await self._about("fork", token)
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
         return await self._acquire("acquire", key, lease_ms, wait_ms)
@@ -226,11 +263,11 @@ class LibraryClient:
         return not self._process.usable
 
     def doom(self) -> None:
-        """Have the process end when this is closed."""
+        """Make `close` kill the process."""
         self._process.doomed = True
 
     async def close(self) -> None:
-        """Whoever closes a client in the middle of a call wants it to be gone."""
+        """Kill the process if it is doomed or in the middle of this client's call."""
         if self._busy or self._process.doomed:
             await self._process.kill()
 
@@ -242,8 +279,9 @@ class LibraryClient:
 
     async def _ask(self, limit_s: float, call: str, **more: Any) -> dict[str, Any] | Outcome:
         self._busy = True
+        usage, self._usage = self._usage, {}
         try:
-            answer = await self._process.ask(limit_s, call, **more)
+            answer = await self._process.ask(limit_s, call, **more, **usage)
         except ClientGoneError as gone:
             return Outcome("info", error=str(gone))
         except asyncio.CancelledError:
@@ -252,12 +290,14 @@ class LibraryClient:
             raise
         finally:
             self._busy = False
+        if "unknown" in answer:
+            return Outcome("info", error=answer["unknown"])
         if "raised" not in answer:
             return answer
         if answer["certain"]:
-            return Outcome("fail", error=_words(answer) if call.startswith("acquire") else NOT_HELD)
-        return Outcome("info", error=_words(answer))
+            return Outcome("fail", error=_describe(answer) if call.startswith("acquire") else NOT_HELD)
+        return Outcome("info", error=_describe(answer))
 
 
-def _words(answer: Mapping[str, Any]) -> str:
+def _describe(answer: Mapping[str, Any]) -> str:
     return f"{RAISED}{answer['raised']}: {answer['says']}"

@@ -1,9 +1,8 @@
-"""Notices when the machine is too busy for the clients of a library.
+"""Detects CPU starvation of a library's clients.
 
-A client that gets no processor stands still, as if the nemesis had stopped it: it renews nothing, answers no ping and
-misses its time-outs. Nobody has planned that, so the history would blame the library. Linux counts for each thread how
-long it was ready to run and did not. The testbed's own lateness counts as well: answers bear the time at which it read
-them, and it is all that shows of a machine that stood still as a whole.
+A starved client behaves like a paused one: it misses renewals, pings and timeouts. No fault explains that, so the
+checker would blame the library. Linux counts how long each thread has waited in the run queue. The harness's own delay
+counts too, because it timestamps the answers, and because it is the only sign that the whole machine was suspended.
 """
 
 from __future__ import annotations
@@ -15,29 +14,29 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 
 LOOK_S = 0.25
-#: Busy is when one thread has waited for so long within that time. The least patient library known, portalocker, takes
-#: a holder for dead after a second.
+#: A thread is starved if it waits WAITED_S within WITHIN_S. The least patient library known, portalocker, considers a
+#: holder dead after one second.
 WAITED_S, WITHIN_S = 0.5, 1.0
 
-#: Stands for the testbed among the numbers of threads.
+#: The thread ID that stands for the harness.
 TESTBED = 0
 
 
 class Waits:
-    """The last looks at how long each thread has waited in its life."""
+    """Recent samples of each thread's total run-queue time."""
 
     def __init__(self) -> None:
         self._looks: deque[tuple[float, Mapping[int, float]]] = deque()
 
     def busy_s(self, now_s: float, waited_s: Mapping[int, float]) -> float:
-        """One more look. For how long the machine may have been too busy until now; 0 if it was not."""
+        """Add a sample. Return the seconds of possible starvation that end now, or 0."""
         looks = self._looks
         while len(looks) > 1 and looks[1][0] <= now_s - WITHIN_S:
             looks.popleft()
         grown = (total - then.get(thread, total) for _, then in looks for thread, total in waited_s.items())
         longest_s, busy_s = max(grown, default=0.0), 0.0
         if longest_s >= WAITED_S:
-            # A wait is counted when it is over, so it may have begun before the first of these looks.
+            # A wait is counted when it is over, so it may have begun before the first of these samples.
             busy_s = max(now_s - looks[0][0], longest_s + LOOK_S)
             looks.clear()
         looks.append((now_s, waited_s))
@@ -45,7 +44,7 @@ class Waits:
 
 
 async def watch(pids: Callable[[], Iterable[int]], tell: Callable[[float], object]) -> None:
-    """Until it is cancelled. `tell` hears for how many seconds until now the machine was too busy."""
+    """Sample until cancelled, and call `tell` with the length in seconds of each period of starvation."""
     time = asyncio.get_running_loop().time
     waits, late_s = Waits(), 0.0
     while True:
@@ -57,7 +56,7 @@ async def watch(pids: Callable[[], Iterable[int]], tell: Callable[[float], objec
 
 
 def waited(pids: Iterable[int]) -> dict[int, float]:
-    """How many seconds each thread of these processes has waited for a processor, as far as the kernel tells."""
+    """Return the seconds that each thread of these processes has waited for a CPU."""
     found = {}
     for pid in pids:
         with contextlib.suppress(OSError):

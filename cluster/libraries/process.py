@@ -1,180 +1,290 @@
-"""The process of one client, seen from the testbed: calls go in, answers come out, and it may be stopped at any moment.
+"""One client's process, whether a Python adapter or a program, as the harness sees it.
 
-A library may hang, crash, fork, print, or swallow signals. So every call has a limit, after which the process is
-killed; what it prints goes to a log of bounded length; and whatever it has started ends with it, found by a mark in the
-environment. The time that a process was made to stand still counts for no limit.
+A client may hang, crash, fork, flood its output or ignore signals. Every call therefore has a time limit, the log has a
+size limit, and signals go to the whole process tree. Time spent paused does not count towards a call's limit.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
 import os
 import signal
 import socket
 import time
 import uuid
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import psutil
 
 from cluster.errors import PlaceError
-from cluster.libraries.adapter import Adapter
+from cluster.libraries import process_tree
+from cluster.libraries.protocols import ClientProtocol, ProtocolError
+from cluster.libraries.runtime.calls import Message
 from cluster.places.base import ClockSetting, Process, ProcessState
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.places.processes.reaper import kill_marked
 from cluster.systems.base import ENDED, Launch
 
-DRIVER = Path(__file__).with_name("driver.py")
-#: Importing a large library on a busy machine.
+#: Enough to import a large library on a busy machine.
 START_BUDGET_S = 60.0
-#: How long after a client's end its conversation may stay open: what it forked may have that, and ends as well.
-END_BUDGET_S = 2.0
-#: A log that is longer is cut when a call is made.
 LOG_BYTES_MAX = 16 * 1024 * 1024
-#: The longest answer, in bytes: exceptions' words are cut to less.
-ANSWER_BYTES_MAX = 1024 * 1024
-#: In the environment of a client and of all that it starts.
+READ_BYTES = 64 * 1024
+SUPERVISE_INTERVAL_S = 0.25
+#: A program that owes an answer but reads its input for this long has not flushed. If it has other threads they may
+#: still be working, so that is only concluded for `ready`, and later.
+UNFLUSHED_S, UNFLUSHED_WITH_THREADS_S = 1.0, 5.0
+#: Marks a client's descendants, which can no longer be found through its process tree once it has crashed.
 CLIENT_VARIABLE = "FENCEPOST_CLIENT"
+#: In a command line, stands for the descriptor of the client's socket.
+CHANNEL = "\0channel"
 
-
-#: Called as `asyncio.create_subprocess_exec` is.
+#: Called like `asyncio.create_subprocess_exec`.
 Spawn = Callable[..., Awaitable[Process]]
 
 
 class ClientGoneError(Exception):
-    """The process ended, or has to be killed, as a call took too long or its answer made no sense."""
+    """The process has exited, or must be killed because a call took too long."""
+
+
+@dataclass(slots=True)
+class _OpenCall:
+    #: Resolves to None if the connection fails.
+    answer: asyncio.Future[Message | None]
+    limit: asyncio.Timeout | None = None
+    remaining_s: float = 0.0
+    reading_s: float = 0.0
 
 
 class ClientProcess:
-    """`name` is the client's, such as client-3, `folder` where its log is. `spawn` starts a program where the client is
-    to run."""
+    """`name` is the client's, such as client-3. Its log is written to `folder`."""
 
-    def __init__(self, name: str, folder: Path, spawn: Spawn = asyncio.create_subprocess_exec) -> None:
+    def __init__(self, name: str, folder: Path, protocol: ClientProtocol, spawn: Spawn) -> None:
         self.name = name
+        self._protocol = protocol
         self._spawn = spawn
         self._log = NodeLog(folder / f"{name}.log")
         self._mark = uuid.uuid4().hex
         self._process: NodeProcess | None = None
-        self._reader: asyncio.StreamReader | None = None
-        self._writer: asyncio.StreamWriter | None = None
-        self._watch: asyncio.Task[None] | None = None
+        self._input = self._output = -1
+        self._supervisor: asyncio.Task[None] | None = None
         self._serial = 0
-        self._limit: asyncio.Timeout | None = None
-        self._left_s = 0.0
-        self._stands = False
-        #: By how much its wall clock was ahead of ours when it answered last.
+        self._calls: dict[int, _OpenCall] = {}
+        self._failure: Exception | None = None
+        self._paused = self._killed = False
+        #: How far its wall clock was ahead of ours at its last answer.
         self.ahead_ns = 0
-        #: Its adapter is made.
+        #: Whether its calls run in an event loop.
+        self.asynchronous = False
+        #: Whether it is ready for calls.
         self.opened = False
-        #: It is of no more use, and has to be killed if it lives.
+        #: Whether it is unusable, and must be killed if it is still alive.
         self.doomed = False
+        #: Called with the number of a grant that the client reports as lost.
+        self.on_lost: Callable[[int], object] = lambda _: None
 
     async def start(
-        self, python: Path, adapter: Adapter, environment: dict[str, str], started: Callable[[psutil.Process], object]
-    ) -> None:
-        """Returns when the adapter's file is loaded. Raises PlaceError, also for an adapter that can't be loaded."""
-        ours, theirs = socket.socketpair()
+        self,
+        argv: Sequence[str],
+        environment: Mapping[str, str],
+        started: Callable[[psutil.Process], object],
+        cwd: Path | None = None,
+    ) -> Message:
+        """Start the process and return its first message. Raises PlaceError, ClientGoneError."""
+        streams: dict[str, Any]
+        if self._protocol.uses_stdio:  # pipes, because PHP applies its socket timeout to an idle standard input
+            (stdin, self._input), (self._output, stdout) = os.pipe(), os.pipe()
+            theirs, streams = [stdin, stdout], {"stdin": stdin, "stdout": stdout}
+        else:
+            self._input, channel = (end.detach() for end in socket.socketpair())
+            self._output = os.dup(self._input)
+            theirs, streams = [channel], {"pass_fds": (channel,)}
+        os.set_blocking(self._input, False)
+        os.set_blocking(self._output, False)
+
+        def spawn(*command: str, **options: Any) -> Awaitable[Process]:
+            return self._spawn(*command, **{**options, **streams, "cwd": cwd})
+
+        launch = Launch([str(theirs[0]) if word == CHANNEL else word for word in argv])
+        self._process = NodeProcess(self.name, self._log, start=spawn)
         try:
-            self._process = NodeProcess(self.name, self._log, start=self._spawn, pass_fds=(theirs.fileno(),))
-            what = [str(theirs.fileno()), str(adapter.root), str(adapter.file), adapter.module, adapter.class_name]
-            launch = Launch([str(python), "-P", "-u", str(DRIVER), *what])
             await self._process.start(lambda: launch, {**environment, CLIENT_VARIABLE: self._mark}, started)
-        except BaseException:
-            ours.close()
-            raise
         finally:
-            theirs.close()
-        self._reader, self._writer = await asyncio.open_connection(sock=ours, limit=ANSWER_BYTES_MAX)
-        self._watch = asyncio.create_task(self._until_end(), name=f"end of {self.name}")
-        try:
-            loaded = await self._answer(0, START_BUDGET_S)
-        except ClientGoneError as gone:
-            raise PlaceError(f"{self.name} did not start: {gone}; {self.last_words()}") from gone
-        if "raised" in loaded:
-            raise PlaceError(f"{adapter.file} can't be loaded: {loaded['raised']}: {loaded['says']}")
+            for descriptor in theirs:
+                os.close(descriptor)
+        asyncio.get_running_loop().add_reader(self._output, self._read)
+        self._supervisor = asyncio.create_task(self._supervise(self._process), name=f"supervisor of {self.name}")
+        return await self._answer(0, START_BUDGET_S)
 
     @property
     def usable(self) -> bool:
-        return not self.doomed and self.state() is not ProcessState.DEAD
+        return not self.doomed and self._live_pid() is not None
 
     @property
     def pid(self) -> int | None:
         return None if self._process is None else self._process.pid
 
-    async def ask(self, limit_s: float, call: str, **more: Any) -> dict[str, Any]:
-        """The driver's answer. Raises ClientGoneError, after which the process is `doomed`."""
-        assert self._writer is not None
+    def pids(self) -> list[int]:
+        """Return the PIDs of the process and its descendants."""
+        return [] if (pid := self._live_pid()) is None else process_tree.members(pid)
+
+    def _live_pid(self) -> int | None:
+        return None if self._process is None or self._process.state() is ProcessState.DEAD else self._process.pid
+
+    def log_tail(self) -> str:
+        return self._log.tail()
+
+    # ---- calls
+
+    async def ask(self, limit_s: float, call: str, **arguments: Any) -> Message:
+        """Return the answer to a call. Raises ClientGoneError or ProtocolError, after which the process is doomed."""
         self._serial += 1
-        self._cut_log()
-        self._writer.write(json.dumps({"id": self._serial, "call": call, **more}).encode() + b"\n")
+        if self._failure is None:
+            encoded = self._protocol.encode({"id": self._serial, "call": call, **arguments})
+            if not isinstance(encoded, bytes):
+                return encoded
+            self._write(encoded)
         return await self._answer(self._serial, limit_s)
 
-    async def _answer(self, serial: int, limit_s: float) -> dict[str, Any]:
-        assert self._reader is not None
-        try:
-            async with asyncio.timeout(limit_s) as self._limit:
-                if self._stands:
-                    self._hold()
-                while line := await self._reader.readline():
-                    answer: dict[str, Any] = json.loads(line)
-                    if answer.get("id") == serial:
-                        self.ahead_ns = answer["time_ns"] - time.time_ns()
-                        return answer
-            why = ENDED
-        except TimeoutError:
-            why = f"no answer within {limit_s:g} s"
-        except (OSError, ValueError) as problem:
-            why = f"no answer, but {problem}"
-        finally:
-            self._limit = None
-        self.doomed = True
-        raise ClientGoneError(why)
+    def cancel(self) -> None:
+        """Cancel the open calls of an asynchronous adapter now."""
+        if isinstance(encoded := self._protocol.encode({"call": "cancel"}), bytes):
+            self._write(encoded)
 
-    async def _until_end(self) -> None:
-        """See that the conversation ends with the process, whoever else has its socket."""
-        assert self._process is not None
-        assert self._reader is not None
-        while not await self._process.ended(3600):
+    def _write(self, data: bytes) -> None:
+        # A thread has at most one open call, so the buffer cannot fill. The supervisor reports a dead process.
+        with contextlib.suppress(OSError):
+            os.write(self._input, data)
+
+    async def _answer(self, serial: int, limit_s: float) -> Message:
+        call = self._calls[serial] = _OpenCall(asyncio.get_running_loop().create_future())
+        try:
+            async with asyncio.timeout(limit_s) as call.limit:
+                if self._paused:
+                    self._suspend_limits()
+                if self._failure is None and (answer := await call.answer) is not None:
+                    return answer
+        except TimeoutError:
+            hint = "; it is reading its input: was the answer flushed?" if call.reading_s >= UNFLUSHED_S else ""
+            self._fail(ClientGoneError(f"no answer within {limit_s:g} s{hint}"))
+        finally:
+            del self._calls[serial]
+        self.doomed = True
+        assert self._failure is not None
+        raise self._failure
+
+    def _read(self) -> None:
+        try:
+            if data := os.read(self._output, READ_BYTES):
+                for message in self._protocol.decode(data, self._append_to_log):
+                    self._deliver(message)
+                return
+        except BlockingIOError:
+            return
+        except ConnectionResetError:
             pass
-        await asyncio.to_thread(kill_marked, CLIENT_VARIABLE, self._mark)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(END_BUDGET_S):
-                while not self._reader.at_eof():
-                    await asyncio.sleep(0.01)
-        self._reader.feed_eof()
+        except ProtocolError as error:
+            self._fail(ProtocolError(f"{self.name} {error}"))
+        except (OSError, ValueError) as error:
+            self._fail(ClientGoneError(f"unreadable answer: {error}"))
+        asyncio.get_running_loop().remove_reader(self._output)
+
+    def _deliver(self, message: Message) -> None:
+        self.asynchronous = message.get("asynchronous", False)
+        if "time_ns" in message:
+            self.ahead_ns = message["time_ns"] - time.time_ns()
+        if "lost" in message:
+            self.on_lost(message["lost"])
+        elif (call := self._calls.get(message["id"])) is not None and not call.answer.done():
+            call.answer.set_result(message)
+
+    def _fail(self, failure: Exception) -> None:
+        """End all open and future calls with the first failure."""
+        self._failure = self._failure or failure
+        for call in self._calls.values():
+            if not call.answer.done():
+                call.answer.set_result(None)
+
+    # ---- supervision
+
+    async def _supervise(self, process: NodeProcess) -> None:
+        assert process.pid is not None
+        while not await process.ended(SUPERVISE_INTERVAL_S):
+            self._truncate_log()
+            if self._protocol.uses_stdio and not self._paused:
+                self._check_flushed(process.pid)
+        self._read()
+        self._fail(ClientGoneError(ENDED))
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(process.pid, signal.SIGKILL)
+        if not self._killed:
+            await asyncio.to_thread(kill_marked, CLIENT_VARIABLE, self._mark)
+        self._truncate_log()
+        self._close_streams()
+
+    def _check_flushed(self, pid: int) -> None:
+        for serial, call in self._calls.items():
+            reading = process_tree.reading_input(pid, os.fstat(self._input).st_ino)
+            call.reading_s = call.reading_s + SUPERVISE_INTERVAL_S if any(reading) else 0.0
+            certain = all(reading) and call.reading_s >= UNFLUSHED_S
+            if certain or (serial == 0 and call.reading_s >= UNFLUSHED_WITH_THREADS_S):
+                owed = "`@fencepost ready`" if serial == 0 else "`@fencepost ANSWER` for the last call"
+                advice = "print it on standard output, end it with a newline, and flush"
+                self._fail(ProtocolError(f"{self.name} is waiting for input but has not sent {owed}: {advice}"))
+
+    def _append_to_log(self, output: bytes) -> None:
+        if output:
+            with self._log.path.open("ab") as log:
+                log.write(output)
+
+    def _truncate_log(self) -> None:
+        with contextlib.suppress(OSError):
+            if self._log.path.stat().st_size > LOG_BYTES_MAX:
+                os.truncate(self._log.path, LOG_BYTES_MAX // 2)
+
+    def _close_streams(self) -> None:
+        if self._output >= 0:
+            asyncio.get_running_loop().remove_reader(self._output)
+            os.close(self._input)
+            os.close(self._output)
+            self._input = self._output = -1
 
     # ---- faults
 
-    def stand_still(self) -> None:
-        """SIGSTOP, at once, to all threads and to what the library has started."""
-        if self._process is not None:
-            self._stands = True
-            self._process.signal(signal.SIGSTOP)
-            self._hold()
+    def pause(self) -> None:
+        """Send SIGSTOP to the process tree without waiting. Calling it again catches processes forked meanwhile."""
+        if (pid := self._live_pid()) is not None:
+            self._paused = True
+            process_tree.stop(pid)
+            self._suspend_limits()
 
-    def go_on(self) -> None:
-        if self._process is not None and self._stands:
-            self._stands = False
-            self._process.signal(signal.SIGCONT)
-            if self._limit is not None and self._limit.when() is None:
-                self._limit.reschedule(asyncio.get_running_loop().time() + self._left_s)
+    def resume(self) -> None:
+        if not self._paused:
+            return
+        self._paused = False
+        process_tree.send(reversed(self.pids()), signal.SIGCONT)
+        for call in self._calls.values():
+            if call.limit is not None and call.limit.when() is None:
+                call.limit.reschedule(asyncio.get_running_loop().time() + call.remaining_s)
 
-    def _hold(self) -> None:
-        """Stop the clock of the call that is open."""
-        if self._limit is not None and (when := self._limit.when()) is not None:
-            self._left_s = when - asyncio.get_running_loop().time()
-            self._limit.reschedule(None)
+    def _suspend_limits(self) -> None:
+        for call in self._calls.values():
+            if call.limit is not None and not call.limit.expired() and (when := call.limit.when()) is not None:
+                call.remaining_s = when - asyncio.get_running_loop().time()
+                call.limit.reschedule(None)
 
     def state(self) -> ProcessState:
-        return ProcessState.DEAD if self._process is None else self._process.state()
+        """Return PAUSED only when no process of the tree is running."""
+        if (pid := self._live_pid()) is None:
+            return ProcessState.DEAD
+        return ProcessState.PAUSED if self._paused and not process_tree.running(pid) else ProcessState.RUNNING
 
     async def turn_clock(self, setting: ClockSetting) -> None:
-        """Its wall clock. Raises PlaceError."""
+        """Shift its wall clock. Raises PlaceError."""
         if self._process is None:
             raise PlaceError(f"{self.name} has no process")
         await self._process.turn_wall_clock(setting)
@@ -184,21 +294,13 @@ class ClientProcess:
             await self._process.true_wall_clock()
 
     async def kill(self) -> None:
-        """SIGKILL, to it and to all that it has started."""
-        self.doomed = True
-        if self._process is None:
-            return
-        self._stands = False
-        await self._process.kill()
-        if self._watch is not None and self._watch is not asyncio.current_task():
-            await asyncio.wait({self._watch})
-        if self._writer is not None:
-            self._writer.close()
-
-    def last_words(self) -> str:
-        return self._log.tail()
-
-    def _cut_log(self) -> None:
-        with contextlib.suppress(OSError):
-            if self._log.path.stat().st_size > LOG_BYTES_MAX:
-                os.truncate(self._log.path, LOG_BYTES_MAX // 2)
+        """Kill the process tree. It is stopped first, so that no member can react to the death of another."""
+        self.doomed, self._paused = True, False
+        if (pid := self._live_pid()) is not None:
+            self._killed = True
+            process_tree.send(reversed(process_tree.stop(pid)), signal.SIGKILL)
+        if self._process is not None:
+            await self._process.kill()
+        if self._supervisor is not None:
+            await asyncio.wait({self._supervisor})
+        self._close_streams()

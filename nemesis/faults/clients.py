@@ -128,13 +128,13 @@ class ClientPauses(ClientFaults):
 
     async def undo(self, fault: Fault) -> None:
         for process in self._processes(map(client_name, self._frozen.get(fault.id, ()))):
-            process.go_on()
+            process.resume()
         await super().undo(fault)
 
     def _freeze(self, threads: Sequence[int]) -> None:
         super()._freeze(threads)
         for process in self._processes(map(client_name, threads)):
-            process.stand_still()
+            process.pause()
 
     async def _show_stopped(self, names: Sequence[str]) -> None:
         """As the kernel sees it, a moment after the signal. Raises Skipped."""
@@ -144,6 +144,8 @@ class ClientPauses(ClientFaults):
             if clock() > deadline:
                 raise Skipped(f"{', '.join(running)} did not stop on SIGSTOP")
             await asyncio.sleep(HOLDER_POLL_S)
+            for process in self._processes(running):
+                process.pause()
 
 
 def client_name(thread: int) -> str:

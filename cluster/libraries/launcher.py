@@ -1,0 +1,117 @@
+"""Starts clients cheaply when many short runs share one event loop: one reaper, and a fork server per adapter.
+
+Forked clients share whatever the library computed at import time. If that includes an owner ID, they may violate mutual
+exclusion where separately started processes would not, so confirm a violation with `fork=False`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import socket
+import subprocess
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextvars import ContextVar
+from typing import Any
+
+from cluster.libraries.process import CLIENT_VARIABLE, START_BUDGET_S
+from cluster.places.base import Process
+from cluster.places.processes.reaper import Reaper
+
+current: ContextVar[Launcher | None] = ContextVar("launcher", default=None)
+
+
+@contextlib.asynccontextmanager
+async def shared_launcher(*, fork: bool = True) -> AsyncIterator[None]:
+    """Make all `LibraryClients` created inside the block share one launcher. Raises OSError."""
+    launcher = Launcher(fork=fork)
+    await launcher.reaper.start()
+    token = current.set(launcher)
+    try:
+        yield
+    finally:
+        current.reset(token)
+        await launcher.close()
+
+
+class Launcher:
+    def __init__(self, *, fork: bool) -> None:
+        self.reaper = Reaper()
+        self.forks = fork and hasattr(os, "pidfd_open")
+        self._controls: dict[tuple[str, ...], socket.socket | None] = {}
+        self._servers: list[asyncio.subprocess.Process] = []
+        self._lock = asyncio.Lock()
+
+    async def spawn(self, *argv: str, **options: Any) -> Process:
+        """Start a Python driver as `asyncio.create_subprocess_exec` would, by forking if that is safe."""
+        (channel,) = options["pass_fds"]
+        position = argv.index(str(channel))
+        before, after = argv[:position], argv[position + 1 :]
+        async with self._lock:
+            if before + after not in self._controls:
+                self._controls[before + after] = await self._start_server(before, after, options["env"])
+            if (control := self._controls[before + after]) is not None:
+                socket.send_fds(control, [json.dumps(options["env"]).encode()], [channel, options["stdout"].fileno()])
+                if not (pid := await _receive(control)):
+                    raise OSError("the fork server does not answer")
+                return ForkedProcess(int(pid))
+        return await asyncio.create_subprocess_exec(*argv, **options)
+
+    async def _start_server(
+        self, before: Sequence[str], after: Sequence[str], environment: Mapping[str, str]
+    ) -> socket.socket | None:
+        """Return None if it declines. An import error is then reported by the client that is started instead."""
+        ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
+        ours.setblocking(False)
+        with theirs:
+            server = await asyncio.create_subprocess_exec(
+                *(*before, str(theirs.fileno()), *after),
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+                env={**environment, CLIENT_VARIABLE: ""},
+                pass_fds=(theirs.fileno(),),
+                start_new_session=True,
+            )
+        self._servers.append(server)
+        if await _receive(ours):
+            return ours
+        ours.close()
+        return None
+
+    async def close(self) -> None:
+        for control in filter(None, self._controls.values()):
+            control.close()
+        await self.reaper.stop()  # the servers carry its mark
+        for server in self._servers:
+            await server.wait()
+
+
+async def _receive(control: socket.socket) -> bytes:
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(START_BUDGET_S):
+            return await asyncio.get_running_loop().sock_recv(control, 64)
+    return b""
+
+
+class ForkedProcess:
+    """A child of a fork server. Its real exit status is not available, so `returncode` becomes 1."""
+
+    def __init__(self, pid: int) -> None:
+        self.pid = pid
+        self.returncode: int | None = None
+        self._exited = asyncio.Event()
+        self._pidfd = os.pidfd_open(pid)
+        asyncio.get_running_loop().add_reader(self._pidfd, self._on_exit)
+
+    def _on_exit(self) -> None:
+        asyncio.get_running_loop().remove_reader(self._pidfd)
+        os.close(self._pidfd)
+        self.returncode = 1
+        self._exited.set()
+
+    async def wait(self) -> int:
+        await self._exited.wait()
+        return 1

@@ -1,0 +1,74 @@
+"""A client's process and all its descendants. Clients adopt their orphans, so daemons are included."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import platform
+import signal
+from collections.abc import Iterable, Iterator
+
+import psutil
+
+#: The number of the `read` system call.
+_READ = {"x86_64": "0", "aarch64": "63"}.get(platform.machine())
+_LISTS_CHILDREN = os.path.exists("/proc/thread-self/children")
+
+
+def members(root: int) -> list[int]:
+    """Return the PIDs of the tree, parents first."""
+    found = [root]
+    for pid in found:
+        found.extend(_children(pid))
+    return found
+
+
+def stop(root: int) -> list[int]:
+    """Send SIGSTOP to the tree, including processes that appear meanwhile, and return their PIDs."""
+    stopped, new = [], [root]
+    while new:
+        send(new, signal.SIGSTOP)
+        stopped += new
+        new = [pid for pid in members(root) if pid not in stopped]
+    return stopped
+
+
+def send(pids: Iterable[int], number: signal.Signals) -> None:
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.kill(pid, number)
+
+
+def running(root: int) -> list[int]:
+    """Return the members that are not stopped. A parent that waits in `vfork` for a stopped child cannot run either."""
+    found = []
+    for pid in members(root):
+        with contextlib.suppress(psutil.Error):
+            if psutil.Process(pid).status() in (psutil.STATUS_RUNNING, psutil.STATUS_SLEEPING):
+                found.append(pid)
+    return found
+
+
+def reading_input(root: int, inode: int) -> list[bool]:
+    """Return, for each thread of the tree, whether it is blocked reading the pipe `inode` as its standard input."""
+    found = []
+    for pid in members(root):
+        with contextlib.suppress(OSError):
+            has_pipe = os.readlink(f"/proc/{pid}/fd/0") == f"pipe:[{inode}]"
+            found += [has_pipe and call.split()[:2] == [_READ, "0x0"] for call in _thread_files(pid, "syscall")]
+    return found
+
+
+def _children(pid: int) -> list[int]:
+    if _LISTS_CHILDREN:  # psutil would scan every process of the machine
+        return [int(child) for listed in _thread_files(pid, "children") for child in listed.split()]
+    with contextlib.suppress(psutil.Error):
+        return [child.pid for child in psutil.Process(pid).children()]
+    return []
+
+
+def _thread_files(pid: int, name: str) -> Iterator[str]:
+    with contextlib.suppress(OSError):
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{thread}/{name}", "rb", 0) as file:
+                yield file.read().decode()

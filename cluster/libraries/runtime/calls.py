@@ -1,0 +1,170 @@
+"""Executes the harness's calls on a Python adapter and turns their results into answers."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import traceback
+from collections import OrderedDict
+from types import SimpleNamespace
+from typing import Any, Callable, Dict
+
+from .election import Election
+from .forms import (
+    Grant,
+    Managed,
+    NeedsEventLoopError,
+    Plain,
+    Request,
+    UnknownOutcomeError,
+    UnsupportedError,
+    from_function,
+    resolved,
+)
+
+Message = Dict[str, Any]
+
+METHODS = ("acquire", "acquire_shared", "release", "renew", "held", "token", "open", "close")
+METHODS_OF_OTHER_FORMS = ("lock", "lock_shared", "campaign", "resign")
+#: So many released locks are remembered, so that they can be released a second time.
+RELEASED_MAX = 100
+ERROR_CHARACTERS_MAX = 500
+
+#: The error for a grant that an earlier process of this client held.
+FORGOTTEN = "its process is gone"
+#: The error for a call that the adapter does not support.
+UNABLE = "unable"
+
+
+def is_asynchronous(factory: Any) -> bool:
+    methods = [getattr(factory, name, None) for name in (*METHODS, *METHODS_OF_OTHER_FORMS)]
+    functions = [factory, *filter(inspect.isroutine, methods)]
+    return any(inspect.iscoroutinefunction(one) or inspect.isasyncgenfunction(inspect.unwrap(one)) for one in functions)
+
+
+def raised(error: BaseException, *, certain: bool = False) -> Message:
+    return {"raised": type(error).__name__, "says": str(error)[:ERROR_CHARACTERS_MAX], "certain": certain}
+
+
+class Client:
+    """The instances of one adapter and their grants, by the numbers that the harness assigned."""
+
+    def __init__(self, factory: Any, notify: Callable[[Message], None]) -> None:
+        self.in_event_loop = False
+        self._factory = factory
+        self._notify = notify
+        self._server = SimpleNamespace()
+        self._instances: dict[int, Plain] = {}
+        self._grants: dict[int, Grant] = {}
+        self._released: OrderedDict[int, Grant] = OrderedDict()
+
+    async def answer(self, call: Message) -> Message:
+        """Return `ok`, `fail`, `unknown` or `raised`, with details. Raises only NeedsEventLoopError."""
+        try:
+            answer: Message = await getattr(self, call["call"])(call)
+            return answer
+        except NeedsEventLoopError:
+            raise
+        except UnsupportedError:
+            return {"fail": UNABLE}
+        except UnknownOutcomeError as reason:
+            return {"unknown": str(reason)}
+        except BaseException as error:
+            if call.get("cancelled") and isinstance(error, asyncio.CancelledError):
+                return {"unknown": "gave up" if call["call"].startswith("acquire") else "cancelled"}
+            traceback.print_exc()
+            certain = self._instances[0].exceptions("certain") if self._instances else ()
+            return raised(error, certain=isinstance(error, certain))
+
+    async def open(self, call: Message) -> Message:
+        nodes = [SimpleNamespace(**node) for node in call["server"]["nodes"]]
+        self._server = SimpleNamespace(**{**call["server"], "nodes": nodes})
+        await self._instance(0)
+        return {"ok": {}}
+
+    async def _instance(self, number: int) -> Plain:
+        if number not in self._instances:
+            form = self._create()
+            if hasattr(form.adapter, "open"):
+                await resolved(form.adapter.open())
+            self._instances[number] = form
+        return self._instances[number]
+
+    def _create(self) -> Plain:
+        if inspect.isfunction(self._factory):
+            return from_function(self._factory, self._server)
+        adapter = self._factory(self._server)
+        for methods, form in ((("acquire", "release"), Plain), (("lock",), Managed), (("campaign",), Election)):
+            if all(callable(getattr(adapter, name, None)) for name in methods):
+                return form(adapter)
+        raise TypeError("an adapter needs the methods acquire and release, or lock, or campaign")
+
+    async def acquire(self, call: Message) -> Message:
+        form = await self._instance(call.get("instance", 0))
+        request = Request(
+            call["key"],
+            call["lease_s"],
+            call["wait_s"],
+            shared=call["call"] == "acquire_shared",
+            reuse=call.get("reuse", False),
+            in_event_loop=self.in_event_loop,
+            lost=lambda: self._notify({"lost": call["lock"]}),
+        )
+        try:
+            grant = await form.acquire(request)
+        except (NeedsEventLoopError, UnsupportedError, UnknownOutcomeError):
+            raise
+        except form.exceptions("refused"):
+            grant = None
+        if grant is None:
+            return {"fail": "refused"}
+        self._grants[call["lock"]] = grant
+        call["granted"] = True
+        token = await resolved(form.adapter.token(grant.lock)) if hasattr(form.adapter, "token") else None
+        if token is not None and type(token) is not int:
+            raise TypeError(f"token() must return an integer or None; it returned {token!r}")
+        return {"ok": {} if token is None else {"token": token}}
+
+    acquire_shared = acquire
+
+    async def release(self, call: Message) -> Message:
+        number = call["lock"]
+        grant = self._grants.get(number) or self._released.get(number)
+        if grant is None:
+            return {"fail": FORGOTTEN}
+        if not await grant.form.release(grant, call.get("raises", False)):
+            return {"fail": "not-held"}
+        self._grants.pop(number, None)
+        self._released[number] = grant
+        if len(self._released) > RELEASED_MAX:
+            self._released.popitem(last=False)
+        return {"ok": {}}
+
+    async def renew(self, call: Message) -> Message:
+        self._instances[0].method("renew")
+        if (grant := self._grants.get(call["lock"])) is None:
+            return {"fail": FORGOTTEN}
+        renewed = await resolved(grant.form.adapter.renew(grant.lock))
+        return {"fail": "not-held"} if renewed is False else {"ok": {}}
+
+    async def held(self, call: Message) -> Message:
+        if (grant := self._grants.get(call["lock"])) is None:
+            return {"fail": FORGOTTEN}
+        return {"ok": {"held": await grant.form.held(grant)}}
+
+    async def fork(self, call: Message) -> Message:
+        """Fork inside the critical section. The child leaves it and exits, as `sys.exit()` inside `with` does."""
+        if self.in_event_loop:
+            raise UnsupportedError
+        if (grant := self._grants.get(call["lock"])) is None:
+            return {"fail": FORGOTTEN}
+        if (child := os.fork()) == 0:
+            try:
+                await grant.form.release(grant, raises=False)
+            except BaseException:
+                traceback.print_exc()
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)  # noqa: ASYNC222 (there is no event loop)
+        return {"ok": {}}

@@ -1,0 +1,154 @@
+"""Leader election as a lock: a candidate holds the key from its `started` callback until its `stopped` callback.
+
+The adapter's `campaign(key, lease_s, started, stopped)` runs in the background. Many election libraries cannot resign:
+their users end the process or cancel the task. Without `resign(key)` the candidate is ended in the same way, so a
+synchronous one runs in a forked child that can be killed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import multiprocessing
+import threading
+import traceback
+from concurrent.futures import Future, wait
+from functools import partial
+from typing import Any, Callable
+
+from .forms import Grant, Plain, Request, UnknownOutcomeError, UnsupportedError, resolved
+
+#: Elections have no try-lock, so a candidate gets at least this long.
+WAIT_S_MIN = 1.0
+
+
+class Candidate:
+    """One campaign, covering its first term as leader. Callbacks may come from any thread, with any arguments."""
+
+    def __init__(self, request: Request) -> None:
+        self.key = request.key
+        self.elected: Future[None] = Future()
+        self.leading = False
+        self.withdrawn = False
+        self.terminate: Callable[[], Any] = lambda: None
+        self._lost = request.lost
+
+    def started(self, *_: object) -> None:
+        if not self.elected.done():
+            self.leading = True
+            self.elected.set_result(None)
+
+    def stopped(self, *_: object) -> None:
+        was_leading, self.leading = self.leading, False
+        if was_leading and not self.withdrawn:
+            self._lost()
+
+    def crashed(self, error: BaseException) -> None:
+        """An exception out of the election would end the user's program, and with it the leader's work."""
+        if not self.elected.done():
+            self.elected.set_exception(error)
+        self.stopped()
+
+
+class Election(Plain):
+    async def acquire(self, request: Request) -> Grant | None:
+        if request.shared:
+            raise UnsupportedError
+        candidate = Candidate(request)
+        campaign = partial(self.adapter.campaign, request.key, request.lease_s)
+        if inspect.iscoroutinefunction(self.adapter.campaign):
+            _start_task(campaign, candidate)
+        elif hasattr(self.adapter, "resign"):
+            callbacks = candidate.started, candidate.stopped, candidate.crashed
+            threading.Thread(target=_run, args=(campaign, *callbacks), daemon=True).start()
+        else:
+            _start_process(campaign, candidate)
+        wait_s = max(request.wait_s, WAIT_S_MIN)
+        try:
+            if request.in_event_loop:
+                await asyncio.wait([asyncio.wrap_future(candidate.elected)], timeout=wait_s)
+            else:
+                wait([candidate.elected], wait_s)
+            if not candidate.elected.done():
+                raise UnknownOutcomeError("gave up")
+            candidate.elected.result()
+        except BaseException:
+            await self._withdraw(candidate)
+            raise
+        return Grant(self, candidate)
+
+    async def release(self, grant: Grant, raises: bool) -> bool:
+        candidate: Candidate = grant.lock
+        if candidate.withdrawn:
+            raise UnsupportedError
+        was_leading = candidate.leading
+        await self._withdraw(candidate)
+        if was_leading and not hasattr(self.adapter, "resign"):
+            raise UnknownOutcomeError("killed")  # its lease remains until it expires
+        return was_leading
+
+    async def held(self, grant: Grant) -> bool:
+        return bool(grant.lock.leading and not grant.lock.withdrawn)
+
+    async def _withdraw(self, candidate: Candidate) -> None:
+        candidate.withdrawn = True
+        try:
+            if hasattr(self.adapter, "resign"):
+                await resolved(self.adapter.resign(candidate.key))
+        finally:
+            await resolved(candidate.terminate())
+
+
+def _run(campaign: Callable[..., Any], started: Any, stopped: Any, crashed: Callable[[BaseException], None]) -> None:
+    try:
+        campaign(started, stopped)
+    except BaseException as error:
+        traceback.print_exc()
+        crashed(error)
+
+
+def _start_task(campaign: Callable[..., Any], candidate: Candidate) -> None:
+    async def run() -> None:
+        try:
+            await campaign(candidate.started, candidate.stopped)
+        except Exception as error:
+            traceback.print_exc()
+            candidate.crashed(error)
+
+    async def terminate() -> None:
+        task.cancel()
+        await asyncio.wait([task])
+
+    task = asyncio.ensure_future(run())
+    candidate.terminate = terminate
+
+
+def _start_process(campaign: Callable[..., Any], candidate: Candidate) -> None:
+    context = multiprocessing.get_context("fork")
+    events, sender = context.Pipe(duplex=False)
+
+    def crashed(error: BaseException) -> None:
+        # As text, because a library's exceptions need not survive pickling.
+        sender.send(("crashed", RuntimeError(f"{type(error).__name__}: {error}")))
+
+    def run() -> None:
+        _run(campaign, lambda *_: sender.send(("started", None)), lambda *_: sender.send(("stopped", None)), crashed)
+        threading.Event().wait()  # the election may continue in the library's own threads
+
+    def relay() -> None:
+        with events, contextlib.suppress(EOFError):
+            while True:
+                callback, argument = events.recv()
+                getattr(candidate, callback)(argument)
+        candidate.crashed(RuntimeError("the candidate's process exited"))
+
+    def terminate() -> None:
+        child.kill()
+        child.join()
+
+    child = context.Process(target=run)
+    child.start()
+    sender.close()
+    threading.Thread(target=relay, daemon=True).start()
+    candidate.terminate = terminate

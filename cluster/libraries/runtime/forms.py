@@ -1,0 +1,152 @@
+"""The forms that a Python adapter can take, behind one interface.
+
+Every method is a coroutine, but none suspends unless the adapter is asynchronous. Synchronous adapters therefore run
+without an event loop, which some libraries require.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+from dataclasses import dataclass
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, Callable
+
+
+class UnsupportedError(Exception):
+    """The adapter offers no way to make this call."""
+
+
+class NeedsEventLoopError(Exception):
+    """A synchronous factory returned an asynchronous lock. Nothing has been acquired yet."""
+
+
+class UnknownOutcomeError(Exception):
+    """The call ended without an error, but its effect on the lock is unknown."""
+
+
+class CriticalSectionError(Exception):
+    """The exception that a `raise` step throws inside the `with` block."""
+
+
+@dataclass
+class Request:
+    """The arguments of an acquire. `lost` reports that the resulting grant has ended."""
+
+    key: str
+    lease_s: float
+    wait_s: float
+    shared: bool
+    reuse: bool
+    in_event_loop: bool
+    lost: Callable[[], None]
+
+
+@dataclass
+class Grant:
+    """`lock` is passed to the adapter's methods. `leave` is the pending `__exit__` of a context manager."""
+
+    form: Plain
+    lock: Any
+    leave: Callable[..., Any] | None = None
+
+
+async def resolved(result: Any) -> Any:
+    return await result if inspect.isawaitable(result) else result
+
+
+class Plain:
+    """An adapter with `acquire` and `release`."""
+
+    def __init__(self, adapter: Any) -> None:
+        self.adapter = adapter
+
+    def method(self, name: str) -> Any:
+        if not callable(found := getattr(self.adapter, name, None)):
+            raise UnsupportedError
+        return found
+
+    def exceptions(self, attribute: str) -> tuple[type[BaseException], ...]:
+        """Return the exception classes that the adapter lists as `certain` or `refused`."""
+        listed: Any = getattr(self.adapter, attribute, ())
+        return tuple(listed) if isinstance(listed, (tuple, list, set)) else (listed,)
+
+    async def acquire(self, request: Request) -> Grant | None:
+        acquire = self.method("acquire_shared" if request.shared else "acquire")
+        lock = await resolved(acquire(request.key, request.lease_s, request.wait_s))
+        return None if lock is None or lock is False else Grant(self, lock)
+
+    async def release(self, grant: Grant, raises: bool) -> bool:
+        """Return whether the lock was still held. `raises` makes no difference to a release in a `finally` block."""
+        return await resolved(self.adapter.release(grant.lock)) is not False
+
+    async def held(self, grant: Grant) -> bool:
+        return bool(await resolved(self.method("held")(grant.lock)))
+
+
+class Managed(Plain):
+    """An adapter whose `lock` returns a context manager, or an object with `acquire()` and `release()`."""
+
+    def __init__(self, adapter: Any, *, prefers_with: bool = True) -> None:
+        super().__init__(adapter)
+        self._prefers_with = prefers_with
+        self._previous: dict[tuple[str, bool], Any] = {}
+
+    async def acquire(self, request: Request) -> Grant | None:
+        lock = await self._lock_object(request)
+        async_acquire = inspect.iscoroutinefunction(getattr(lock, "acquire", None))
+        only_async = async_acquire or (hasattr(lock, "__aenter__") and not hasattr(lock, "__enter__"))
+        if only_async and not request.in_event_loop:
+            raise NeedsEventLoopError
+        if not isinstance(lock, contextlib._GeneratorContextManagerBase):  # a generator can be entered only once
+            self._previous[request.key, request.shared] = lock
+        if self._prefers_with or not hasattr(lock, "acquire"):
+            if request.in_event_loop and hasattr(lock, "__aenter__"):
+                return await self._entered(lock, await lock.__aenter__(), lock.__aexit__)
+            if hasattr(lock, "__enter__"):
+                return await self._entered(lock, lock.__enter__(), lock.__exit__)
+        if not hasattr(lock, "acquire"):
+            hint = "; decorate the generator with contextlib.contextmanager" if inspect.isgenerator(lock) else ""
+            raise TypeError(f"the adapter must return a context manager or a lock, not {type(lock).__name__}{hint}")
+        return None if await resolved(lock.acquire()) is False else Grant(self, lock)
+
+    async def _lock_object(self, request: Request) -> Any:
+        if request.reuse and (request.key, request.shared) in self._previous:
+            return self._previous[request.key, request.shared]
+        lock = self.method("lock_shared" if request.shared else "lock")(request.key, request.lease_s, request.wait_s)
+        return await lock if inspect.iscoroutine(lock) else lock
+
+    async def _entered(self, manager: Any, value: Any, leave: Callable[..., Any]) -> Grant | None:
+        if value is False:  # as in `with lock as acquired: if acquired: ...`
+            await resolved(leave(None, None, None))
+            return None
+        return Grant(self, manager if value is None or value is True else value, leave)
+
+    async def release(self, grant: Grant, raises: bool) -> bool:
+        if grant.leave is None:
+            return await resolved(grant.lock.release()) is not False
+        leave, grant.leave = grant.leave, _already_left
+        if not raises:
+            await resolved(leave(None, None, None))
+            return True
+        try:
+            raise CriticalSectionError("raised by a step inside the critical section")
+        except CriticalSectionError as error:
+            with contextlib.suppress(CriticalSectionError):
+                await resolved(leave(type(error), error, error.__traceback__))
+        return True
+
+
+def _already_left(*_: object) -> None:
+    """A program cannot leave one `with` block twice, so the library is not asked to."""
+    raise UnsupportedError
+
+
+def from_function(function: Callable[..., Any], server: Any) -> Managed:
+    """Wrap `function(server, key, lease_s)`, which may take a fourth parameter named `wait_s`."""
+    module = inspect.unwrap(function).__globals__
+    adapter = SimpleNamespace(**{name: module[name] for name in ("certain", "refused") if name in module})
+    takes_wait = list(inspect.signature(function).parameters)[3:4] == ["wait_s"]
+    adapter.lock = partial(function, server) if takes_wait else lambda key, lease_s, _: function(server, key, lease_s)
+    return Managed(adapter, prefers_with=takes_wait)

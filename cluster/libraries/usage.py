@@ -1,0 +1,26 @@
+"""How a program makes a call: from which thread, on which object, and how the call is interrupted."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Protocol, runtime_checkable
+
+from cluster.systems.base import LockClient, Outcome
+
+#: The fields of an operation's value that describe its usage. The driver receives them unchanged.
+FIELDS = ("thread", "child", "instance", "reuse", "raises", "cancel_ms")
+#: The step that forks inside a critical section. It is not an operation on the lock.
+FORK = "fork"
+
+
+@runtime_checkable
+class SupportsUsage(Protocol):
+    def using(self, **usage: Any) -> LockClient:
+        """Apply `usage` to the next call, and return this client."""
+
+    async def fork(self, key: str, token: int) -> Outcome:
+        """Fork a child that releases the grant and exits."""
+
+
+def of(value: Mapping[str, Any] | None) -> dict[str, Any]:
+    return {name: value[name] for name in FIELDS if name in value} if value else {}
