@@ -14,6 +14,8 @@ from typing import Any, Protocol
 import msgspec
 
 from checker.history import Event, EventType
+from checker.operations import LOST
+from cluster.libraries.usage import FORK
 from cluster.systems.base import Outcome
 from workloads.generator import Context, Generator, Op, Wait, sooner
 
@@ -51,8 +53,9 @@ class Dispatcher:
     """Threads 0..count-1, thread i pinned to node i mod the number of nodes, over any number of generators, one
     after the other. `now` is nanoseconds since the start of the run, everywhere."""
 
-    def __init__(self, threads: int, nodes: Sequence[str], record: Recorder) -> None:
-        self._threads = tuple(range(threads))
+    def __init__(self, threads: int, nodes: Sequence[str], record: Recorder, lanes: int = 1) -> None:
+        self._clients = threads
+        self._threads = tuple(range(threads * lanes))
         self._nodes = nodes
         self._record = record
         self._free = self._threads
@@ -68,7 +71,7 @@ class Dispatcher:
         return self._open
 
     def node(self, thread: int) -> str:
-        return self._nodes[thread % len(self._nodes)]
+        return self._nodes[thread % self._clients % len(self._nodes)]
 
     @property
     def frozen(self) -> frozenset[int]:
@@ -126,8 +129,17 @@ class Dispatcher:
         self._retire(release.thread)
         self.tell(now, event)
 
+    def notice(self, grant: Op) -> None:
+        """Record that a library reported a grant as lost without being asked."""
+        self._write(msgspec.structs.replace(grant, f=LOST), "info", grant.value)
+
     def _write(self, op: Op, type: EventType, value: dict[str, Any] | None, error: str | None = None) -> Event:
         process, node = self._processes[op.thread], self.node(op.thread)
+        if op.f == FORK:  # recorded under a name, which the checker ignores; generators still need the number
+            event = self._record(
+                f"client-{op.thread % self._clients}", type, FORK, key=op.key, value=value, error=error
+            )
+            return msgspec.structs.replace(event, process=process)
         return self._record(process, type, op.f, key=op.key, value=value, error=error, node=node)
 
     def _retire(self, thread: int) -> None:

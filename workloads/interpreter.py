@@ -36,6 +36,7 @@ import msgspec
 from checker.history import Event
 from checker.operations import SHARED
 from cluster.concurrency import within
+from cluster.libraries import usage
 from cluster.systems.base import (
     ENDED,
     UNABLE,
@@ -103,6 +104,12 @@ class SupportsDetach(Protocol):
     def doom(self) -> None: ...
 
 
+@runtime_checkable
+class SupportsLossNotices(Protocol):
+    def report_losses(self, listener: Callable[[int], object]) -> None:
+        """Call `listener` with the number of each grant that the library reports as lost."""
+
+
 class _Completion(msgspec.Struct, frozen=True):
     thread: int
     outcome: Outcome
@@ -141,15 +148,18 @@ class Interpreter:
         drain_s: float = 5.0,
         timeout_s: float | None = None,
         complain: Callable[[str], object] = logger.warning,
+        lanes: int = 1,
     ) -> None:
+        self._clients = threads
+        self._lost: set[int] = set()  # notices that are not recorded yet
         self._connect = connect
         self._timeout_s = timeout_s
         self._complain = complain
         self._clock = clock
         self._calls = calls or {}
         self._drain_s = drain_s
-        self._dispatcher = Dispatcher(threads, nodes, record)
-        self._workers = [_Worker(self._dispatcher.node(thread)) for thread in range(threads)]
+        self._dispatcher = Dispatcher(threads, nodes, record, lanes)
+        self._workers = [_Worker(self._dispatcher.node(thread)) for thread in range(threads * lanes)]
         self._inbox = _Inbox()
         self._closing: set[asyncio.Task[None]] = set()
         self._holding: set[int] = set()
@@ -192,11 +202,15 @@ class Interpreter:
 
     @property
     def threads(self) -> Sequence[int]:
-        return range(len(self._workers))
+        return range(self._clients)
+
+    def _lanes(self, clients: Collection[int]) -> list[int]:
+        """Return all threads of these clients; see `workloads.lanes`."""
+        return [one for client in clients for one in range(client % self._clients, len(self._workers), self._clients)]
 
     def holding(self) -> Collection[int]:
         """The threads that hold a lock as far as they know: granted, and no release begun."""
-        return self._holding
+        return {thread % self._clients for thread in self._holding}
 
     def frozen(self) -> Collection[int]:
         return self._dispatcher.frozen
@@ -204,10 +218,10 @@ class Interpreter:
     def freeze(self, threads: Collection[int]) -> None:
         """As if the processes of these threads were stopped: they begin nothing, and what comes back to them stays
         unknown, until `thaw`."""
-        self._dispatcher.freeze(threads)
+        self._dispatcher.freeze(self._lanes(threads))
 
     def thaw(self, threads: Collection[int]) -> None:
-        self._dispatcher.thaw(threads)
+        self._dispatcher.thaw(self._lanes(threads))
         kept, self._kept = self._kept, []
         for done in kept:
             self._hand_in(done)
@@ -216,7 +230,7 @@ class Interpreter:
     def bury(self, threads: Collection[int]) -> None:
         """The processes of these threads are about to be killed: what they are doing comes to an unknown end, and what
         they hold is given up. Written down first, since somebody else may have it a moment later."""
-        for thread in threads:
+        for thread in self._lanes(threads):
             worker = self._workers[thread]
             if thread in self._dispatcher.outstanding:
                 if worker.call is not None:
@@ -307,8 +321,25 @@ class Interpreter:
             self._holding.discard(done.thread)
             self._forget(op)
         self._dispatcher.complete(done.thread, done.outcome, self._clock(), rest_ns=done.rest_ms * _NS_PER_MS)
+        if self._lost:
+            self._record_notices()
         if gone:
-            self._give_up_grants(done.thread, ENDED if done.outcome.error == ENDED else KILLED)
+            for thread in self._lanes([done.thread]):
+                if thread not in self._dispatcher.outstanding:  # otherwise its own completion follows
+                    self._give_up_grants(thread, ENDED if done.outcome.error == ENDED else KILLED)
+
+    def _notice(self, grant: int) -> None:
+        self._lost.add(grant)
+        self._record_notices()
+
+    def _record_notices(self) -> None:
+        """A notice that overtakes the completion of its acquire waits for it."""
+        for thread, grants in self._grants.items():
+            for grant in grants:
+                if (number := (grant.value or {}).get("grant")) in self._lost:
+                    self._lost.remove(number)
+                    self._holding.discard(thread)
+                    self._dispatcher.notice(grant)
 
     def _inherits(self, acquire: Op) -> bool:
         """Whether the thread was granted this key under an earlier number, and never began to give it back."""
@@ -317,8 +348,12 @@ class Interpreter:
 
     def _forget(self, release: Op) -> None:
         """Of the grants, the one that is being released."""
-        grants = self._grants.get(release.thread, [])
-        grants[:] = [one for one in grants if (one.key, one.value) != (release.key, release.value)]
+        if not self._grants:
+            return
+        named = {name: part for name, part in (release.value or {}).items() if name not in usage.FIELDS}
+        for thread in self._lanes([release.thread]):
+            grants = self._grants.get(thread, [])
+            grants[:] = [one for one in grants if (one.key, one.value) != (release.key, named)]
 
     def _give_up(self, worker: _Worker, op: Op, limit_s: float) -> None:
         """Its call does not end. What it still comes to is nobody's any more."""
@@ -371,12 +406,14 @@ class Interpreter:
             return _Completion(op.thread, await call(op))
         if worker.client is None:
             try:
-                worker.client = await self._connect(worker.node, op.thread)
+                worker.client = await self._connect(worker.node, op.thread % self._clients)
             except NodeUnreachable:
                 rest_ms = min(REST_MS_MAX, REST_MS_MIN << min(worker.refused, 10))
                 worker.refused += 1
                 return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), rest_ms)
             worker.refused = 0
+            if isinstance(worker.client, SupportsLossNotices):
+                worker.client.report_losses(self._notice)
             worker.tagged = worker.client if isinstance(worker.client, TagsRequests) else None
         if op.f == "acquire" and isinstance(worker.client, SupportsDetach) and self._inherits(op):
             # A library that gives a lock to its own process once more would seem to give it to two.
@@ -406,7 +443,11 @@ def _is_cut_off(client: LockClient | None) -> bool:
 async def _ask(client: LockClient, op: Op) -> Outcome:
     value = op.value or {}
     key = op.key or ""
+    if (used := usage.of(value)) and isinstance(client, usage.SupportsUsage):
+        client.using(**used)
     match op.f:
+        case usage.FORK if isinstance(client, usage.SupportsUsage):
+            return await client.fork(key, _grant(value))
         case "acquire":
             acquire = client.acquire
             if value.get(SHARED):

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from types import MappingProxyType
 
+from workloads import lanes
 from workloads.abandoned_locks import Leaves
 from workloads.behaviours import Behaviour, client
 from workloads.combinators import limit, stagger, time_limit
@@ -121,7 +122,7 @@ def build(
         return stagger(own.split("pace"), spec.rate / spec.clients, paced)
 
     if spec.steps is not None:
-        main = scripted(spec.steps, notify)
+        main = scripted(lanes.assign(spec), notify)
     elif kind.hedges and spec.clients > 1:
         main = groups([_pair(threads[first : first + 2], one, root) for first in range(0, spec.clients, 2)])
     else:

@@ -29,6 +29,16 @@ class Step:
     after: tuple[str, ...] = ()
     #: For so long, repeat an acquire until it is granted, or another call until its outcome is known.
     retry_ns: int = 0
+    #: The client's thread or task. None: the one that acquired `grant`, or else the main thread, 0.
+    thread: int | None = None
+    #: If not 0, the forked child that makes the call. It is forked at its first step.
+    child: int = 0
+    #: Which object of the adapter's class makes the acquire.
+    instance: int = 0
+    #: Whether the acquire uses the lock object of the previous acquire of this key.
+    reuse: bool = False
+    #: Cancel the asynchronous call after this time.
+    cancel_ms: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

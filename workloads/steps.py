@@ -20,7 +20,7 @@ from workloads.generator import PENDING, Answer, CallFault, Context, Generator, 
 from workloads.spec import Step
 
 #: What a step may do.
-ACTIONS = ("acquire", "release", "renew", "lost", "inspect", "write", "read", "die")
+ACTIONS = ("acquire", "release", "renew", "lost", "inspect", "write", "read", "die", "raise", "fork")
 #: The event that says of a step, by its place in the list, whether its moment has come.
 MOMENT = "moment"
 #: The event that passes a fault's signal to the script; see `nemesis.signals`.

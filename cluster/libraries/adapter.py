@@ -1,10 +1,7 @@
-"""A library's adapter: a class of the user's own, in a plain Python file that is read here and never imported.
+"""Describes a Python adapter by parsing its file.
 
-What it imports is installed in the library's environment, not in ours. So its attributes `server`, `packages`,
-`promises` and `unpromised` are read from the text; they have to be written out, in the class or in one of the same file
-that it inherits from.
-
-A function that makes a lock will do as well. Then the file itself has the attributes.
+The file cannot be imported here, because its dependencies are installed in the library's environment. Its attributes
+must therefore be literals: in the class or a base class in the same file, or at module level for a function.
 """
 
 from __future__ import annotations
@@ -15,21 +12,26 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from cluster.libraries.runtime.calls import METHODS
 from cluster.registry import UnknownNameError
 from cluster.requirements import INSTALLED, bare, located, project
 from cluster.venvs.interpreters import A_PYTHON, specifier
 
 NEEDED_CALLS = ("acquire", "release")
-_ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python")
+_ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python", "safe_for")
+#: The methods that define each form of adapter class, in order of precedence.
+_FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)}
+#: Ways of using a lock that it may promise to withstand.
+SAFE_FOR = ("threads", "fork", "nesting", "cancellation")
 #: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
-_OPTIONAL_CLAIMS = ("answers", "timely")
+OPTIONAL_CLAIMS = ("answers", "timely")
 
 
 @dataclass(frozen=True, slots=True)
 class Adapter:
-    """`name` is what the scenario calls it, and `root` the folder that its module is found in. `can`: the calls that
-    it has. `makes_locks`: it is a function, whose locks wait as long as they like. `unpromised`: claims that it is not
-    held to. `may_have_more`: it inherits from a class of another file, whose calls can't be seen from here."""
+    """`name` is the scenario's name for it, and `root` the directory that holds its module. `can` lists its calls.
+    `makes_locks` marks a function that takes no wait limit, and `may_have_more` a class with a base in another file,
+    whose methods are not visible here."""
 
     name: str
     file: Path
@@ -45,14 +47,26 @@ class Adapter:
     may_have_more: bool = False
     #: The Python versions that its clients need; None: any.
     python: str | None = None
+    #: "calls", "context", "election" or "program".
+    form: str = "calls"
+    #: None if only running it can tell: a plain function may return an asynchronous context manager.
+    asynchronous: bool | None = False
+    safe_for: tuple[str, ...] = ()
+
+    def usages(self, asynchronous: bool | None = None) -> frozenset[str]:
+        """Return the usage steps that apply to it. Pass `asynchronous` once a run has shown that."""
+        if self.form in ("election", "program"):
+            return frozenset()
+        known = self.asynchronous if asynchronous is None else asynchronous
+        by_mode = {True: ["cancel"], False: ["fork"], None: ["cancel", "fork"]}[known]
+        return frozenset(["thread", "instance", *by_mode, *(["reuse", "raise"] if self.form == "context" else [])])
 
 
 def find(name: str, folders: Sequence[Path]) -> Adapter:
-    """The adapter called `module:Class`, or `module` for the only or first class of a file that is one; dashes in a
-    module's name stand for underscores. The folders are looked through in their order. `folder/file.py` is a path from
-    one of them. Raises UnknownNameError."""
+    """Return the adapter `module:Name`, `module` (its first adapter class) or `path/file.py` from the first folder
+    that has it. Dashes in a module name stand for underscores. Raises UnknownNameError."""
     module, _, class_name = name.partition(":")
-    if "/" in module:
+    if "/" in module or module.endswith(".py"):
         path = Path(module)
         folders, module = [folder / path.parent for folder in folders], path.name.removesuffix(".py")
     module = module.replace("-", "_")
@@ -68,8 +82,8 @@ def find(name: str, folders: Sequence[Path]) -> Adapter:
 
 
 def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:
-    """What the adapter needs, with the version that a scenario asks for: that of the first package, such as 8.1.0, or
-    whole requirements, such as "redis==5.0.1 python-redis-lock==4.0.1", instead of those of the same names."""
+    """Return the adapter's requirements with a scenario's `version` applied. That is a version of the first package,
+    such as 8.1.0, or whole requirements that replace those of the same names."""
     if version == INSTALLED:
         return (INSTALLED,)
     if version is None or not adapter.packages:
@@ -82,7 +96,7 @@ def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:
 
 
 def shipped(folder: Path) -> list[str]:
-    """The names of the adapters in a folder."""
+    """Return the names of the adapters in a folder."""
     return sorted(file.stem.replace("_", "-") for file in folder.glob("*.py") if not file.stem.startswith("_"))
 
 
@@ -92,13 +106,21 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
     except (OSError, SyntaxError, ValueError) as problem:
         raise UnknownNameError(f"{file} can't be read as Python: {problem}") from problem
     constants = dict(_assigned(tree.body))
-    makes_locks = any(isinstance(node, ast.FunctionDef) and node.name == class_name for node in tree.body)
-    if makes_locks:
-        can, bodies, whole = frozenset(NEEDED_CALLS), [tree.body], True
+    functions = [node for node in _functions(tree.body) if node.name == class_name]
+    makes_locks = any([one.arg for one in node.args.args[3:4]] != ["wait_s"] for node in functions)
+    if functions:
+        form, can, bodies, whole = "context", frozenset(NEEDED_CALLS), [tree.body], True
     else:
         lineage = _class(class_name, tree, file)
         class_name, bodies = lineage[0].name, [node.body for node in reversed(lineage)]
-        can, whole = _calls(lineage), _whole(lineage)
+        form, can, whole = _form(lineage) or "calls", _calls(lineage).union(NEEDED_CALLS), _whole(lineage)
+        functions = [node for body in bodies for node in _functions(body) if node.name in METHODS]
+    if form == "election":
+        can |= {"held"}
+    if form == "context" and "lock_shared" in can:
+        can |= {"acquire_shared"}
+    asynchronous = any(isinstance(node, ast.AsyncFunctionDef) for node in functions)
+    yields = any(isinstance(part, ast.Yield) for node in functions for part in ast.walk(node))
     said: dict[str, Any] = {}
     for body in bodies:
         for attribute, value in _assigned(body):
@@ -112,27 +134,30 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
         class_name,
         _server(said.get("server"), file),
         _packages(said.get("packages", []), file),
-        _promises(said.get("promises", {}), file),
+        ({"lease": "renewed"} if form == "election" else {}) | _promises(said.get("promises", {}), file),
         can,
         makes_locks,
-        _unpromised(said.get("unpromised", []), file),
+        OPTIONAL_CLAIMS if form == "election" else _choices(said, "unpromised", OPTIONAL_CLAIMS, file),
         may_have_more=not whole,
         python=_python(said.get("python"), file),
+        form=form,
+        asynchronous=asynchronous or (False if whole and (form != "context" or yields) else None),
+        safe_for=_choices(said, "safe_for", SAFE_FOR, file),
     )
 
 
 def _class(name: str, tree: ast.Module, file: Path) -> Sequence[ast.ClassDef]:
-    """The class of that name, or the first one that is an adapter, and what it inherits from. Raises
-    UnknownNameError."""
+    """Return the named class, or the first adapter class, followed by its bases. Raises UnknownNameError."""
     classes = {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
     if name and name not in classes:
         raise UnknownNameError(f"{file} has no class {name}; there are {', '.join(classes) or 'none'}")
     lineages = [list(_lineage(classes[one], classes)) for one in ([name] if name else classes)]
-    lineage = next((one for one in lineages if name or _calls(one).issuperset(NEEDED_CALLS)), None)
+    lineage = next((one for one in lineages if name or _form(one) == "calls"), None)
+    lineage = lineage or next(filter(_form, lineages), None)
     if lineage is None:
-        raise UnknownNameError(f"{file} has no class with {' and '.join(NEEDED_CALLS)}")
-    # What a base of another file has can't be seen from here; the driver says it then.
-    if _whole(lineage) and (missing := [call for call in NEEDED_CALLS if call not in _calls(lineage)]):
+        raise UnknownNameError(f"{file} has no class with acquire and release, with lock, or with campaign")
+    if _whole(lineage) and _form(lineage) is None:  # otherwise the driver checks the inherited methods
+        missing = [call for call in NEEDED_CALLS if call not in _calls(lineage)]
         raise UnknownNameError(f"{lineage[0].name} in {file} has no {' and no '.join(missing)}")
     return lineage
 
@@ -143,12 +168,19 @@ def _whole(lineage: Sequence[ast.ClassDef]) -> bool:
 
 
 def _calls(lineage: Sequence[ast.ClassDef]) -> frozenset[str]:
-    functions = ast.FunctionDef | ast.AsyncFunctionDef
-    return frozenset(one.name for node in lineage for one in node.body if isinstance(one, functions))
+    return frozenset(one.name for node in lineage for one in _functions(node.body))
+
+
+def _functions(body: Sequence[ast.stmt]) -> list[ast.FunctionDef | ast.AsyncFunctionDef]:
+    return [node for node in body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
+
+
+def _form(lineage: Sequence[ast.ClassDef]) -> str | None:
+    return next((form for form, methods in _FORMS.items() if _calls(lineage).issuperset(methods)), None)
 
 
 def _lineage(node: ast.ClassDef, classes: Mapping[str, ast.ClassDef]) -> Iterator[ast.ClassDef]:
-    """The class and those of the same file that it inherits from, the nearest first."""
+    """Yield the class and its bases in the same file, nearest first."""
     yield node
     for base in node.bases:
         if isinstance(base, ast.Name) and base.id in classes and classes[base.id] is not node:
@@ -202,9 +234,8 @@ def _promises(said: Any, file: Path) -> dict[str, Any]:
     return said
 
 
-def _unpromised(said: Any, file: Path) -> tuple[str, ...]:
-    if not isinstance(said, list | tuple) or not all(claim in _OPTIONAL_CLAIMS for claim in said):
-        raise UnknownNameError(
-            f"unpromised in {file} is {said!r}: a list of some of {list(_OPTIONAL_CLAIMS)} is needed"
-        )
+def _choices(attributes: Mapping[str, Any], name: str, known: Sequence[str], file: Path) -> tuple[str, ...]:
+    said = attributes.get(name, [])
+    if not isinstance(said, list | tuple) or not all(one in known for one in said):
+        raise UnknownNameError(f"{name} in {file} is {said!r}: a list of some of {list(known)} is needed")
     return tuple(said)

@@ -28,8 +28,8 @@ import psutil
 from cluster import requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.libraries.adapter import Adapter
 from cluster.libraries import launcher
+from cluster.libraries.adapter import Adapter
 from cluster.libraries.process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.protocols import JsonProtocol
 from cluster.places import ownership
@@ -123,7 +123,9 @@ class LibraryClients:
     async def _start(self, name: str) -> None:
         if (previous := self._processes.get(name)) is not None:
             await previous.kill()
-        process = self._processes[name] = ClientProcess(name, self._folder / "clients", JsonProtocol(), self._spawn(name))
+        process = self._processes[name] = ClientProcess(
+            name, self._folder / "clients", JsonProtocol(), self._spawn(name)
+        )
         server = self._servers[name].plain(name, self._servers, self._folder)
         try:
             await self._open_adapter(process, server)

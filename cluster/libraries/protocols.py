@@ -12,8 +12,8 @@ import re
 from collections.abc import Callable, Collection, Iterator
 from typing import Protocol
 
-from cluster.libraries.runtime.calls import ERROR_CHARACTERS_MAX, FORGOTTEN, UNABLE, Message
 from cluster.errors import PlaceError
+from cluster.libraries.runtime.calls import ERROR_CHARACTERS_MAX, FORGOTTEN, UNABLE, Message
 
 MARK = b"@fencepost "
 ANSWER_BYTES_MAX = 1024 * 1024
@@ -123,7 +123,9 @@ class LineProtocol:
                 raise ProtocolError(f"began with {shown}; expected ready")
             return {"id": 0, "ok": {}}
         if answer not in ("yes", "no") and not (word == "yes" and _INTEGER.fullmatch(rest)):
-            raise ProtocolError(f"answered {call['call']} with {shown}; expected {_ANSWERS} (TOKEN and ID are integers)")
+            raise ProtocolError(
+                f"answered {call['call']} with {shown}; expected {_ANSWERS} (TOKEN and ID are integers)"
+            )
         return {"id": call["id"], **self._result(call["call"], call["lock"], word == "yes", rest)}
 
     def _result(self, call: str, grant: int, yes: bool, token: str) -> Message:

@@ -39,7 +39,7 @@ from nemesis.ledger import Ledger
 from nemesis.monitor import Monitor
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
-from workloads import kinds
+from workloads import kinds, lanes
 from workloads.interpreter import HarnessError, Interpreter
 
 logger = logging.getLogger(__name__)
@@ -71,6 +71,7 @@ class Recording:
             connect=service.connect,
             nodes=client_nodes(place.system, place.nodes),
             threads=scenario.workload.clients,
+            lanes=lanes.count(scenario.workload),
             record=record,
             clock=clock,
             calls=self._workload.calls,

@@ -22,7 +22,7 @@ from cluster.registry import UnknownNameError
 from cluster.systems import versions
 from cluster.systems.base import System, TakesSnapshots, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from fencepost.scenario import adapters, fault_plan, ordering
+from fencepost.scenario import adapters, fault_plan, ordering, usage_rules
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.yaml_file import choice
 from nemesis.kinds import WIRE_FAULTS
@@ -50,6 +50,7 @@ def complaints(scenario: Scenario) -> Iterator[Complaint]:
     yield from _names(scenario)
     yield from _sharing(scenario)
     yield from _workload(scenario)
+    yield from _usage(scenario)
     yield from _faults(scenario)
     for problem in ordering.problems(scenario):
         yield Complaint(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
@@ -152,6 +153,12 @@ def _library(scenario: Scenario) -> Iterator[Complaint]:
         yield Complaint(
             "library", str(problem), f"module:Class of your own (`fencepost docs libraries`), or one of {shipped}"
         )
+
+
+def _usage(scenario: Scenario) -> Iterator[Complaint]:
+    with contextlib.suppress(UnknownNameError):  # reported by _library
+        for field, found, remedy in usage_rules.problems(scenario.workload, adapters.of(scenario)):
+            yield Complaint(field, found, remedy, ("library",))
 
 
 def _sharing(scenario: Scenario) -> Iterator[Complaint]:

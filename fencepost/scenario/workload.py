@@ -38,6 +38,8 @@ VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "
 #: Those that are true or false.
 SWITCHES = ("guarded", "shared")
 STEP_FIELDS = ("at", "client", "do", "key", "value", "grant", "when", "lose", "id", "after", "retry")
+USAGE_FIELDS = ("thread", "child", "instance", "reuse", "cancel")
+LANES_MAX = 100
 RESOURCE_FIELDS = ("write_delay",)
 CLIENTS_MAX = 10_000
 LEFT_MAX = 1_000_000
@@ -79,7 +81,7 @@ def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
 
 
 def _step(item: Item) -> Step:
-    fields = item.fields(STEP_FIELDS)
+    fields = item.fields(STEP_FIELDS + USAGE_FIELDS)
     return Step(
         at_ns=fields.get("at", values.time_ns, 0),
         client=fields.need(
@@ -94,6 +96,11 @@ def _step(item: Item) -> Step:
         id=fields.get("id", values.text("a name for the step"), None),
         after=fields.get("after", read_signals, ()),
         retry_ns=fields.get("retry", values.duration_ns, 0),
+        thread=fields.get("thread", lambda number: number.integer(0, LANES_MAX), None),
+        child=fields.get("child", lambda number: number.integer(1, LANES_MAX), 0),
+        instance=fields.get("instance", lambda number: number.integer(0, LANES_MAX), 0),
+        reuse=fields.get("reuse", Item.boolean, False),
+        cancel_ms=fields.get("cancel", values.duration_ms, None),
     )
 
 

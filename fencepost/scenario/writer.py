@@ -153,7 +153,11 @@ def _step(step: Step) -> dict[str, Any]:
         plain["lose"] = step.lose
     if step.retry_ns:
         plain["retry"] = format_duration(step.retry_ns)
-    return plain
+    if step.thread is not None:
+        plain["thread"] = step.thread
+    if step.cancel_ms is not None:
+        plain["cancel"] = f"{step.cancel_ms}ms"
+    return plain | _given(child=step.child, instance=step.instance, reuse=step.reuse)
 
 
 def _given(**fields: Any) -> dict[str, Any]:

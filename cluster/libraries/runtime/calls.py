@@ -25,8 +25,10 @@ from .forms import (
 
 Message = Dict[str, Any]
 
-METHODS = ("acquire", "acquire_shared", "release", "renew", "held", "token", "open", "close")
-METHODS_OF_OTHER_FORMS = ("lock", "lock_shared", "campaign", "resign")
+METHODS = (
+    *("acquire", "acquire_shared", "release", "lock", "lock_shared", "campaign", "resign"),
+    *("renew", "held", "token", "open", "close"),
+)
 #: So many released locks are remembered, so that they can be released a second time.
 RELEASED_MAX = 100
 ERROR_CHARACTERS_MAX = 500
@@ -38,7 +40,7 @@ UNABLE = "unable"
 
 
 def is_asynchronous(factory: Any) -> bool:
-    methods = [getattr(factory, name, None) for name in (*METHODS, *METHODS_OF_OTHER_FORMS)]
+    methods = [getattr(factory, name, None) for name in METHODS]
     functions = [factory, *filter(inspect.isroutine, methods)]
     return any(inspect.iscoroutinefunction(one) or inspect.isasyncgenfunction(inspect.unwrap(one)) for one in functions)
 

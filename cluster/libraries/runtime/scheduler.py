@@ -99,7 +99,7 @@ class Scheduler:
             elif call.get("child") in self._children:
                 send(self._children[call["child"]], call)
             elif call["call"] != "cancel":
-                number = call.get("thread", 0)
+                number = 0 if call.get("child") else call.get("thread", 0)
                 if number not in self._threads:
                     inbox = self._threads[number] = Inbox()
                     threading.Thread(target=self._serve_thread, args=(inbox,), daemon=True).start()

@@ -151,7 +151,7 @@ async def test_a_stopped_client_stands_still_with_all_its_threads(clients: Libra
     assert (await client.acquire("renews", 1000, 0)).type == "ok"
     process, count = clients.process("client-0"), tmp_path / "count"
     await eventually(lambda: count.exists() and count.read_text() != "", "a thread that counts")
-    process.stand_still()
+    process.pause()
     await eventually(lambda: process.state() is ProcessState.PAUSED, "a stopped process")
     # That is the state of its main thread. Another one first ends the write that it is in.
     threads = [psutil.Process(thread.id) for thread in psutil.Process(process.pid).threads()]
@@ -160,7 +160,7 @@ async def test_a_stopped_client_stands_still_with_all_its_threads(clients: Libra
     call = asyncio.create_task(client.acquire("behaves", 1000, 0))
     await asyncio.sleep(0.2)
     assert (count.read_text(), call.done()) == (before, False)
-    process.go_on()
+    process.resume()
     assert (await call).type == "ok"
     await eventually(lambda: count.read_text() != before, "counting goes on")
 
@@ -168,8 +168,8 @@ async def test_a_stopped_client_stands_still_with_all_its_threads(clients: Libra
 async def test_the_time_that_a_client_stands_still_is_none_of_its_calls(clients: LibraryClients) -> None:
     client = await connect(clients, timeout=4)
     process = clients.process("client-0")
-    process.stand_still()
+    process.pause()
     call = asyncio.create_task(client.acquire("behaves", 1000, 0))
     await asyncio.sleep(4.5)
-    process.go_on()
+    process.resume()
     assert (await call).type == "ok"

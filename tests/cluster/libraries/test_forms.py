@@ -1,0 +1,117 @@
+"""Adapter forms and usage, against real client processes."""
+
+import asyncio
+import sys
+from pathlib import Path
+
+import psutil
+import pytest
+
+from cluster.errors import PlaceError
+from cluster.libraries import adapter
+from cluster.libraries.clients import LibraryClients
+from cluster.libraries.launcher import shared_launcher
+from tests.cluster.libraries.test_clients import HERE, SERVERS, connect, ended
+from tests.patience import eventually
+
+
+@pytest.fixture
+async def start(tmp_path):
+    started = []
+
+    async def start(name, module="adapter_forms"):
+        started.append(
+            LibraryClients(adapter.find(f"{module}:{name}", [tmp_path, HERE]), Path(sys.executable), tmp_path)
+        )
+        clients = started[-1]
+        await clients.start(SERVERS)
+        return clients, await connect(clients)
+
+    yield start
+    for clients in started:
+        await clients.close()
+
+
+@pytest.fixture
+def log(tmp_path):
+    return (tmp_path / "clients" / "client-0.log").read_text
+
+
+async def token(client, key, **usage):
+    return (await client.using(**usage).acquire(key, 1000, 0)).value["token"]
+
+
+async def test_calls_reach_the_named_thread_child_and_instance(start):
+    clients, client = await start("Identifies")
+    for field in ("thread", "child", "instance"):
+        seen = [await token(client, field, **{field: number}) for number in (0, 1, 2, 0, 1, 2)]
+        assert len(set(seen)) == 3
+        assert seen[:3] == seen[3:]
+    assert all(await asyncio.gather(token(client, "together"), token(await connect(clients), "together", thread=1)))
+
+
+@pytest.mark.parametrize("name", ["Sync", "section", "Async", "ReturnsAsync"])
+async def test_context_managers(start, log, name):
+    clients, client = await start(name)
+    assert [(await client.acquire(key, 1000, 0)).error for key in ("busy", "false")] == ["held", "held"]
+    for raises, line in ((False, "left k"), (True, "left by CriticalSectionError")):
+        grant = (await client.using(reuse=True).acquire("k", 1000, 0)).value["grant"]
+        assert line not in log()
+        assert (await client.using(raises=raises).release("k", grant)).type == "ok"
+        assert (await client.release("k", grant)).error == "unable"
+        assert log().count(line) == 1
+    assert clients.asynchronous == ("Async" in name)
+
+
+async def test_reuse_enters_the_previous_lock_object(start):
+    _, client = await start("Objects")
+    assert await token(client, "k") != await token(client, "k") == await token(client, "k", reuse=True)
+
+
+async def test_a_cancelled_call_leaves_its_task_usable(start, log):
+    clients, client = await start("Async")
+    call = asyncio.create_task(client.acquire("blocks", 1000, 0))
+    await eventually(lambda: "entering blocks" in log(), "the call has begun")
+    clients.process("client-0").cancel()
+    for outcome in (await call, await client.using(cancel_ms=0).acquire("blocks", 1000, 0)):
+        assert (outcome.type, outcome.error) == ("info", "gave up")
+    assert (await client.acquire("k", 1000, 0)).type == "ok"
+
+
+@pytest.mark.parametrize(("name", "released"), [("Blocking", "info"), ("Resigns", "ok"), ("AsyncElection", "info")])
+async def test_elections(start, name, released):
+    clients, client = await start(name)
+    lost = []
+    client.report_losses(lost.append)
+    assert (await client.acquire("busy", 1000, 0)).error == "gave up"
+    assert "LookupError: no such lease" in (await client.acquire("raises", 1000, 60_000)).error
+    grant = (await client.acquire("k", 1000, 60_000)).value["grant"]
+    assert (await client.lost("k", grant)).error == "held"
+    assert (await client.release("k", grant)).type == released
+    assert len(clients.pids()) == 1
+    grant = (await client.acquire("deposed", 1000, 60_000)).value["grant"]
+    await eventually(lambda: lost == [grant], "the notice")
+    assert (await client.lost("deposed", grant)).type == "ok"
+
+
+async def test_forked_clients_have_their_own_adapter_module_and_end_with_the_launcher(start):
+    async with shared_launcher():
+        (first, one), (_, other) = await asyncio.gather(start("Identifies"), start("Identifies"))
+        processes = [psutil.Process(await token(client, "child")) for client in (one, other)]
+        server = processes[0].parent()
+        assert processes[1].parent() == server != psutil.Process()
+        owner = await token(one, "owner")
+        await first.close()
+        assert await token(other, "owner") != owner
+    await eventually(lambda: all(map(ended, [server, *processes])), "no process is left")
+
+
+async def test_an_import_that_starts_a_thread_or_fails_is_not_forked(start, tmp_path):
+    source = (HERE / "adapter_forms.py").read_text()
+    (tmp_path / "threaded.py").write_text(source + "threading.Thread(target=time.sleep, args=(3600,)).start()")
+    (tmp_path / "broken.py").write_text(source + "import absent")
+    async with shared_launcher():
+        _, client = await start("Identifies", "threaded")
+        assert psutil.Process(await token(client, "child")).parent() == psutil.Process()
+        with pytest.raises(PlaceError, match="No module named 'absent'"):
+            await start("Identifies", "broken")

@@ -1,0 +1,78 @@
+"""The ways in which programs use locks, as scripted steps that work with any Python adapter.
+
+Client 0 uses the lock and client 1 competes with it. Every case releases what it was granted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+from typing import Any
+
+from workloads.spec import Step
+
+CANCEL_AFTER_MS = 300
+#: Long enough for an acquire that survives its cancellation to still be waiting when the lock becomes free.
+CANCELLED_WAIT_MS = 5_000
+#: The time that such an acquire gets to take the lock.
+SETTLE_NS = 700_000_000
+
+
+@dataclass(frozen=True, slots=True)
+class UsageCase:
+    """A violation in a case that is not `promised` is an observation, and fails nothing."""
+
+    name: str
+    title: str
+    steps: tuple[Step, ...]
+    promised: bool
+
+
+def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms: int) -> Iterator[UsageCase]:
+    """Yield the cases that apply to an adapter with these `Adapter.usages` and `Adapter.safe_for`. The steps of each
+    run one after another."""
+
+    def acquire(grant: str, client: int = 0, wait_ms: int = 0, **usage: Any) -> Step:
+        return Step(0, client, "acquire", key, (("lease_ms", lease_ms), ("wait_ms", wait_ms)), grant, **usage)
+
+    def release(grant: str, client: int = 0, do: str = "release", **usage: Any) -> Step:
+        return Step(0, client, do, key, grant=grant, **usage)
+
+    rival, rival_leaves = acquire("rival", 1), release("rival", 1)
+
+    def while_holding(*steps: Step) -> list[Step]:
+        return [acquire("outer"), *steps, rival, rival_leaves, release("outer")]
+
+    def again(**usage: Any) -> list[Step]:
+        return while_holding(acquire("inner", **usage), release("inner"))
+
+    def case(name: str, title: str, promise: str | None, steps: list[Step]) -> UsageCase:
+        ordered = (replace(step, id=f"s{n + 1}", after=(f"s{n}",) if n else ()) for n, step in enumerate(steps))
+        return UsageCase(name, title, tuple(ordered), promise is None or promise in safe_for)
+
+    reuse = "reuse" in usages
+    refused = [rival, acquire("refused"), release("refused"), rival_leaves]
+    yield case(
+        "reuse", "acquire again after a refusal", None, [*refused, acquire("next", reuse=reuse), release("next")]
+    )
+    yield case("nested", "the holder acquires again and releases once", "nesting", again(reuse=reuse))
+    if "instance" in usages:
+        yield case("second-object", "the holder acquires through a second client object", "nesting", again(instance=1))
+    if "thread" in usages:
+        yield case("threads", "a second thread or task acquires", "threads", again(thread=1, reuse=reuse))
+    if "raise" in usages:
+        steps = [acquire("first"), release("first", do="raise"), rival, rival_leaves]
+        yield case("exception", "an exception inside `with`", None, steps)
+    if "fork" in usages:
+        steps = while_holding(release("outer", do="fork"))
+        yield case("fork-exit", "a forked child leaves the critical section", "fork", steps)
+        yield case("fork-acquire", "a forked child acquires", "fork", again(child=1))
+    if "cancel" in usages:
+        waiter = acquire("waiter", wait_ms=CANCELLED_WAIT_MS, cancel_ms=CANCEL_AFTER_MS)
+        later = [replace(acquire("later", 1), at_ns=SETTLE_NS), release("later", 1)]
+        steps = [rival, waiter, release("waiter"), rival_leaves, *later]
+        yield case("cancel-wait", "a waiting acquire is cancelled", None, steps)
+        steps = [acquire("first", cancel_ms=0), release("first"), *later]
+        yield case("cancel-acquire", "an acquire is cancelled at its first await", "cancellation", steps)
+        steps = [acquire("first"), release("first", cancel_ms=0), *later]
+        yield case("cancel-release", "a release is cancelled at its first await", "cancellation", steps)
