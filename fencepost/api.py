@@ -18,6 +18,7 @@ from pathlib import Path
 import msgspec
 
 from checker import COVERAGE, Finding, Results, Verdict, read
+from cluster.wire import log
 from fencepost import invocation
 from fencepost.exits import Exit, UserError
 from fencepost.invocation import CALLED, NAME
@@ -76,7 +77,8 @@ class Result:
         found = story.chosen(self.results.to_dict())
         if found is not None:
             clock_error = clock_error_of(RunFolder(self.folder))
-            yield from plain.lines(story.tell(*found, read(self.history).events, clock_error), width)
+            wire = log.read(RunFolder(self.folder).wire)
+            yield from plain.lines(story.tell(*found, read(self.history).events, clock_error, wire), width)
         if self.results.coverage_short:
             yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():

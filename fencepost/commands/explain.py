@@ -12,11 +12,13 @@ import typer
 
 import checker
 from checker.history import Event
+from cluster.wire import log
 from fencepost.commands.app import JsonOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.files import document
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
+from fencepost.locktest import result
 from fencepost.report import picture, plain, story
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.reader import clock_error_of
@@ -40,12 +42,14 @@ def explain(
     It has a headline, a drawing, what happened step by step, and what that means. RUN may also be a recorded history.
     Exits with 1 when there is a violation to tell, with 0 when nothing was violated.
     """
+    if (test := result.read(run)) is not None:
+        run, claim, number = *_failure(test, run, claim, number, as_json), 1
     results, events = _results(run)
     found = story.chosen(results) if claim is None else story.found(results, claim, number)
     if found is None:
         make_console(as_json).print(f"{run}: no claim was violated", markup=False)
         raise Finished(Exit.VALID)
-    told = story.tell(*found, events, clock_error_of(RunFolder(run)))
+    told = story.tell(*found, events, clock_error_of(RunFolder(run)), log.read(RunFolder(run).wire))
     if as_json:
         print_json(asdict(told))
         raise Finished(Exit.VIOLATED)
@@ -56,10 +60,29 @@ def explain(
         console.print(line, no_wrap=True, crop=True)
     for words in plain.steps(told):
         console.print(words, highlight=False, markup=False)
+    for words in plain.requests(told):
+        console.print(words, highlight=False, markup=False, soft_wrap=True)
     console.print()
     for paragraph in told.meaning:
         console.print(paragraph, style="dim", highlight=False)
     raise Finished(Exit.VIOLATED)
+
+
+def _failure(
+    test: result.LockTestResult, folder: Path, claim: str | None, number: int, as_json: bool
+) -> tuple[Path, str]:
+    """Return the run directory and claim of a test's failure. Raises Finished if it has no run to explain."""
+    failures = [failure for failure in test.failures if claim in (None, failure.claim)]
+    if not failures:
+        make_console(as_json).print(f"{folder}: no such failure; the verdict is {test.verdict}", markup=False)
+        raise Finished(Exit.VALID)
+    if number > len(failures):
+        raise UserError(f"--finding: found {number}; expected at most {len(failures)}")
+    failure = failures[number - 1]
+    if failure.folder is None:
+        make_console(as_json).print(harmless(f"{failure.title}: {failure.message}"), markup=False)
+        raise Finished(Exit.VIOLATED)
+    return folder / failure.folder, failure.claim
 
 
 def _results(path: Path) -> tuple[Mapping[str, Any], Sequence[Event]]:

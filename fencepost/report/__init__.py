@@ -17,6 +17,7 @@ import jinja2
 from markupsafe import Markup
 
 from checker.history import Event
+from cluster.wire.log import Record
 from fencepost.report import clocks, picture, series, story
 from fencepost.report.calls import Call, Ending, pair
 from fencepost.report.lanes import Lanes, lanes
@@ -46,18 +47,10 @@ class About:
     minimums: Mapping[str, int] = field(default_factory=dict)
     clock_error: float = 0.0
     made: datetime = field(default_factory=lambda: datetime.now(UTC))
+    wire: Sequence[Record] = ()
 
 
-def render(events: Sequence[Event], results: Mapping[str, Any], about: About) -> str:
-    """The page. `results` has the shape of `results.json`; `events` may be damaged or empty."""
-    calls = pair(events)
-    end = max((event.time for event in events), default=0)
-    drawn = lanes(calls, end, about.clock_error, _named(results))
-    points = series.points(calls)
-    found_faults = series.faults(events)
-    clock_offsets = clocks.offsets(events)
-    violation = story.chosen(results)
-    told = None if violation is None else story.tell(*violation, events, about.clock_error)
+def templates() -> jinja2.Environment:
     environment = jinja2.Environment(
         loader=jinja2.PackageLoader("fencepost", "templates"),
         bytecode_cache=Compiled(),
@@ -70,29 +63,46 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
     environment.filters["ms"] = _milliseconds
     environment.filters["clock"] = _clock
     environment.globals["FAULT_ROWS"] = FAULT_ROWS
-    page = environment.get_template("report.html").render(
-        about=about,
-        story=told,
-        picture=None if told is None else Markup(picture.svg(told)),
-        verdict=VERDICTS.get(str(results.get("verdict")), VERDICTS["unknown"]),
-        verdicts=VERDICTS,
-        claims=_claims(results, {event.index: event for event in events}),
-        coverage=_coverage(results, about.minimums),
-        operations=results.get("operations") or {},
-        calls=len(calls),
-        open_calls=sum(call.ending is Ending.OPEN for call in calls),
-        events=len(events),
-        seconds=end / 1e9,
-        checked_in=results.get("seconds"),
-        latencies=series.latencies(calls),
-        faults=found_faults,
-        lanes=drawn,
-        points=points,
-        clocks=clock_offsets,
-        data=_embedded(
-            _plots(events, calls, end, drawn, points, found_faults, told)
-            | {"clocks": [offsets.to_dict() for offsets in clock_offsets]}
-        ),
+    return environment
+
+
+def render(events: Sequence[Event], results: Mapping[str, Any], about: About) -> str:
+    """The page. `results` has the shape of `results.json`; `events` may be damaged or empty."""
+    calls = pair(events)
+    end = max((event.time for event in events), default=0)
+    drawn = lanes(calls, end, about.clock_error, _named(results))
+    points = series.points(calls)
+    found_faults = series.faults(events)
+    clock_offsets = clocks.offsets(events)
+    violation = story.chosen(results)
+    told = None if violation is None else story.tell(*violation, events, about.clock_error, about.wire)
+    page = (
+        templates()
+        .get_template("report.html")
+        .render(
+            about=about,
+            story=told,
+            picture=None if told is None else Markup(picture.svg(told)),
+            verdict=VERDICTS.get(str(results.get("verdict")), VERDICTS["unknown"]),
+            verdicts=VERDICTS,
+            claims=_claims(results, {event.index: event for event in events}),
+            coverage=_coverage(results, about.minimums),
+            operations=results.get("operations") or {},
+            calls=len(calls),
+            open_calls=sum(call.ending is Ending.OPEN for call in calls),
+            events=len(events),
+            seconds=end / 1e9,
+            checked_in=results.get("seconds"),
+            latencies=series.latencies(calls),
+            faults=found_faults,
+            lanes=drawn,
+            points=points,
+            clocks=clock_offsets,
+            data=_embedded(
+                _plots(events, calls, end, drawn, points, found_faults, told)
+                | {"clocks": [offsets.to_dict() for offsets in clock_offsets]}
+            ),
+        )
     )
     return str(page)
 

@@ -15,8 +15,14 @@ def lines(story: Story, width: int) -> Iterator[str]:
     yield ""
     yield from (line.plain.rstrip()[:width] for line in picture.lines(story, width))
     yield from steps(story)
+    yield from requests(story)
     yield ""
     yield from story.meaning
+
+
+def requests(story: Story) -> Iterator[str]:
+    if story.requests is not None:
+        yield from ("", "Recorded requests:", *story.requests.lines())
 
 
 def steps(story: Story) -> Iterator[str]:

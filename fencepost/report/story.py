@@ -12,11 +12,13 @@ from enum import StrEnum
 from typing import Any
 
 from checker.history import Event
+from cluster.wire.log import Record
 from fencepost.report import causes, series
 from fencepost.report.calls import Call, Ending, pair, renumbered
 from fencepost.report.lanes import Grant, grants_of
 from fencepost.report.leaders import Reign, leaders
 from fencepost.report.phrases import asked_and_answered, fault_words, headline, lasting
+from fencepost.report.requests import Diagram, diagram
 from fencepost.report.words import MEANING_WITHOUT_LEASE, MEANINGS
 
 #: The claims whose violations say most come first: what a client suffers, before what only a history shows.
@@ -95,6 +97,7 @@ class Story:
     meaning: Sequence[str] = ()
     #: Positions of the operations in question.
     cited: Sequence[int] = ()
+    requests: Diagram | None = None
 
 
 @dataclass(slots=True)
@@ -138,7 +141,13 @@ def found(results: Mapping[str, Any], claim: str, number: int) -> tuple[str, Map
     return (claim, violations[number - 1]) if number <= len(violations) else None
 
 
-def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_error: float = 0.0) -> Story:
+def tell(
+    claim: str,
+    finding: Mapping[str, Any],
+    events: Sequence[Event],
+    clock_error: float = 0.0,
+    wire: Sequence[Record] = (),
+) -> Story:
     """The story of a finding, in the shape of `results.json`."""
     calls = pair(events)
     cited = {operation["index"] for operation in finding.get("operations") or ()}
@@ -212,6 +221,7 @@ def tell(claim: str, finding: Mapping[str, Any], events: Sequence[Event], clock_
         both,
         MEANING_WITHOUT_LEASE if endless and claim == "mutual-exclusion" else MEANINGS.get(claim, ()),
         sorted(cited),
+        diagram(finding, events, wire),
     )
 
 

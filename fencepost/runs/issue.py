@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from checker.history import Event
+from cluster.wire import log
 from fencepost.files import write_text
 from fencepost.report import story
 from fencepost.report.story import Step
@@ -20,7 +21,10 @@ SCENARIO_LINES_MAX = 40
 def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event], clock_error: float) -> None:
     """Write the text if the results have a violation. Raises OSError."""
     if (violation := story.chosen(results)) is not None:
-        write_text(folder.issue, "\n".join(_lines(folder, story.tell(*violation, events, clock_error))) + "\n")
+        write_text(
+            folder.issue,
+            "\n".join(_lines(folder, story.tell(*violation, events, clock_error, log.read(folder.wire)))) + "\n",
+        )
 
 
 def steps(told: Sequence[Step]) -> str:

@@ -1,0 +1,31 @@
+"""Writes JUnit XML files."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from pathlib import Path
+
+from junitparser import JUnitXml, TestCase, TestSuite
+
+from fencepost.files import write_text
+
+_FORBIDDEN = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+
+
+def plain(text: str) -> str:
+    """Replace the characters that XML 1.0 cannot hold, even escaped."""
+    return _FORBIDDEN.sub("�", text)
+
+
+def write_suite(path: Path, name: str, cases: Iterable[TestCase]) -> None:
+    """Raises OSError."""
+    suite = TestSuite(plain(name))
+    for case in cases:
+        suite.add_testcase(case)
+    suite.update_statistics()  # type: ignore[no-untyped-call]
+    xml = JUnitXml("fencepost")
+    xml.add_testsuite(suite)
+    xml.update_statistics()  # type: ignore[no-untyped-call]
+    content: bytes = xml.tostring()  # type: ignore[no-untyped-call]
+    write_text(path, content.decode("utf-8"))

@@ -1,0 +1,99 @@
+"""The result of `fencepost test` as plain data: the content of `test.json`."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from enum import StrEnum
+from pathlib import Path
+
+import msgspec
+
+from fencepost.exits import UserError
+
+FILE = "test.json"
+
+
+class State(StrEnum):
+    """Of a case, or of a guarantee under a fault. Each outranks those above it."""
+
+    NOT_EXERCISED = "not exercised"
+    HELD = "held"
+    NOT_PROMISED = "not promised"
+    UNKNOWN = "unknown"
+    ERROR = "error"
+    BROKEN = "broken"
+
+    @staticmethod
+    def worst(states: Iterable[State]) -> State:
+        return max(states, key=list(State).index, default=State.NOT_EXERCISED)
+
+
+class CaseResult(msgspec.Struct, frozen=True):
+    """`folder` is its run directory, relative to the test's. The checks of `try` have none."""
+
+    name: str
+    fault: str
+    title: str
+    state: State
+    reason: str = ""
+    guarantees: dict[str, State] = {}
+    seconds: float = 0
+    folder: str | None = None
+    caveats: tuple[str, ...] = ()
+
+
+class Failure(msgspec.Struct, frozen=True):
+    """The cases with one cause. `title`, `message` and `folder` are those of the run that confirmed it."""
+
+    claim: str
+    request: str | None
+    title: str
+    message: str
+    cases: tuple[str, ...]
+    folder: str | None = None
+
+    @property
+    def headline(self) -> str:
+        return f"{self.claim} is broken" + (f" at {self.request}" if self.request else "")
+
+
+class LockTestResult(msgspec.Struct, frozen=True):
+    """`guarantees` maps fault to claim to state, `protocol` lists the requests of each situation, and `problems` says
+    why the test is incomplete."""
+
+    library: str
+    server: str
+    verdict: str
+    exit_code: int
+    seconds: float
+    folder: str
+    guarantees: dict[str, dict[str, State]]
+    failures: list[Failure]
+    problems: list[str]
+    notes: list[str]
+    protocol: dict[str, list[str]]
+    cases: list[CaseResult]
+
+    @property
+    def passed(self) -> bool:
+        return self.exit_code == 0
+
+    @property
+    def claims(self) -> list[str]:
+        return list(next(iter(self.guarantees.values()), ()))
+
+    @property
+    def tally(self) -> str:
+        counts = Counter(case.state for case in self.cases)
+        return ", ".join(f"{counts[state]} {state}" for state in reversed(State) if counts[state])
+
+
+def read(folder: Path) -> LockTestResult | None:
+    """Return None if the folder is not a test's. Raises UserError."""
+    try:
+        return msgspec.json.decode((folder / FILE).read_bytes(), type=LockTestResult)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except (OSError, msgspec.DecodeError) as problem:
+        raise UserError(f"{folder / FILE} cannot be read: {problem}") from problem
