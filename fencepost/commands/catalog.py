@@ -15,6 +15,7 @@ from fencepost import defaults
 SECTIONS = {
     "Test a lock": [
         ("new", "adapters", "Create an adapter, a scenario or other starter files."),
+        ("test", "test", "Test a lock with every fault at every request."),
         ("try", "adapters", "Try an adapter on a healthy server."),
         ("run", "run", "Run one scenario and give a verdict."),
         ("fuzz", "fuzz", "Search for violations with many seeds."),

@@ -1,0 +1,104 @@
+"""`fencepost test`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+import typer
+
+from cluster.quantities import parse_duration_ns
+from cluster.requirements import INSTALLED
+from fencepost.commands.app import (
+    EPILOG,
+    JsonOption,
+    QuietOption,
+    StoreOption,
+    VerboseOption,
+    expect_writable,
+    make_console,
+    print_json,
+    write_file,
+)
+from fencepost.exits import Finished, UserError
+from fencepost.files import write_text
+from fencepost.locktest import junit, page, runner, subject, terminal
+
+app = typer.Typer()
+
+#: The steps after a takeover must fit into one lease, and many cases wait for one to expire.
+LEASE_S_MIN, LEASE_S_MAX = 2, 120
+
+
+@app.command("test", epilog=EPILOG)
+def run_test(
+    adapter: Annotated[
+        str,
+        typer.Argument(metavar="ADAPTER", help="my_lock, my_lock.py:Class, a program's YAML file, or a shipped name."),
+    ],
+    thorough: Annotated[
+        bool, typer.Option("--thorough", help="Add pairs of faults, and holds and waits of up to five minutes.")
+    ] = False,
+    only: Annotated[
+        list[str] | None,
+        typer.Option("--only", "-k", metavar="PATTERN", help="Run the cases whose name contains this. Repeatable."),
+    ] = None,
+    lease: Annotated[
+        str, typer.Option(metavar="DURATION", help="The lease whose expiry cases wait for.")
+    ] = f"{subject.LEASE_S:g}s",
+    system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
+    version: Annotated[
+        str | None, typer.Option("--library-version", metavar="VERSION", help="Override the library's version.")
+    ] = None,
+    installed: Annotated[
+        bool, typer.Option("--installed", help="Use the library that is installed beside Fencepost.")
+    ] = False,
+    jobs: Annotated[
+        int | None,
+        typer.Option("--jobs", "-j", min=1, help="Concurrent cases. Default: 20 per core, or 5 without forking."),
+    ] = None,
+    no_fork: Annotated[
+        bool, typer.Option("--no-fork", help="Start every Python client separately, which is slower.")
+    ] = False,
+    junit_file: Annotated[Path | None, typer.Option("--junit", metavar="FILE", help="Write JUnit XML.")] = None,
+    html_file: Annotated[
+        Path | None, typer.Option("--html", metavar="FILE", help="Write a copy of the report.")
+    ] = None,
+    store: StoreOption = Path("store"),
+    quiet: QuietOption = False,
+    verbose: VerboseOption = False,
+    as_json: JsonOption = False,
+) -> None:
+    """Test a lock with every fault at every request.
+
+    Needs only an adapter. Lists which guarantees hold under which faults, and names the request behind each failure.
+    """
+    if installed and version is not None:
+        raise UserError("use either --installed or --library-version")
+    for path in filter(None, (junit_file, html_file)):
+        expect_writable(path)
+    version = INSTALLED if installed else version or None
+    lock = subject.load(adapter, system=system, version=version, lease_s=_lease_s(lease), thorough=thorough)
+    console = make_console(as_json, quiet=quiet, verbose=verbose)
+    result = runner.run(lock, store, console, runner.Settings(jobs, tuple(only or ()), fork=not no_fork))
+    terminal.show(result, console)
+    if as_json:
+        print_json(msgspec.to_builtins(result))
+    elif quiet:
+        print(f"{result.verdict.upper():<12}{result.folder}")
+    if junit_file is not None:
+        write_file(junit_file, lambda path: junit.write(path, result))
+    if html_file is not None:
+        write_file(html_file, lambda path: write_text(path, page.render(result, path.parent)))
+    raise Finished(result.exit_code)
+
+
+def _lease_s(text: str) -> float:
+    try:
+        seconds = parse_duration_ns(text) / 1e9
+    except ValueError as problem:
+        raise UserError(f"--lease: found {text!r}; expected {problem}") from None
+    if not LEASE_S_MIN <= seconds <= LEASE_S_MAX:
+        raise UserError(f"--lease: found {text!r}; expected {LEASE_S_MIN}s to {LEASE_S_MAX}s")
+    return seconds

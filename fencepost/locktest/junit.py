@@ -1,0 +1,36 @@
+"""The result of a test as JUnit XML, with one test case per case."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from junitparser import Error, Failure, Skipped, TestCase
+
+from fencepost import invocation
+from fencepost.junit_file import plain, write_suite
+from fencepost.locktest.result import CaseResult, LockTestResult, State
+
+_ELEMENTS: dict[State, type[Failure | Error | Skipped]] = {
+    State.BROKEN: Failure,
+    State.ERROR: Error,
+    State.UNKNOWN: Error,
+    State.NOT_EXERCISED: Skipped,
+    State.NOT_PROMISED: Skipped,
+}
+
+
+def write(path: Path, result: LockTestResult) -> None:
+    """Raises OSError."""
+    gaps = [CaseResult("complete", "test", "the test is complete", State.ERROR, one) for one in result.problems]
+    write_suite(path, result.library, [_element(case, result) for case in (*result.cases, *gaps)])
+
+
+def _element(case: CaseResult, result: LockTestResult) -> TestCase:
+    classname = f"{result.library.replace('.', '-')}.{case.fault}"  # Jenkins reads a dot as a package
+    element = TestCase(plain(case.name), classname=plain(classname), time=case.seconds)
+    if case.state in _ELEMENTS:
+        element.result = [_ELEMENTS[case.state](message=plain(f"{case.title}: {case.reason}"), type_=case.state.value)]
+    if case.folder is not None:
+        again = invocation.command(["repro", str(Path(result.folder, case.folder, "repro.yaml"))])
+        element.system_out = plain("\n".join([case.title, *case.caveats, again]))
+    return element

@@ -1,0 +1,179 @@
+"""One case per request and fault.
+
+A lost message tests error handling and retries. A delayed message tests check-then-act races: it is held until the lock
+has changed hands. A kill tests what a half-finished call leaves behind.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+
+from fencepost.locktest.script import EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case
+from fencepost.locktest.situations import BLOCKER, CALL, QUEUE_S, Situation
+from fencepost.locktest.subject import Subject
+from fencepost.locktest.tracing import Request
+from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
+from nemesis.signals import HEALED, TIMEOUT
+
+#: A grant that a lost message orphans must live long enough for the checker to see the lock stuck.
+ORPHAN_LEASE_S = 7.0
+#: How long a message is held in the hope that the client times out. Common defaults are 5, 10, 30 and 60 s.
+TIMEOUT_S, THOROUGH_TIMEOUT_S = 6.0, 65.0
+#: Wake-up signals that expire commonly live for a second.
+MISSED_WAKEUP_S = 1.5
+FAULT, SECOND = "fault", "second"
+
+
+class _Run:
+    """A script up to the moment at which the message has been caught."""
+
+    def __init__(self, subject: Subject, situation: Situation, request: Request, fault: RequestFault) -> None:
+        self.situation = situation
+        self.fault = fault
+        hold_s = THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S
+        lease_s = 0.0
+        if fault.course is _lost and situation.do is not None:
+            lease_s = ORPHAN_LEASE_S if fault.kind in DROPS else hold_s + STUCK_S
+        script = self.script = situation.start(subject, lease_s)
+        step = None if situation.do is None else CALL
+        armed = script.last
+        #: Whether the rival still holds the lock.
+        self.blocked = situation.contended
+        if request.woken or (request.answered_late and fault.on_reply):
+            script.sleep(QUEUE_S)
+            self.unblock()
+            script.detach()
+        script.last = script.last if request.woken else armed
+        script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth})
+        if fault.course is _lost and fault.kind not in DROPS:
+            script.timeout_s += hold_s
+            script.faults[-1] = replace(script.faults[-1], until=(TIMEOUT,), for_ns=round(hold_s * 1e9))
+        if fault.then is not None:
+            script.fault(SECOND, fault.then, step=step, options={"request": request.label})
+
+    def unblock(self) -> None:
+        if self.blocked:
+            self.blocked = False
+            self.script.release(BLOCKER)
+
+
+def _lost(run: _Run) -> None:
+    """Let the call end, then check that its answer was true."""
+    script, situation = run.script, run.situation
+    script.join(FAULT + HEALED)
+    if situation.blocks and run.blocked:
+        script.sleep(QUEUE_S)
+    elif situation.do is not None:
+        script.join(CALL)
+    if situation.do in (None, "renew"):  # the lease must be neither lost nor extended twice
+        slack_s = EXPIRY_SLACK_S if script.subject.kept_alive else STUCK_S
+        script.acquire("takeover", RIVAL, retry_s=script.expiry_s + slack_s)
+        script.late_release(situation.grant)
+        return
+    script.probe("witness", WITNESS if run.blocked else RIVAL)
+    run.unblock()
+    situation.finish(script)
+
+
+def _overtaken(run: _Run, faults: tuple[str, ...] = (FAULT,)) -> None:
+    """Deliver the message after the rival has acquired the lock or, to a waiter, after the rival has released it."""
+    script, situation = run.script, run.situation
+    if run.blocked:
+        script.sleep(QUEUE_S)
+        run.unblock()
+        if situation.blocks:
+            script.sleep(MISSED_WAKEUP_S)
+            script.acquire("meanwhile", RIVAL, key=OTHER_KEY)
+            script.heal(*faults)
+            script.release("meanwhile")
+            situation.finish(script)
+            return
+    script.take_over()
+    script.heal(*faults)
+    if situation.wait_s or situation.do is None:
+        script.sleep(QUEUE_S)
+    else:
+        script.join(CALL)
+    if situation.wait_s or situation.do == "release":
+        script.probe("witness", WITNESS)
+        script.release("takeover")
+        situation.finish(script)
+    else:
+        script.late_release(situation.grant)
+
+
+def _paused(run: _Run) -> None:
+    run.script.fault("pause", CLIENT_PAUSE)
+    run.script.heal(FAULT)
+    _overtaken(run, ("pause",))
+
+
+def _killed(run: _Run) -> None:
+    run.script.fault("kill", CLIENT_KILL, for_s=0.5)
+    run.script.heal(FAULT)
+    run.unblock()
+
+
+def _retry_overtaken(run: _Run) -> None:
+    _overtaken(run, (SECOND,))
+
+
+@dataclass(frozen=True, slots=True)
+class RequestFault:
+    """`title` has a place for the request. `then` is a second fault, aimed at the retry of that request."""
+
+    name: str
+    row: str
+    title: str
+    kind: str
+    course: Callable[[_Run], None]
+    then: str | None = None
+
+    @property
+    def on_reply(self) -> bool:
+        return self.kind in (DROP_REPLY, HOLD_REPLY)
+
+
+PAIRS_ROW = "two faults"
+FAULTS = (
+    RequestFault("timeout", "reply times out", "the reply to {} is held until the client times out", HOLD_REPLY, _lost),
+    RequestFault("drop-reply", "reply lost", "the reply to {} is lost", DROP_REPLY, _lost),
+    RequestFault("drop-request", "request lost", "{} is lost", DROP_REQUEST, _lost),
+    RequestFault("hold-request", "request delayed", "{} is delayed", HOLD_REQUEST, _overtaken),
+    RequestFault("hold-reply", "reply delayed", "the reply to {} is delayed", HOLD_REPLY, _overtaken),
+    RequestFault("kill", "killed at a request", "the client is killed after {}", HOLD_REPLY, _killed),
+    RequestFault("pause", "paused at a request", "the client is paused after {}", HOLD_REPLY, _paused),
+)
+THOROUGH_FAULTS = (
+    RequestFault("request-timeout", "request times out", "{} is held until the client times out", HOLD_REQUEST, _lost),
+    RequestFault("drop-twice", PAIRS_ROW, "{} and its retry are lost", DROP_REQUEST, _lost, DROP_REQUEST),
+    RequestFault(
+        "drop-reply-retry", PAIRS_ROW, "the reply to {} and the retry are lost", DROP_REPLY, _lost, DROP_REQUEST
+    ),
+    RequestFault("drop-replies", PAIRS_ROW, "the replies to {} and its retry are lost", DROP_REPLY, _lost, DROP_REPLY),
+    RequestFault(
+        "late-retry",
+        PAIRS_ROW,
+        "the reply to {} is lost and the retry delayed",
+        DROP_REPLY,
+        _retry_overtaken,
+        HOLD_REQUEST,
+    ),
+)
+
+
+def cases(subject: Subject, situation: Situation, request: Request) -> Iterator[Case]:
+    slug = re.sub(r"\W+", "-", request.name).strip("-")
+    for fault in (*FAULTS, *(THOROUGH_FAULTS if subject.thorough else ())):
+        if request.answered or not fault.on_reply:
+            run = _Run(subject, situation, request, fault)
+            fault.course(run)
+            where, title = ("wake", "waking up") if request.woken else (situation.name, situation.title)
+            yield run.script.case(
+                f"{where}.{slug}.{fault.name}",
+                fault.row,
+                f"{title}: {fault.title.format(request.name)}",
+                request=f"{request.label} in {situation.do or 'the background'}",
+            )

@@ -1,0 +1,150 @@
+"""Decides which cases run, when, and how often.
+
+The long fault-free cases start at once. Request cases start as soon as their situation has been traced. A case without
+a clear result is repeated, and the first case of each cause is confirmed with separately started client processes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Coroutine, Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+from cluster.libraries.launcher import shared_launcher
+
+from checker.timeline import NANOSECONDS, Timeline
+from cluster.wire import log
+from fencepost.libraries.trial import Answer, Mark
+from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, tracing
+from fencepost.locktest.causes import Cause
+from fencepost.locktest.execution import Attempt, Executor
+from fencepost.locktest.result import State
+from fencepost.locktest.script import Case
+from fencepost.locktest.situations import Situation
+from fencepost.locktest.subject import Subject
+from fencepost.locktest.tracing import Request
+from fencepost.locktest.verdicts import state_of
+
+CONFIRMATIONS_MAX = 2
+#: A case that passed with more CPU starvation than this may have missed its violation.
+STARVED_NS = 2 * NANOSECONDS
+
+
+@dataclass(slots=True)
+class Findings:
+    """Everything that a test has seen so far."""
+
+    planned: int = 0
+    #: How many cases matched the selection. Traces run whether they match or not.
+    selected: int = 0
+    attempts: list[Attempt] = field(default_factory=list)
+    protocol: dict[Situation, list[Request]] = field(default_factory=dict)
+    basics: list[Answer] = field(default_factory=list)
+    by_cause: defaultdict[Cause, list[Attempt]] = field(default_factory=lambda: defaultdict(list))
+    confirmed: dict[Cause, Attempt] = field(default_factory=dict)
+    #: Why the cases with faults were not run.
+    unusable: str | None = None
+
+
+class Scheduler:
+    def __init__(
+        self, subject: Subject, executor: Executor, findings: Findings, jobs: int, selected: Callable[[str], bool]
+    ) -> None:
+        self._subject = subject
+        self._executor = executor
+        self._findings = findings
+        self._selected = selected
+        self._slots = asyncio.Semaphore(jobs)
+        self._confirming: defaultdict[Cause, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._group = asyncio.TaskGroup()
+        self._traces: dict[str, asyncio.Task[Attempt]] = {}
+
+    async def run(self) -> None:
+        subject = self._subject
+        async with self._group:
+            self._traces = {one.name: self._start(one.traced(subject)) for one in situations.of(subject)}
+            state, reason = state_of(await self._traces[situations.ACQUIRE.name])
+            if state in (State.NOT_EXERCISED, State.ERROR, State.BROKEN):
+                self._findings.unusable = f"the lock does not work without faults: {reason}"
+                return
+            if self._selected("try") and not subject.adapter.makes_locks:
+                self._findings.selected += 1
+                self._spawn(self._basics())
+            self._start_all([*standard_cases.cases(subject), *server_cases.cases(subject)])
+            for situation in situations.of(subject):
+                self._spawn(self._enumerate(situation))
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        self._group.create_task(work)
+
+    def _start(self, case: Case) -> asyncio.Task[Attempt]:
+        self._findings.planned += 1
+        self._findings.selected += self._selected(case.name)
+        return self._group.create_task(self._run(case), name=case.name)
+
+    def _start_all(self, cases: Iterable[Case]) -> None:
+        for case in cases:
+            if self._selected(case.name):
+                self._start(case)
+
+    async def _requests(self, situation: Situation) -> list[Request]:
+        attempt = await self._traces[situation.name]
+        if attempt.history is None:
+            return []
+        wire = log.read(attempt.outcome.folder.wire)
+        return tracing.requests(situation, attempt.history, wire, attempt.case.scenario.workload.clients)
+
+    async def _enumerate(self, situation: Situation) -> None:
+        requests = self._findings.protocol[situation] = await self._requests(situation)
+        if (await self._traces[situation.name]).violated:
+            return  # every fault would be blamed for what is broken without one
+        if situation.contended and not situation.blocks and not self._subject.thorough:
+            # Until it gives up, such a call sends what a waiter sends.
+            waiting = {one.name for one in await self._requests(situations.WAIT) if not one.woken}
+            requests = [one for one in requests if one.name not in waiting]
+        for request in requests:
+            self._start_all(request_cases.cases(self._subject, situation, request))
+
+    async def _run(self, case: Case) -> Attempt:
+        async with self._slots:
+            attempt = await self._executor.run(case)
+        if _inconclusive(attempt):
+            async with self._slots:
+                attempt = await self._executor.run(case)
+        self._findings.attempts.append(attempt)
+        if attempt.violated:
+            cause = causes.of(attempt)
+            self._findings.by_cause[cause].append(attempt)
+            if case.promised:
+                self._spawn(self._confirm(cause, case))
+        return attempt
+
+    async def _confirm(self, cause: Cause, case: Case) -> None:
+        async with self._confirming[cause]:
+            for _ in range(CONFIRMATIONS_MAX):
+                if cause in self._findings.confirmed:
+                    return
+                async with shared_launcher(fork=False):
+                    attempt = await self._executor.run(case)
+                if cause.claim in attempt.violated:
+                    self._findings.confirmed[cause] = attempt
+
+    async def _basics(self) -> None:
+        answers = await self._executor.basics()
+        if wrong := {one.tried for one in answers if one.mark is Mark.WRONG}:
+            async with shared_launcher(fork=False):
+                again = {one.tried: one for one in await self._executor.basics()}
+            answers = [again.get(one.tried, one) if one.tried in wrong else one for one in answers]
+        self._findings.basics = answers
+
+
+def _inconclusive(attempt: Attempt) -> bool:
+    state, _ = state_of(attempt)
+    return state in (State.UNKNOWN, State.ERROR) or (state is State.HELD and starved(attempt))
+
+
+def starved(attempt: Attempt) -> bool:
+    busy = () if attempt.history is None else Timeline.of(attempt.history.events).busy
+    return sum(end - start for start, end in busy) > STARVED_NS

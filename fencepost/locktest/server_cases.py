@@ -1,0 +1,70 @@
+"""Cases whose faults hit a server. Each starts its own."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster import systems
+from cluster.places.base import Capability
+from cluster.systems.base import node_counts, roles
+from fencepost.locktest.script import OTHER_KEY, RIVAL, VICTIM, Case, Script
+from fencepost.locktest.situations import OWN
+from fencepost.locktest.standard_cases import JUMPS_NS, holding
+from fencepost.locktest.subject import Subject
+from fencepost.scenario import fault_plan
+from nemesis.kinds import CLOCK, KILL, PARTITION
+from nemesis.signals import HEALED
+
+ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clock jumps"
+#: The grant has to outlast a restart or an election.
+LEASE_S = 12.0
+RECONNECT_S = 20.0
+CLUSTER_NODES = 3
+
+
+def cases(subject: Subject) -> Iterator[Case]:
+    base = subject.base
+    script = holding(subject, LEASE_S)
+    script.release(OWN)  # so that a token counter that starts again shows
+    script.acquire("second", VICTIM)
+    script.fault("restart", KILL, "all", for_s=0.5)
+    script.join("restart" + HEALED)
+    _compete(script, "second")
+    yield script.case("server-restart", RESTART, "the server is killed and restarted under a holder", nodes=base.nodes)
+
+    if Capability.TURN_WALL_CLOCKS in fault_plan.capabilities(base):
+        script = holding(subject, LEASE_S)
+        script.fault("clock", CLOCK, "all", options={"clock": "wall", "jump": JUMPS_NS["forward"]})
+        _compete(script, OWN)
+        script.heal("clock")
+        title = "the server's clock jumps forward by an hour"
+        yield script.case("server-clock", CLOCK_JUMP, title, nodes=base.nodes, promised=False)
+
+    most = node_counts(systems.create(base.system)).most
+    if most is None or most >= CLUSTER_NODES:
+        yield from _failovers(subject, max(base.nodes, CLUSTER_NODES))
+
+
+def _failovers(subject: Subject, nodes: int) -> Iterator[Case]:
+    replicated = "primary" in roles(systems.create(subject.base.system))
+    # A system that cannot run on one node and has no primary consists of independent servers.
+    target = "primary" if replicated else "leader" if subject.base.nodes == 1 else "one"
+    script = Script(subject, 2 * LEASE_S if replicated else LEASE_S)
+    if replicated:
+        script.sleep(LEASE_S)  # monitors such as Sentinel discover replicas only every 10 s
+        script.fault("lag", PARTITION, None, cuts=(("n1", "n2"), ("n2", "n1")))
+    script.acquire(OWN, VICTIM)
+    script.fault("failover", KILL, target, for_s=LEASE_S if replicated else 5)
+    _compete(script, OWN)
+    script.probe("degraded", VICTIM)
+    script.heal(*(fault.id for fault in script.faults if fault.id))
+    title = f"{'one server' if target == 'one' else f'the {target}'} is killed under a holder"
+    yield script.case("failover", FAILOVER, title, nodes=nodes)
+
+
+def _compete(script: Script, grant: str) -> None:
+    """Wait until the rival is served again, then let it try the victim's lock."""
+    script.acquire("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
+    script.release("reconnect")
+    script.acquire("takeover", RIVAL, retry_s=1)
+    script.late_release(grant)

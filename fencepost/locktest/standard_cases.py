@@ -1,0 +1,198 @@
+"""Cases that need no trace and touch only their own clients: timing, client faults and ways of using a lock."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from fencepost.locktest.script import EXPIRY_SLACK_S, KEY, OTHER_KEY, RIVAL, VICTIM, WITNESS, Case, Script
+from fencepost.locktest.situations import BLOCKER, CALL, NO_FAULT, OWN, QUEUE_S
+from fencepost.locktest.subject import Subject
+from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, DROP_REQUEST
+from nemesis.signals import HEALED
+from workloads import usage_cases
+
+KILLED = "client killed"
+PAUSED = "client paused"
+DISCONNECTED = "client disconnected"
+CLOCK_JUMP = "client clock jumps"
+USAGE = "usage patterns"
+ROWS = (KILLED, PAUSED, DISCONNECTED, CLOCK_JUMP, USAGE)
+
+JUMPS_NS = {"forward": 3600 * 10**9, "back": -3600 * 10**9}
+#: Just past common hidden timeouts: 10 s, and in a thorough test 60 s and 300 s.
+LONG_S, THOROUGH_LONG_S = 11, (65, 310)
+#: More than the checker allows a call to overrun its wait, or a waiter to overlook a free lock.
+LATE_S = 7.0
+
+
+def cases(subject: Subject) -> Iterator[Case]:
+    if not subject.adapter.makes_locks:
+        yield from _waits(subject)
+    yield from _leases(subject)
+    yield from _holder_faults(subject)
+    yield from _clocks(subject)
+    yield from _usage(subject)
+
+
+def holding(subject: Subject, lease_s: float = 0) -> Script:
+    """Return a script in which the victim holds the lock."""
+    script = Script(subject, lease_s)
+    script.acquire(OWN, VICTIM)
+    return script
+
+
+def _blocked(subject: Subject, lease_s: float = 0) -> Script:
+    script = Script(subject, lease_s)
+    script.acquire(BLOCKER, RIVAL)
+    return script
+
+
+def _waits(subject: Subject) -> Iterator[Case]:
+    for wait_s in (LONG_S, *(THOROUGH_LONG_S if subject.thorough else ())):
+        script = _blocked(subject, wait_s + LATE_S + 2)
+        script.timeout_s = LATE_S
+        script.acquire(CALL, VICTIM, wait_s=wait_s)
+        script.release(CALL)
+        script.release(BLOCKER)
+        yield script.case(f"wait-{wait_s}s", NO_FAULT, f"a client waits {wait_s} s for a lock that stays held")
+
+    script = _blocked(subject, 3 * subject.lease_s + LATE_S)
+    script.acquire(CALL, VICTIM, wait_s=script.lease_s, lease_s=subject.lease_s)
+    script.detach()
+    script.sleep(subject.lease_s + EXPIRY_SLACK_S)
+    script.release(BLOCKER)
+    script.join(CALL)
+    script.probe("witness", RIVAL)
+    script.release(CALL)
+    yield script.case("wait-past-lease", NO_FAULT, "a client waits for longer than its own lease")
+
+    script = _blocked(subject, 20)
+    ahead = {WITNESS: 8.5, script.spare: 5.7, script.spare + 1: 3.0}
+    for client, wait_s in (*ahead.items(), (VICTIM, 3.5)):
+        script.acquire(f"waiter-{client}", client, wait_s=wait_s)
+        script.detach()
+        script.sleep(0.2)
+    for client in (VICTIM, *ahead):
+        script.release(f"waiter-{client}")
+    script.release(BLOCKER)
+    yield script.case("queue-gives-up", NO_FAULT, "the waiters ahead of a client give up one by one")
+
+    script = _blocked(subject, 20)
+    script.timeout_s = LATE_S
+    script.acquire(CALL, VICTIM, wait_s=LATE_S + 1)
+    script.detach()
+    script.sleep(LATE_S)
+    script.fault("pause", CLIENT_PAUSE)
+    script.release(BLOCKER)
+    script.acquire("takeover", RIVAL)
+    script.heal("pause")
+    script.release(CALL)
+    script.release("takeover")
+    yield script.case("waiter-overtaken", PAUSED, "a waiter is woken, but another client is faster")
+
+
+def _leases(subject: Subject) -> Iterator[Case]:
+    for hold_s in (0, *(THOROUGH_LONG_S if subject.thorough and subject.promises.lease != "ends" else ())):
+        script = holding(subject)
+        script.sleep(hold_s)
+        script.take_over()
+        script.late_release(OWN)
+        name = f"hold-{hold_s}s" if hold_s else "overrun"
+        yield script.case(
+            name, NO_FAULT, f"the holder keeps the lock {f'for {hold_s} s' if hold_s else 'past its lease'}"
+        )
+    if subject.promises.lease != "ends":
+        return
+    for hold_s in THOROUGH_LONG_S if subject.thorough else ():
+        script = holding(subject, hold_s + LATE_S)
+        script.sleep(hold_s)
+        script.probe("witness", RIVAL)
+        script.release(OWN)
+        yield script.case(f"hold-{hold_s}s", NO_FAULT, f"the holder keeps the lock for {hold_s} s of a longer lease")
+    for name, lease_s in (("fractional-lease", int(subject.lease_s) - 0.05), ("subsecond-lease", 0.5)):
+        script = Script(subject)
+        script.acquire(OWN, VICTIM, lease_s=lease_s)
+        script.question(OWN)
+        script.acquire("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s)
+        script.release("waiter")
+        script.release(OWN)
+        yield script.case(name, NO_FAULT, f"a lease of {lease_s:g} s expires while another client waits")
+
+
+def _holder_faults(subject: Subject) -> Iterator[Case]:
+    script = _blocked(subject)
+    script.acquire(CALL, VICTIM, wait_s=script.expiry_s + LATE_S + 2)
+    script.detach()
+    script.sleep(QUEUE_S)
+    script.fault("kill", CLIENT_KILL, RIVAL, for_s=0.5)
+    script.release(CALL)
+    yield script.case("holder-killed", KILLED, "the holder is killed while another client waits")
+
+    for name, row, title, mode in (
+        ("holder-paused", PAUSED, "the holder is paused", None),
+        ("holder-cut-off", DISCONNECTED, "the holder's connections go silent", "silent"),
+        ("holder-reset", DISCONNECTED, "the holder's connections are refused", "reset"),
+    ):
+        script = holding(subject)
+        script.fault("fault", CLIENT_DISCONNECT if mode else CLIENT_PAUSE, options={"mode": mode} if mode else None)
+        script.take_over()
+        script.heal("fault")
+        script.sleep(QUEUE_S if subject.kept_alive else 0)  # time for the library to notice its loss
+        script.late_release(OWN)
+        yield script.case(name, row, f"{title} until its lock expires")
+
+    script = holding(subject, LONG_S)
+    script.fault("outage", CLIENT_DISCONNECT, for_s=LATE_S, options={"mode": "reset"})
+    script.use("release", OWN, id=CALL)
+    script.heal("outage")
+    script.release(OWN)
+    yield script.case("release-in-outage", DISCONNECTED, "a release during an outage is repeated afterwards")
+
+    if subject.thorough and subject.promises.lease == "renewed":
+        script = holding(subject, 45)
+        script.fault("renewal", DROP_REQUEST)
+        script.fault("outage", CLIENT_DISCONNECT, for_s=10, options={"mode": "reset"})
+        script.join("outage" + HEALED)
+        script.take_over()
+        script.late_release(OWN)
+        yield script.case("renewal-in-outage", DISCONNECTED, "a renewal meets an outage of 10 s")
+
+
+def _clocks(subject: Subject) -> Iterator[Case]:
+    for direction, jump_ns in JUMPS_NS.items():
+        # A lock that compares clients' clocks fails if the holder's is behind or the rival's is ahead.
+        client, role = (RIVAL, "rival") if jump_ns > 0 else (VICTIM, "holder")
+        script = Script(subject, LATE_S)
+        before = script.last
+        script.fault("clock", CLIENT_CLOCK, client, options={"jump": jump_ns})
+        script.last = before
+        script.sleep(QUEUE_S)
+        script.acquire("show-clock", client, key=OTHER_KEY)  # the fault is verified by the time in an answer
+        script.release("show-clock")
+        script.join("clock")
+        script.acquire(OWN, VICTIM)
+        script.probe("witness", RIVAL, retry_s=1)
+        script.release(OWN)
+        script.heal("clock")
+        yield script.case(f"client-clock-{direction}", CLOCK_JUMP, f"the {role}'s clock is set {direction} by an hour")
+
+
+def _usage(subject: Subject) -> Iterator[Case]:
+    adapter = subject.adapter
+    lease_s = max(LATE_S, subject.lease_s)
+    for usage in usage_cases.cases(adapter.usages(), adapter.safe_for, KEY, round(lease_s * 1000)):
+        script = Script(subject, lease_s)
+        for step in usage.steps:
+            script.add(step)
+        yield script.case(usage.name, USAGE, usage.title, promised=usage.promised)
+    if not subject.kept_alive or adapter.makes_locks:
+        return
+    for promise, thread in (("nesting", 0), *([("threads", 1)] if "thread" in adapter.usages() else [])):
+        script = holding(subject)
+        script.acquire("second", VICTIM, wait_s=thread * (script.expiry_s + EXPIRY_SLACK_S), thread=thread)
+        script.detach()
+        script.take_over()
+        script.release("second")
+        script.late_release(OWN)
+        title = f"{'another thread waits' if thread else 'the holder tries again'}, and the lock is held past its lease"
+        yield script.case(f"{promise}-renewal", USAGE, title, promised=promise in adapter.safe_for)

@@ -1,0 +1,117 @@
+"""Condenses the runs of a test into its result."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from checker import Verdict
+from cluster.plurals import counted
+from fencepost.exits import Exit, worst
+from fencepost.libraries.trial import Mark
+from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, verdicts
+from fencepost.locktest.execution import Attempt
+from fencepost.locktest.result import CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.scheduler import Findings, starved
+from fencepost.locktest.subject import Subject
+from fencepost.runs.caveats import caveats
+
+BASICS = "basic use"
+_REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
+_ROWS = (situations.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
+_EXITS = {State.BROKEN: Exit.VIOLATED, State.ERROR: Exit.HARNESS, State.UNKNOWN: Exit.UNKNOWN}
+_UNCONFIRMED = "seen once, but not again with separately started clients (if forking is the cause, use --no-fork)"
+
+
+def summarize(
+    subject: Subject, findings: Findings, folder: Path, server: str, seconds: float, ended: Sequence[tuple[Exit, str]]
+) -> LockTestResult:
+    """`ended` says what cut the test short, if anything did."""
+    cases = sorted((_case(one, findings, folder) for one in findings.attempts), key=lambda case: case.name)
+    failures = list(_failures(findings, folder))
+    for number, answer in enumerate(findings.basics, 1):
+        state = State.BROKEN if answer.mark is Mark.WRONG else State.HELD
+        cases.append(CaseResult(f"try.{number}", BASICS, answer.tried, state, answer.found))
+        if state is State.BROKEN:
+            failures.append(Failure(BASICS, None, answer.tried, answer.found, (cases[-1].name,)))
+    problems = list(ended) or [(Exit.COVERAGE, gap) for gap in _gaps(subject, findings, cases)]
+    code = worst([*(code for code, _ in problems), *(_EXITS.get(case.state, Exit.VALID) for case in cases)])
+    return LockTestResult(
+        library=subject.adapter.name,
+        server=server,
+        verdict={Exit.VALID: Verdict.VALID, Exit.VIOLATED: Verdict.INVALID}.get(code, Verdict.UNKNOWN).value,
+        exit_code=int(code),
+        seconds=round(seconds, 1),
+        folder=str(folder),
+        guarantees=_table(subject, cases),
+        failures=failures,
+        problems=[message for _, message in problems],
+        notes=list(_notes(findings)),
+        protocol={
+            one.title: [request.name for request in findings.protocol[one]]
+            for one in situations.of(subject)
+            if one in findings.protocol
+        },
+        cases=cases,
+    )
+
+
+def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
+    state, reason = verdicts.state_of(attempt)
+    guarantees = verdicts.guarantees(attempt)
+    if state is State.BROKEN and causes.of(attempt) not in findings.confirmed:
+        state, reason = State.UNKNOWN, f"{reason}; {_UNCONFIRMED}"
+        guarantees = {name: State.UNKNOWN if one is State.BROKEN else one for name, one in guarantees.items()}
+    case, where = attempt.case, _relative(attempt, folder)
+    notes = caveats(attempt.outcome.to_dict())
+    return CaseResult(
+        case.name, case.row, case.title, state, reason, guarantees, round(attempt.seconds, 1), where, notes
+    )
+
+
+def _failures(findings: Findings, folder: Path) -> Iterator[Failure]:
+    for cause in sorted(findings.confirmed, key=lambda one: (causes.severity(one.claim), not one.is_request, one)):
+        attempt = findings.confirmed[cause]
+        yield Failure(
+            cause.claim,
+            cause.origin if cause.is_request else None,
+            attempt.case.title,
+            verdicts.headline(causes.finding_of(attempt, cause.claim)),
+            tuple(sorted(one.case.name for one in findings.by_cause[cause])),
+            _relative(attempt, folder),
+        )
+
+
+def _relative(attempt: Attempt, folder: Path) -> str:
+    return str(attempt.outcome.folder.path.relative_to(folder))
+
+
+def _table(subject: Subject, cases: Sequence[CaseResult]) -> dict[str, dict[str, State]]:
+    def cell(row: str, claim: str) -> State:
+        if claim not in subject.base.checks:
+            return State.NOT_PROMISED
+        return State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
+
+    claims = sorted({*subject.base.checks, *subject.adapter.unpromised}, key=causes.severity)
+    rows = dict.fromkeys([*_ROWS, *(case.fault for case in cases if case.fault != BASICS)])
+    return {row: {claim: cell(row, claim) for claim in claims} for row in rows}
+
+
+def _gaps(subject: Subject, findings: Findings, cases: Sequence[CaseResult]) -> Iterator[str]:
+    """Yield the reasons why a test without failures still proves too little."""
+    if findings.unusable is not None:
+        yield findings.unusable
+    elif not findings.protocol.get(situations.ACQUIRE) and subject.base.system != "files":
+        yield "an acquire sent nothing to the server address that the adapter was given, so no request was tested"
+    elif not findings.selected:
+        yield "no case matches -k"
+    for row in _REQUEST_ROWS:
+        planned = [case for case in cases if case.fault == row]
+        if planned and all(case.state is State.NOT_EXERCISED for case in planned):
+            yield f"no case of '{row}' took effect: {planned[0].reason}"
+
+
+def _notes(findings: Findings) -> Iterator[str]:
+    yield from (f"{one.tried}: {one.found}" for one in findings.basics if one.mark is Mark.NOTE)
+    if count := sum(starved(one) and not one.violated for one in findings.attempts):
+        yield f"the machine was too busy during {counted(count, 'case')}, which can hide a violation; lower --jobs"

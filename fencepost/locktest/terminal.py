@@ -1,0 +1,94 @@
+"""Progress and result of a test in the terminal."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from rich import box
+from rich.console import Console
+from rich.live import Live
+from rich.table import Table
+from rich.text import Text
+
+from cluster.plurals import counted
+from fencepost import invocation
+from fencepost.locktest.result import LockTestResult, State
+from fencepost.locktest.scheduler import Findings
+from fencepost.terminal import harmless
+
+#: How often progress is shown in a terminal, and in a log.
+LIVE_INTERVAL_S, LOG_INTERVAL_S = 0.5, 15.0
+#: Cases listed per state; the report has all.
+LISTED_MAX = 4
+
+_STYLES = {State.HELD: "green", State.BROKEN: "bold red", State.UNKNOWN: "yellow", State.NOT_EXERCISED: "dim"}
+_HEADINGS = {
+    State.ERROR: "The harness failed",
+    State.UNKNOWN: "No verdict",
+    State.NOT_PROMISED: "Observed, but not promised",
+    State.NOT_EXERCISED: "Not exercised",
+}
+
+
+async def show_progress(findings: Findings, console: Console) -> None:
+    """Run until cancelled."""
+    began = time.monotonic()
+
+    def line() -> Text:
+        done = f"{len(findings.attempts)} of {findings.planned} cases" if findings.planned else "starting the server"
+        failures = counted(len(findings.confirmed), "failure")
+        return Text(f"{time.monotonic() - began:3.0f} s  {done}, {failures} confirmed", style="dim")
+
+    while not console.is_terminal:
+        await asyncio.sleep(LOG_INTERVAL_S)
+        console.print(line())
+    with Live(console=console, transient=True, auto_refresh=False) as live:
+        while True:
+            live.update(line(), refresh=True)
+            await asyncio.sleep(LIVE_INTERVAL_S)
+
+
+def show(result: LockTestResult, console: Console) -> None:
+    console.print(Text(harmless(f"{result.library} on {result.server}"), style="bold"))
+    for situation, requests in result.protocol.items():
+        console.print(Text(f"  {situation}: {', '.join(requests) or 'no requests'}", style="dim"), soft_wrap=True)
+    table = Table(box=box.SIMPLE_HEAD, pad_edge=False, collapse_padding=True)
+    for heading in ("fault", *result.claims):
+        table.add_column(heading, overflow="fold")
+    for fault, states in result.guarantees.items():
+        table.add_row(fault, *(Text(state, style=_STYLES.get(state, "")) for state in states.values()))
+    if result.protocol:
+        console.print(table)
+    for line in details(result):
+        console.print(Text(harmless(line), style="" if line.startswith(" ") else "bold"), soft_wrap=True)
+
+
+def details(result: LockTestResult) -> Iterator[str]:
+    """Yield the lines below the table: failures, everything else that did not hold, and the verdict."""
+    folder = Path(result.folder)
+    for number, failure in enumerate(result.failures, 1):
+        yield f"{number}. {failure.headline} ({counted(len(failure.cases), 'case')}, confirmed by a second run)"
+        yield f"   when  {failure.title}"
+        yield f"   then  {failure.message}"
+        if failure.folder is None:
+            yield f"   {invocation.command(['try', result.library])}"
+        else:
+            yield f"   {invocation.command(['explain', str(folder / failure.folder)])}"
+            yield f"   {invocation.command(['repro', str(folder / failure.folder / 'repro.yaml')])}"
+        yield ""
+    for state, heading in _HEADINGS.items():
+        if cases := [case for case in result.cases if case.state is state]:
+            yield f"{heading}:"
+            yield from (f"   {case.title}: {case.reason}" for case in cases[:LISTED_MAX])
+            if len(cases) > LISTED_MAX:
+                yield f"   and {len(cases) - LISTED_MAX} more in the report"
+    if result.notes:
+        yield "Notes:"
+        yield from (f"   {note}" for note in result.notes)
+    yield from (f"Incomplete: {problem}" for problem in result.problems)
+    total = counted(len(result.cases), "case")
+    yield f"{result.verdict.upper()}  {total} in {result.seconds:.0f} s: {result.tally or 'none ran'}"
+    yield f"   report  {folder / 'report.html'}"

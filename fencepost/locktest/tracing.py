@@ -1,0 +1,72 @@
+"""Lists the requests of a situation from the wire log of its fault-free run."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+from checker.history import History, Operation
+from cluster.wire.log import Record
+from fencepost.locktest.script import KEY, RIVAL, VICTIM
+from fencepost.locktest.situations import Situation
+from nemesis.faults.clients import client_name
+
+#: A longer gap between two requests of a waiter means that it slept or polled.
+SLEEP_NS = 40_000_000
+#: Occurrences of one label that are tested in a call, and in a call that polls.
+REPEATS_MAX, POLLS_MAX = 8, 2
+#: Sent on a timer or when closing, so not reliably part of a call.
+INCIDENTAL = ("ping", "quit")
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """The `nth` request with this label since the call started or, if `woken`, since the rival released.
+    `answered_late`: its reply comes only after that release."""
+
+    label: str
+    nth: int
+    answered: bool
+    woken: bool = False
+    answered_late: bool = False
+
+    @property
+    def name(self) -> str:
+        return self.label if self.nth == 1 else f"{self.label} #{self.nth}"
+
+
+def requests(situation: Situation, history: History, wire: Sequence[Record], clients: int) -> list[Request]:
+    def first(client: int, f: str) -> Operation | None:
+        calls = (one for one in history.operations if one.process % clients == client and one.key.endswith(KEY))
+        return next((one for one in calls if one.f == f), None)
+
+    call = first(VICTIM, situation.do or "acquire")
+    if call is None or call.completion is None:
+        return []
+    start, end = call.invoke.time, call.completion.time
+    if situation.do is None:
+        release = first(VICTIM, "release")
+        start, end = end, end if release is None else release.invoke.time
+    unblock = first(RIVAL, "release") if situation.blocks else None
+    woken = end if unblock is None else unblock.invoke.time
+    own = [one for one in wire if one.client == client_name(VICTIM) and start <= one.time <= end]
+    replies = {one.of: one.time for one in own if one.kind == "reply"}
+    sent = [one for one in own if one.kind == "request" and (situation.do is None or one.label not in INCIDENTAL)]
+    polls = situation.do is None or situation.wait_s > 0
+
+    def numbered(records: Sequence[Record]) -> Iterator[Request]:
+        seen: Counter[str] = Counter()
+        sleeps = (one.time for one, following in pairwise(records) if following.time - one.time > SLEEP_NS)
+        first_sleep = next(sleeps, end)
+        totals = Counter(one.label for one in records)
+        for one in records:
+            seen[one.label] += 1
+            looping = polls and (one.time > first_sleep or totals[one.label] > REPEATS_MAX)
+            if seen[one.label] <= (POLLS_MAX if looping else REPEATS_MAX):
+                late = one.time <= woken < replies.get(one.index, 0)
+                yield Request(one.label, seen[one.label], one.index in replies, one.time > woken, late)
+
+    before, after = [one for one in sent if one.time <= woken], [one for one in sent if one.time > woken]
+    return [*numbered(before), *numbered(after)]
