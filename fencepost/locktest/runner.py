@@ -11,12 +11,12 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 import msgspec
-from cluster.libraries.launcher import shared_launcher
 from rich.console import Console
 from rich.text import Text
 
 from cluster import systems, venvs
 from cluster.errors import PlaceError
+from cluster.libraries.launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost.exits import Exit, UserError
 from fencepost.files import unwritable, write_json, write_text

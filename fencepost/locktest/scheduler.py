@@ -12,9 +12,8 @@ from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster.libraries.launcher import shared_launcher
-
 from checker.timeline import NANOSECONDS, Timeline
+from cluster.libraries.launcher import shared_launcher
 from cluster.wire import log
 from fencepost.libraries.trial import Answer, Mark
 from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, tracing

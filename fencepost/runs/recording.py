@@ -38,9 +38,11 @@ from nemesis.faults.replies import LostReplies
 from nemesis.ledger import Ledger
 from nemesis.monitor import Monitor
 from nemesis.nemesis import Nemesis
+from nemesis.signals import Signals
 from nemesis.spec import FaultSpec
 from workloads import kinds, lanes
 from workloads.interpreter import HarnessError, Interpreter
+from workloads.steps import SIGNAL
 
 logger = logging.getLogger(__name__)
 
@@ -64,9 +66,12 @@ class Recording:
         self._interrupts = interrupts
         self._record = record
         self._provider = service.clients
+        signals = Signals(self._signal)
         # In virtual time the end of a lease costs nothing.
         real = places.loop_factory(scenario.place) is None
-        self._workload = kinds.build(scenario.workload, scenario.seed, scenario.time_limit_ns, gives_back=real)
+        self._workload = kinds.build(
+            scenario.workload, scenario.seed, scenario.time_limit_ns, gives_back=real, notify=signals.from_step
+        )
         self._clients = Interpreter(
             connect=service.connect,
             nodes=client_nodes(place.system, place.nodes),
@@ -89,7 +94,9 @@ class Recording:
             injectors=[
                 *(kind(self._clients, service.clients.processes) for kind in (ClientPauses, ClientKills, ClientClocks)),
                 LostReplies(place, place.nodes, service.doors),
+                *service.wiretap.injectors(self._clients, signals),
             ],
+            signals=signals,
             clock_bound=ClockBound(scenario.clock_error, scenario.workload.lease_ms * NS_PER_MS),
         )
         self._monitor = Monitor(place, record=record, interval_s=service.clients.monitor_interval_s)
@@ -129,6 +136,9 @@ class Recording:
                 place.tell_to(logger.info)
         if self._problems:
             raise PhaseError("; ".join(self._problems))
+
+    def _signal(self, name: str) -> None:
+        self._clients.tell(self._record(NEMESIS, "info", SIGNAL, value={"name": name}))
 
     def _busy(self, seconds: float) -> None:
         self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000)})
