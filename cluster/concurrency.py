@@ -1,4 +1,4 @@
-"""Doing something to several nodes at once, and waiting for what may never end."""
+"""asyncio helpers for concurrent steps, cancellation and hard timeouts."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from typing import Any, TypeVar
 
 T = TypeVar("T")
 
-#: What a task may take for its own cleaning up once it is cancelled, before it is left behind.
+#: How long a cancelled task may take to clean up before it is abandoned.
 CANCEL_S_MAX = 1.0
 
 
 class DeadlineError(TimeoutError):
-    """What was waited for did not end in time."""
+    """The awaited work did not finish in time."""
 
 
 async def all_of(steps: Iterable[Awaitable[T]]) -> list[T]:
-    """The results of all steps, done at once. When some fail, raises the first failure after all have ended.
+    """Run the steps concurrently and return their results. Raise the first failure only after all have finished.
 
-    `asyncio.gather` would leave the others running then, behind the back of whoever cleans up.
+    Plain `asyncio.gather` would leave the others running while the caller cleans up.
     """
     results = await asyncio.gather(*steps, return_exceptions=True)
     done: list[T] = []
@@ -31,7 +31,7 @@ async def all_of(steps: Iterable[Awaitable[T]]) -> list[T]:
 
 
 async def to_its_end(work: Coroutine[Any, Any, T]) -> T:
-    """The result of `work`, which is never left half done: who is cancelled meanwhile waits for its end first."""
+    """Return the result of `work`. If the caller is cancelled, let the work finish first."""
     task = asyncio.create_task(work)
     try:
         return await asyncio.shield(task)
@@ -41,10 +41,10 @@ async def to_its_end(work: Coroutine[Any, Any, T]) -> T:
 
 
 async def within(work: Awaitable[T], limit_s: float) -> T:
-    """The result of `work`. Raises DeadlineError when it takes longer.
+    """Return the result of `work`, or raise DeadlineError after `limit_s`.
 
-    `asyncio.timeout` cancels the work and then waits for it, for ever where the work swallows the cancellation. Here it
-    is left behind. For the same reason a cancellation of the caller always arrives, whatever the work makes of it.
+    `asyncio.timeout` waits forever for work that swallows its cancellation. This function abandons such work, so the
+    caller's own cancellation also always takes effect.
     """
     task = asyncio.ensure_future(work)
     task.add_done_callback(_look)
@@ -67,6 +67,6 @@ async def _end(task: asyncio.Future[T]) -> None:
 
 
 def _look(task: asyncio.Future[T]) -> None:
-    """asyncio complains of exceptions at which nobody has looked."""
+    """Retrieve the task's exception, so that asyncio does not log it."""
     if not task.cancelled():
         task.exception()

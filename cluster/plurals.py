@@ -1,8 +1,8 @@
-"""Numbers in sentences."""
+"""Pluralization for messages."""
 
 from __future__ import annotations
 
 
 def counted(number: int, one: str, many: str | None = None) -> str:
-    """How many of something there are: "1 node", "2,000 nodes". `many` is for nouns that don't just end in s."""
+    """Format a count with its noun: "1 node", "2,000 nodes". `many` is an irregular plural."""
     return f"{number:,} {one if number == 1 else many or f'{one}s'}"

@@ -1,7 +1,7 @@
-"""Times, ranges, rates and shares as people write them, in files and on command lines: 1m30s, 50ms..500ms, 200/s, 1%.
+"""Parses and formats durations, ranges, rates and percentages: 1m30s, 50ms..500ms, 200/s, 1%.
 
-There is one parser for each kind. Parsing is exact (no time is rounded) and raises ValueError with a message that says
-what would do, and why where a text has several meanings; what formatting makes, parsing reads back as the same value.
+Files and command lines share one parser for each kind. Parsing never rounds a duration. It raises ValueError with the
+expected format, and explains any ambiguity. Formatted values parse back unchanged.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _UNITS_NS = {
     "h": 3_600_000_000_000,
     "d": 86_400_000_000_000,
 }
-#: Other names of units, in small letters and without the s of their plurals.
+#: Unit aliases, in lower case and singular.
 _TIMES = {
     **{name: name for name in _UNITS_NS},
     "nsec": "ns",
@@ -49,7 +49,7 @@ _BYTES = {**_SPEED_UNITS, **_SIZE_UNITS}
 
 _NUMBER = r"[0-9]{1,20}(?:\.[0-9]{1,30})?|\.[0-9]{1,30}"
 _PART = re.compile(rf"({_NUMBER}) ?([^\W\d_]+) ?")
-# Compiled when they are used: most commands read a duration and nothing else.
+# Compiled on use, because most commands parse only durations.
 _RATE = rf"(?i)({_NUMBER}) ?(?:(?:op|operation|req|request|call)s? ?)?(?:/|per ) ?([a-z]+)"
 _SHORT_RATE = rf"(?i)({_NUMBER}) ?(?:hz|rps|ops|qps|tps)"
 _SPEED = rf"(?i)({_NUMBER}) ?([a-z]+) ?(?:/|per ) ?(?:s|sec|second)"
@@ -66,17 +66,17 @@ A_SIZE = "bytes with a unit, such as 64MiB"
 A_RANGE = "a range such as 0..9"
 A_SHARE = "a percentage, such as 1%, or a share from 0 to 1, such as 0.01"
 
-#: What programs for writing put in the place of ordinary characters, and NFKC leaves.
+#: Characters that word processors insert and NFKC does not normalize.
 _TYPED = {ord("\u2212"): "-", ord("\u2013"): "-", ord("\u2014"): "-", ord("\u200b"): None, ord("\ufeff"): None}
 
 
 def tidy(text: str) -> str:
-    """With ordinary characters for those that look alike, such as a space for one that doesn't break."""
+    """Replace look-alike characters, such as non-breaking spaces, with plain ones."""
     return " ".join(unicodedata.normalize("NFKC", text.translate(_TYPED)).split())
 
 
 def parse_duration_ns(text: str) -> int:
-    """In one unit, or in several that get smaller: 1h30m."""
+    """Parse a duration in one unit, or in several descending ones such as 1h30m."""
     text = tidy(text)
     parts, place = [], 0
     while match := _PART.match(text, place):
@@ -99,7 +99,7 @@ def parse_duration_ns(text: str) -> int:
 
 
 def format_duration(ns: int) -> str:
-    """In the largest unit up to seconds in which the number is whole."""
+    """Format in the largest unit, up to seconds, that gives a whole number."""
     for unit in ("s", "ms", "us"):
         if ns % _UNITS_NS[unit] == 0:
             return f"{ns // _UNITS_NS[unit]}{unit}"
@@ -107,7 +107,7 @@ def format_duration(ns: int) -> str:
 
 
 def parse_duration_ms(text: str) -> int:
-    """A duration in whole milliseconds."""
+    """Parse a duration, which must be a whole number of milliseconds."""
     ns = parse_duration_ns(text)
     if ns % NS_PER_MS:
         raise ValueError("a duration in whole milliseconds, such as 50ms")
@@ -115,7 +115,7 @@ def parse_duration_ms(text: str) -> int:
 
 
 def parse_range_ms(text: str) -> tuple[int, int]:
-    """`low..high`, or one duration, which is both. A unit that stands at the end only is that of both."""
+    """Parse `low..high`, or one duration for both bounds. A unit given only at the end applies to both."""
     ends = _BETWEEN.split(tidy(text))
     try:
         if len(ends) == 2 and re.fullmatch(_NUMBER, ends[0]) and (one := re.fullmatch(_PART, ends[1])):
@@ -137,7 +137,7 @@ def format_range_ms(bounds: tuple[int, int]) -> str:
 
 
 def parse_size(text: str) -> int:
-    """In bytes, at least one."""
+    """Parse a positive size into bytes."""
     text = tidy(text)
     match = re.fullmatch(_SIZE, text)
     if match is None:
@@ -152,13 +152,13 @@ def parse_size(text: str) -> int:
 
 
 def format_size(size: int) -> str:
-    """In the largest unit in which the number is whole."""
+    """Format in the largest unit that gives a whole number."""
     unit = next(unit for unit in ("GiB", "MiB", "KiB", "B") if size % _SIZE_UNITS[unit] == 0)
     return f"{size // _SIZE_UNITS[unit]}{unit}"
 
 
 def parse_rate(text: str) -> float:
-    """Per second."""
+    """Parse a rate into operations per second."""
     text = tidy(text)
     if match := re.fullmatch(_SHORT_RATE, text):
         return float(match[1])
@@ -176,7 +176,7 @@ def format_rate(rate: float) -> str:
 
 
 def parse_step_ns(text: str) -> int:
-    """A duration that is added (+) or taken away (-)."""
+    """Parse a duration with a mandatory sign."""
     text = tidy(text)
     sign = {"+": 1, "-": -1}.get(text[:1])
     if sign is None:
@@ -189,7 +189,7 @@ def format_step(ns: int) -> str:
 
 
 def parse_speed(text: str) -> int:
-    """Bytes per second."""
+    """Parse a bandwidth into bytes per second."""
     text = tidy(text)
     match = re.fullmatch(_SPEED, text)
     if match is None:
@@ -208,7 +208,7 @@ def format_speed(bytes_s: int) -> str:
 
 
 def parse_share(text: str) -> float:
-    """A percentage, as a share."""
+    """Parse a percentage into a fraction."""
     text = tidy(text)
     match = re.fullmatch(_PERCENT, text)
     if match is None:
@@ -217,7 +217,7 @@ def parse_share(text: str) -> float:
 
 
 def parse_numbers(text: str) -> range:
-    """Whole numbers, both ends included; one number is itself."""
+    """Parse an inclusive range of integers, or a single integer."""
     ends = _BETWEEN.split(tidy(text))
     if len(ends) > 2 or not all(re.fullmatch(r"[0-9]{1,20}", end) for end in ends) or int(ends[0]) > int(ends[-1]):
         raise ValueError(A_RANGE)
@@ -225,7 +225,7 @@ def parse_numbers(text: str) -> range:
 
 
 def plain(number: float) -> str:
-    """The shortest digits that give this very number back, without an exponent."""
+    """Return the shortest decimal that parses back to `number`, without an exponent."""
     digits = format(Decimal(repr(number)), "f")
     return digits[:-2] if digits.endswith(".0") else digits
 
@@ -239,7 +239,7 @@ def _whole_bytes(number: str, word: str, units: Mapping[str, int], expected: str
 
 
 def _refuse(text: str, expected: str) -> NoReturn:
-    """Say what is needed; and of what has several meanings, which."""
+    """Raise ValueError with the expected format, and explain any ambiguity."""
     if re.search(r"[0-9],[0-9]", text):
         raise ValueError(f"{expected}; a comma may begin decimals or thousands, a point begins decimals")
     if re.fullmatch(r"[0-9]+(:[0-9]+)+", text):

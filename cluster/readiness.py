@@ -1,4 +1,4 @@
-"""Waiting until a cluster serves: probed, never slept for."""
+"""Waits for a cluster to become ready by probing its nodes."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 from cluster.places.base import Place, ProcessState
 
-#: One attempt's time-out. A linearizable read takes milliseconds when there is a leader and waits for one when there is
-#: none; asking again costs little and finds a node that was restarted meanwhile.
+#: A linearizable read takes milliseconds with a leader and blocks without one. Retrying is cheap and notices a node
+#: that has restarted.
 ATTEMPT_TIMEOUT_S = 1.0
 #: Between attempts, so that a node that refuses connections is not asked in a tight loop.
 ATTEMPT_INTERVAL_S = 0.05
@@ -17,7 +17,7 @@ ATTEMPT_INTERVAL_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class Readiness:
-    """How long it took until all nodes served; `missing` tells of each that does not (with its log's end) why."""
+    """The time spent waiting. `missing` has the state and log tail of each node that is not ready."""
 
     seconds: float
     missing: Mapping[str, str]
@@ -33,9 +33,9 @@ class Readiness:
 
 
 async def await_ready(place: Place, nodes: Collection[str], budget_s: float) -> Readiness:
-    """Probe all `nodes` at once until each has served a client once, or is dead, or `budget_s` is over.
+    """Probe the nodes concurrently until each has served a request or died, or `budget_s` has passed.
 
-    A dead node is given up at once: nobody is going to start it again while this waits.
+    A dead node fails immediately, because nothing restarts it during this wait.
     """
     clock = asyncio.get_running_loop().time
     started = clock()

@@ -1,7 +1,7 @@
-"""Finding a system or a place by the name that a scenario gives it.
+"""Looks up a system or place by its name in a scenario.
 
-Built-in ones have short names. Anybody's own is named by where Python finds it, `package.module:Class`; so a new
-lock service needs no change here. Beside where Python looks anyway, modules may be in folders named by `look_in`.
+Built-in ones have short names. Users name their own as `package.module:Class`, so a new lock service needs no change
+here. `look_in` adds directories to the import path.
 """
 
 from __future__ import annotations
@@ -14,20 +14,20 @@ from typing import Any
 
 
 class UnknownNameError(ValueError):
-    """A scenario names something that can't be found; the message says what would do."""
+    """A scenario names something that cannot be found or loaded."""
 
 
 def is_own(name: str) -> bool:
-    """Whether it names something of the user's own."""
+    """Return whether the name refers to a user's module."""
     return ":" in name
 
 
-#: What `look_in` has added to where Python looks.
+#: The directories that `look_in` has added to `sys.path`.
 _added: set[Path] = set()
 
 
 def look_in(*folders: Path) -> None:
-    """Find modules in these folders, too; last, so that what is in them hides nothing that is installed."""
+    """Append these directories to `sys.path`, last so that they cannot shadow installed modules."""
     for folder in map(Path.resolve, folders):
         if str(folder) not in sys.path:
             sys.path.append(str(folder))
@@ -35,7 +35,7 @@ def look_in(*folders: Path) -> None:
 
 
 def home(module_name: str) -> Path | None:
-    """The folder in which a module that is loaded was found; None if it isn't loaded, or from no file."""
+    """Return the import root of a loaded module, or None if it is not loaded or has no file."""
     file = getattr(sys.modules.get(module_name), "__file__", None)
     if file is None:
         return None
@@ -44,8 +44,8 @@ def home(module_name: str) -> Path | None:
 
 
 def hidden(name: str, folder: Path) -> Path | None:
-    """The module in `folder` that `name` seems to mean, if one of the same name was loaded from another folder that was
-    looked in: Python loads each name once."""
+    """Return the module file for `name` in `folder` if it is shadowed by a module already imported from another
+    `look_in` directory. Python imports each name only once."""
     module_name = name.partition(":")[0].partition(".")[0]
     loaded_from = home(module_name)
     if loaded_from not in _added or loaded_from == folder.resolve():
@@ -55,7 +55,7 @@ def hidden(name: str, folder: Path) -> Path | None:
 
 
 def resolve(what: str, builtin: Mapping[str, str], name: str) -> Any:
-    """The object called `name`: a key of `builtin`, or a `module:attribute` itself. Raises UnknownNameError."""
+    """Import the object for `name`, which is a key of `builtin` or a `module:attribute`. Raises UnknownNameError."""
     path = builtin.get(name, name)
     module_name, colon, attribute = path.partition(":")
     if not (module_name and colon and attribute):

@@ -1,4 +1,4 @@
-"""A moment of a run that can be waited for; `nemesis.triggers` sees it come."""
+"""The definition of a trigger. `nemesis.triggers` waits for it."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """Something that a fault or a client's step waits for, from its planned time on: a line that matches `log` appears
-    in the log of any node, or the counter `counter` of any node has grown by `grows`. It begins `after_ns` later."""
+    """A condition that a fault or client step waits for, from its planned time on: any node logs a line that matches
+    `log`, or its `counter` grows by `grows`. The action starts `after_ns` later."""
 
     log: str | None = None
     counter: str | None = None
@@ -17,7 +17,7 @@ class Moment:
     after_ns: int = 0
 
     def wrong(self) -> tuple[str, str] | None:
-        """What is wrong with it, and what would do."""
+        """Return (found, expected) if the trigger is invalid, else None."""
         if (self.log is None) == (self.counter is None):
             return "not one of log and counter", "log: a regular expression, or counter: a name"
         try:

@@ -1,16 +1,16 @@
-"""Disturbances: what a scenario may ask for, when it happens, to whom, how it is done, shown and undone.
+"""Fault injection: specifying, scheduling, applying, verifying and healing faults.
 
-spec        what a scenario may ask for, and whether a cluster can be asked for it
+spec        a scenario's fault entries, and their validation
 schedule    from specs and a seed to planned injections
-targets     who is hit; shapes: which links a partition cuts
-injector    what every kind of fault does; faults: each of them
-ledger      what is to be undone, on disk
-nemesis     the nemesis itself
-monitor     who leads, and what the nodes count, while the run goes on
+targets     which nodes are affected; shapes: which links a partition cuts
+injector    the injector interface; faults: its implementations
+ledger      the on-disk record of unhealed faults
+nemesis     runs the schedule
+monitor     tracks leaders, counters and clocks during the run
 
 planned = schedule.plan(scenario.nemesis, scenario.seed, scenario.time_limit_ns)
 chaos = nemesis.Nemesis(place, planned, record=writer.append, ledger=ledger.Ledger(path), clock=clock,
                         time_limit_ns=scenario.time_limit_ns)
-await chaos.run()           # heals all it did, however it ends
-chaos.resolved()            # what was really done, for repro.yaml
+await chaos.run()           # heals every fault, however it ends
+chaos.resolved()            # the faults as injected, for repro.yaml
 """

@@ -1,6 +1,6 @@
-"""Faults for runs of a few seconds: each strikes again and again, or lasts throughout, so that all of them overlap.
+"""Dense fault schedules for runs of a few seconds. Each fault repeats or lasts throughout, so that all overlap.
 
-None breaks what a replicated service may take for granted, and all can be done to three nodes.
+None violates the assumptions of a replicated service, and all work with three nodes.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from nemesis.spec import FaultSpec
 
 
 def dense_faults(draws: random.Random, count: int, time_limit_ns: int) -> tuple[FaultSpec, ...]:
-    """So many, of different kinds."""
+    """Draw `count` faults of different kinds."""
     pick = draws.choice
 
     def throughout(kind: str, target: str | None, shape: str | None = None, **options: Value) -> FaultSpec:

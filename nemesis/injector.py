@@ -1,8 +1,8 @@
-"""What every injector of faults does, so that the nemesis needs to know none of them.
+"""The interface between the nemesis and its fault injectors.
 
-`prepare` looks and chooses, and changes nothing. `apply` changes the cluster and shows that it did. `undo` takes back
-what this fault changed, and that alone: whatever else is active stays. `confirm` shows that it is undone, or says what
-could not be shown. Between `apply` and `undo` other faults may come and go.
+`prepare` chooses targets without changing anything. `apply` injects the fault and returns evidence of its effect.
+`undo` reverts only this fault and leaves other active ones in place. `confirm` returns evidence of healing, or says
+what could not be verified. Other faults may start and end between `apply` and `undo`.
 """
 
 from __future__ import annotations
@@ -16,13 +16,16 @@ from nemesis.spec import FaultSpec
 
 
 class Skipped(Exception):
-    """The fault was not applied, or can't be shown to have taken effect, and why."""
+    """The fault was not applied, or there is no evidence that it took effect."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault with its choices made: `detail` says everything for the history and the ledger, `explicit` asks for the
-    very same again (its times are still the planned ones), `breaks` are the declared assumptions that it violates."""
+    """A fault with its targets resolved.
+
+    `detail` goes into the history and the ledger. `explicit` is a spec that repeats the same choices, still with the
+    planned times. `breaks` lists the declared assumptions that the fault violates.
+    """
 
     id: str
     kind: str
@@ -37,33 +40,33 @@ class FaultInjector(Protocol):
     kind: str
 
     async def prepare(self, planned: Planned) -> Fault:
-        """Raises Skipped."""
+        """Resolve the targets. Raises Skipped."""
 
     async def apply(self, fault: Fault) -> str:
-        """Returns the evidence. Raises Skipped when there is none; `undo` is called in either case."""
+        """Inject the fault and return the evidence. Raises Skipped if there is none; `undo` is called either way."""
 
     async def undo(self, fault: Fault) -> None:
-        """Idempotent. Raises PlaceError."""
+        """Revert the fault. Idempotent. Raises PlaceError."""
 
     async def confirm(self, fault: Fault) -> str: ...
 
 
 @runtime_checkable
 class SupportsLateEvidence(Protocol):
-    """An injector whose evidence may be long in coming, and has nothing to do with that of other faults: where it is
-    `patient`, their steps needn't wait for its own."""
+    """An injector whose evidence may be slow but is independent of other faults. If `patient`, they do not wait for its
+    steps."""
 
     patient: bool
 
 
 @runtime_checkable
 class NeedsLookahead(Protocol):
-    """An injector that has to look at the cluster so long before its fault begins."""
+    """An injector that must inspect the cluster `notice_ns` before its fault starts."""
 
     def notice_ns(self, planned: Planned) -> int: ...
 
     async def foresee(self, planned: Planned) -> None:
-        """Leaves the cluster as it is. What could not be looked at is a reason for `prepare` to skip the fault."""
+        """Inspect the cluster without changing it. If that fails, `prepare` should skip the fault."""
 
 
 @runtime_checkable

@@ -1,7 +1,7 @@
-"""The kinds of faults: what each needs of a place, what it is aimed at, and how hard it can be made.
+"""The fault kinds, with their required capabilities, target types and parameters.
 
-A kind's parameters are data, so that one reader, one writer and one validation serve all of them. A parameter's `form`
-says how its value is written in a file and what it is in a `FaultSpec`.
+Parameters are described as data, so that one reader, writer and validator serve all kinds. A parameter's `form`
+determines its syntax in a file and its type in a `FaultSpec`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from cluster.places.base import Capability, Clock
 
 
 class Form(StrEnum):
-    """How a parameter is written, and in brackets what it becomes."""
+    """A parameter's syntax. The comments give the parsed value."""
 
     SPAN = "a duration or a range of whole milliseconds"  # (low, high) in milliseconds
     STEP = "a duration with a sign"  # nanoseconds, not 0
@@ -27,16 +27,16 @@ class Form(StrEnum):
     PORT = "a port"  # its name, as the system gives it
     CLOCK = "a clock"  # "lease" or "wall"
     CHOICE = "a choice"  # one of the parameter's `choices`
-    PATTERN = "a file's name, or a pattern such as *.log"  # the same
-    LABEL = "the label of a request, such as SET"  # the same
+    PATTERN = "a file's name, or a pattern such as *.log"  # str
+    LABEL = "the label of a request, such as SET"  # str
     ORDINAL = "a position, from 1"  # int
     KINDS = "a list of faults"  # their names
 
 
 class Aim(StrEnum):
-    """What a kind of fault hits."""
+    """What a kind of fault targets."""
 
-    LINKS = "links"  # a shape, a target whose links are meant, or the very links
+    LINKS = "links"  # given as a shape, a target's links, or explicit cuts
     NODES = "nodes"
     CLIENTS = "clients"
     NOBODY = "nobody"  # composed of other kinds
@@ -47,8 +47,8 @@ Value = int | float | str | tuple[int, int] | tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """`default` None: it has none, and says something only where it is given. `limits` are the least and the most, in
-    the unit of the form's value; `choices` are for the form CHOICE."""
+    """One option of a fault kind. `default` None means no default. `limits` are the minimum and maximum in the parsed
+    value's unit. `choices` is for the form CHOICE."""
 
     form: Form
     default: Value | None = None
@@ -59,9 +59,11 @@ class Parameter:
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """`one_of`: exactly one of these parameters has to be given. `nodes_min`: the fewest nodes of a cluster in which it
-    can happen at all. `targets`: the named targets of nodes that make sense, each with the fewest nodes that it needs;
-    empty: all."""
+    """The definition of a fault kind.
+
+    Exactly one of the parameters in `one_of` must be given. `nodes_min` is the minimum cluster size. `targets` maps the
+    allowed target names to their minimum cluster sizes; if empty, all are allowed.
+    """
 
     needs: Capability | None
     aims: Aim
@@ -117,7 +119,7 @@ MESSAGE_FAULTS = (*DROPS, *HOLDS)
 #: These need a proxy per client.
 WIRE_FAULTS = (*MESSAGE_FAULTS, CLIENT_DISCONNECT)
 
-#: Longer delays than this are partitions to every protocol with time-outs of seconds.
+#: Longer delays are equivalent to partitions for any protocol with timeouts of seconds.
 _DELAY = (1, 60_000)
 #: Turning something off and on faster than this measures the testbed rather than the system.
 _PHASE = (20, 60_000)
@@ -179,7 +181,7 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             ),
         ),
         CLOCK: Kind(
-            Capability.TURN_LEASE_CLOCKS,  # or the other one: see `needs`
+            Capability.TURN_LEASE_CLOCKS,  # or wall clocks: see `needs`
             Aim.NODES,
             {
                 "clock": Parameter(Form.CLOCK, "lease"),
@@ -203,7 +205,7 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             {
                 "file": Parameter(Form.PATTERN, "*"),
                 "bits": Parameter(Form.SIZE, 1, limits=(1, 1e6)),
-                # Whether what was written last was damaged or never all there no node can tell.
+                # Spare the end of the file, where a node cannot distinguish corruption from a torn write.
                 "share": Parameter(Form.SHARE, 0.9),
             },
         ),
@@ -228,7 +230,7 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             Aim.NODES,
             {"change": Parameter(Form.CHOICE, "remove", choices=("remove", "replace"))},
             nodes_min=2,
-            # What is drawn leaves a majority of the cluster as it was, and that is all of two nodes.
+            # Random targets must leave a majority of the original cluster, which is impossible with two nodes.
             targets=dict.fromkeys(("one", "minority", "leader", "follower"), 3),
         ),
         STARVE: Kind(
@@ -246,12 +248,12 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
 
 
 def parameters(kind: str) -> Mapping[str, Parameter]:
-    """Those of a kind; none for an unknown one."""
+    """Return a kind's parameters, or none if the kind is unknown."""
     return KINDS[kind].parameters if kind in KINDS else {}
 
 
 def needs(kind: str, options: Mapping[str, Value]) -> Capability | None:
-    """What a place must be able to do for a fault of this kind with these options."""
+    """Return the capability that a fault of this kind needs with these options."""
     if kind == CLOCK and options.get("clock") == Clock.WALL:
         return Capability.TURN_WALL_CLOCKS
     if kind == STARVE and "memory" in options:

@@ -1,7 +1,7 @@
-"""The ledger: what was done to the cluster and not yet undone, for whoever has to heal it after the harness died.
+"""The ledger: a write-ahead log of faults, for healing the cluster after the harness dies.
 
-JSON Lines, one entry before a fault is applied (`inject`) and one after it was undone (`healed`), each in the kernel
-before `write` returns. A fault with the first and without the second may be in effect.
+It is JSON Lines, with one entry before a fault is applied (`inject`) and one after it is undone (`healed`). Each
+reaches the kernel before `write` returns. A fault with only the first entry may still be in effect.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import msgspec
 
 
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
-    """`detail` is all that is needed to undo the fault, beside its kind and targets."""
+    """One ledger line. Its kind, targets and `detail` are enough to undo the fault."""
 
     fault: str
     kind: str
@@ -25,8 +25,8 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def unfinished(path: Path) -> list[Entry]:
-    """The faults that a ledger says may still be in effect. A last line that was not written to its end is left out:
-    what it announces was not begun. Raises OSError, and ValueError for a file that is no ledger."""
+    """Return the faults that may still be in effect. A torn last line is ignored, since its fault was not started.
+    Raises OSError, or ValueError if the file is not a ledger."""
     injected: dict[str, Entry] = {}
     text = path.read_bytes()
     for line in text[: text.rfind(b"\n") + 1].splitlines():

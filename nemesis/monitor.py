@@ -1,9 +1,8 @@
-"""Watching the cluster while it runs: who leads, what the nodes have counted, and how their clocks run.
+"""Monitors a running cluster's leaders, counters and clocks.
 
-Every node is asked on its own beat, so one that is paused and answers nothing delays no other; where the place sees
-into its nodes, nobody is asked. What a clock says is
-compared with our own in the middle of the question, and what counts is by how much that changes: where a clock starts
-from means nothing.
+Each node is polled independently, so a paused node does not delay the others. A place that can inspect its nodes
+directly needs no requests. A clock reading is compared with our clock at the midpoint of the request. Only changes in
+that offset matter, because clocks have arbitrary origins.
 """
 
 from __future__ import annotations
@@ -19,27 +18,26 @@ from cluster.systems.base import NodeStatus, NodeUnreachable
 from nemesis.nemesis import Recorder
 from nemesis.targets import Leader, ask_node
 
-#: A leader that lasted less than this may go unseen; asking more often would be load of its own.
+#: A leader that lasts less than this may be missed, but faster polling would add noticeable load.
 INTERVAL_S = 0.2
-#: A library's only server has no leaders to tell of, and the questions would be most of its work.
+#: A library's single server has no leader changes, and frequent polls would be most of its load.
 LONE_INTERVAL_S = 1.0
 TIMEOUT_S = 0.5
 
-#: Often enough to plot; a fault is shown to have taken effect by readings of its own.
+#: Enough for plots. Clock faults take their own readings as evidence.
 CLOCKS_INTERVAL_S = 1.0
 
-#: Counters of the replicated log: nodes agree on them, and a node that starts again counts them anew from its log.
+#: Counters derived from the replicated log. All nodes agree on them and rebuild them after a restart.
 REPLICATED = frozenset({"grants", "releases", "expiries"})
 
-#: How often a node tidies its log is a moment to wait for, and says nothing of the run.
+#: Per-node counters that can trigger faults but are left out of the run's totals.
 OF_A_NODE = frozenset({"snapshots"})
 
 
 class _Reading(NamedTuple):
-    """How far a node's clocks, by their names in a sample, were ahead of ours.
+    """The offsets of a node's clocks from ours, by sample field.
 
-    They were read at some moment between question and answer, ours is taken for the middle, and `error_ns` is half of
-    the time between.
+    They are measured against the midpoint of the request, so `error_ns` is half of the round-trip time.
     """
 
     ahead_ns: Mapping[str, int]
@@ -47,8 +45,8 @@ class _Reading(NamedTuple):
 
 
 class ClockSamples:
-    """How far each node's clocks have moved against ours. Of the readings since the last sample the quickest counts,
-    and what a sample says is how that differs from the quickest of the first ones."""
+    """Tracks each node's clock drift. A sample compares the fastest reading since the previous sample with the fastest
+    one before the first sample."""
 
     def __init__(self) -> None:
         self._first: dict[str, _Reading] = {}
@@ -66,8 +64,8 @@ class ClockSamples:
             self._fresh[node] = reading
 
     def take(self) -> dict[str, dict[str, float]]:
-        """In milliseconds, by clock and node, of the nodes that have answered since the last time; `error_ms` says of
-        each node by how much that may be off, if by anything."""
+        """Return the drift in ms by clock and node, for nodes that replied since the last call. `error_ms` gives each
+        node's uncertainty, if any."""
         sample: dict[str, dict[str, float]] = {"lease_ms": {}, "wall_ms": {}, "error_ms": {}}
         for node, (ahead_ns, error_ns) in sorted(self._fresh.items()):
             first = self._first[node]
@@ -85,7 +83,7 @@ def _ms(ns: int) -> float:
 
 
 class Monitor:
-    """`await run()` until it is cancelled; then `record_counters()`."""
+    """Polls the nodes. Run `run()` until it is cancelled, then call `record_counters()`."""
 
     def __init__(self, place: Place, *, record: Recorder, interval_s: float = INTERVAL_S) -> None:
         self._interval_s = interval_s
@@ -103,16 +101,16 @@ class Monitor:
 
     @property
     def leaders(self) -> Sequence[Leader]:
-        """All that were seen, in the order of their terms."""
+        """All observed leaders, in term order."""
         return tuple(self._leaders)
 
     @property
     def latest(self) -> Mapping[str, NodeStatus | None]:
-        """Each node's last answer; None while it gives none."""
+        """Each node's latest status, or None while it is unreachable."""
         return dict(self._latest)
 
     def totals(self) -> dict[str, int]:
-        """The run's counters. A node's own work since its last answer before it was killed is not in them."""
+        """Return the run's counters. They miss whatever a killed node did after its last reply."""
         totals: defaultdict[str, int] = defaultdict(int)
         for counters in self._counted.values():
             for name, count in counters.items():
@@ -131,7 +129,7 @@ class Monitor:
             group.create_task(self._sample_clocks())
 
     async def ask_once(self) -> None:
-        """Ask every node now, so that the totals are the last word."""
+        """Poll every node now, to bring the totals up to date."""
         await asyncio.gather(*map(self._ask, self._place.nodes))
 
     def record_counters(self) -> None:
@@ -177,7 +175,7 @@ class Monitor:
             self._see(Leader(status.id, status.term))
 
     def _see(self, leader: Leader) -> None:
-        """Two leaders of one term are a bug of the system; both are recorded."""
+        """Record a new leader. Two leaders in one term are a bug in the system, so both are recorded."""
         known = self.leader
         if known is not None and (leader.term < known.term or leader in self._leaders):
             return

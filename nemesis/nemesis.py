@@ -1,16 +1,16 @@
-"""The nemesis: runs the schedule, and sees to it that everything it did is undone.
+"""The nemesis, which runs the fault schedule and ensures that every fault is healed.
 
 Rules.
 
-1. A fault is in the ledger before it is applied, and in the history as active from `inject` until `healed`.
-2. Steps (one injection with its evidence, one healing with its evidence) come one at a time, so that evidence for one
-   fault is not spoilt by the beginning or the end of another. Faults overlap; their steps don't, but for those of a
-   `SupportsLateEvidence` injector.
-3. A step that changes the cluster is never interrupted half-way: whoever cancels waits until it is over (each is
-   bounded), so what is known to be active is what is active.
-4. However `run` ends - by itself, cancelled, by an error - it heals everything that is active, at once for all faults.
-   Healing asks nobody but the place: clients may hang, the nemesis doesn't care.
-5. A fault that can't be shown to have taken effect is undone at once and doesn't count: `skipped`, with the reason.
+1. A fault is written to the ledger before it is applied. In the history it is active from `inject` until `healed`.
+2. Steps (an injection or a healing, with its evidence) run one at a time, so that one fault's start or end does not
+   spoil another's evidence. Faults overlap but their steps do not, except for those of a `SupportsLateEvidence`
+   injector.
+3. A step that changes the cluster is never interrupted. Cancellation waits for it (each step has a timeout), so the
+   recorded set of active faults is accurate.
+4. Whether `run` finishes, fails or is cancelled, it heals all active faults concurrently. Healing does not depend on
+   clients, which may hang.
+5. A fault without evidence of its effect is undone immediately and recorded as `skipped`, with the reason.
 """
 
 from __future__ import annotations
@@ -34,16 +34,16 @@ from nemesis.signals import HEALED, TIMEOUT, Signals
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Moment
 from nemesis.triggers import moment
 
-#: Undoing all faults takes milliseconds, starting nodes again included; a place that takes longer is stuck.
+#: Undoing faults takes milliseconds, including node restarts. A place that takes this long is stuck.
 HEAL_BUDGET_S = 10.0
-#: What needs the service to be healed, such as bringing members back, waits for the rest: it is tried again and again.
+#: Healing that needs a working service, such as re-adding members, is retried for this long while the rest recovers.
 HEAL_ALL_BUDGET_S = 25.0
 HEAL_AGAIN_S = 1.0
 #: Evidence after healing waits for restarted nodes to answer; it must not hold up the end of a run for long.
 CONFIRM_BUDGET_S = 5.0
-#: The longest injection: three processes' worth of signals that don't act, and the probes.
+#: Covers the slowest injection: signal timeouts for three processes, plus the probes.
 STEP_BUDGET_S = 20.0
-#: A timer may ring so early.
+#: A timer may fire this much too early.
 SOON_NS = 1_000_000
 
 Action = Literal["inject", "injected", "skipped", "heal", "healed"]
@@ -73,11 +73,10 @@ class _Done:
 
 
 class Nemesis:
-    """Give it a place that runs and the plan; then `await run()`.
+    """Injects the planned faults into a running place when `run()` is awaited.
 
-    `clock` gives nanoseconds and never goes back; the plan's times count from the moment that `run` is called.
-    `injectors` are for faults beside the built-in ones; `clock_bound` is how wrong clocks may be without breaking what
-    the scenario takes for granted.
+    `clock` is monotonic, in ns; the plan's times count from the call of `run`. `injectors` adds to the built-in ones.
+    `clock_bound` is the clock error that the scenario tolerates.
     """
 
     def __init__(
@@ -115,8 +114,9 @@ class Nemesis:
         return tuple(self._active.values())
 
     def resolved(self) -> tuple[FaultSpec, ...]:
-        """What was really done, as specs with explicit targets or cuts and the real times, for doing it again.
-        Faults that wait for a signal or a message stay as planned: a recorded time would miss it."""
+        """Return the injected faults as specs for replay, with explicit targets or cuts and their actual times.
+        Faults that wait for a signal or a message stay as planned: a recorded time would miss it.
+        """
         kept = {
             one.id: replace(one.spec, at_ns=one.start_ns, every_ns=None) if one.spec.every_ns else one.spec
             for one in self._plan
@@ -136,13 +136,13 @@ class Nemesis:
             await self.heal_all()
 
     async def heal_all(self) -> None:
-        """Undo everything that is active. Completes even when it is cancelled meanwhile, within its budgets.
-        Raises PlaceError, after everything else was undone, when something can't be."""
+        """Undo all active faults, finishing within the timeouts even if cancelled. If a fault cannot be undone, raise
+        PlaceError after undoing the rest."""
         if self._healing is None or self._healing.done():
             self._healing = asyncio.create_task(self._heal_all())
         await _to_the_end(self._healing)
 
-    # ---- one fault after the other
+    # ---- running one fault
 
     async def _perform(self, planned: Planned) -> None:
         if not planned.spec.waits_for or await self._signalled(planned):
@@ -201,18 +201,18 @@ class Nemesis:
         if fault is not None and (planned.spec.uses_signals or fault.kind in MESSAGE_FAULTS):
             await self._last(planned.spec, fault)
         elif fault is not None:
-            # What waited for its moment still lasts as long as it was to last.
+            # A fault that waited for its trigger keeps its full duration.
             await self._sleep_until(planned.end_ns + late_ns)
         elif planned.id in self._active:
             fault = self._active[planned.id].fault  # skipped, and not undone
         else:
             return
-        # One that can't be healed stays active; at the end of the run `heal_all` tries once more, and complains.
+        # A fault that cannot be healed stays active. `heal_all` retries it at the end of the run and reports it.
         while not await self._heal_one(fault) and self._left_ns() > HEAL_AGAIN_S * 1e9:
             await asyncio.sleep(HEAL_AGAIN_S)
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:
-        """What a step has to be taken in."""
+        """Return the lock that serializes this injector's steps, or a no-op (rule 2)."""
         return (
             contextlib.nullcontext() if isinstance(injector, SupportsLateEvidence) and injector.patient else self._step
         )
@@ -245,7 +245,7 @@ class Nemesis:
 
     async def _sleep_until(self, moment_ns: int) -> None:
         await asyncio.sleep(max(0, self._started_ns + moment_ns - self._clock()) / 1e9)
-        # `clock` need not run as the event loop's does.
+        # `clock` may run at a different rate from the event loop's clock.
         while (left_ns := self._started_ns + moment_ns - self._clock()) > SOON_NS:
             await asyncio.sleep(left_ns / 1e9)
 
@@ -268,7 +268,7 @@ class Nemesis:
         except (Skipped, PlaceError, TimeoutError) as problem:
             reason = str(problem) or f"not applied within {STEP_BUDGET_S:g} s"
             self._tell_of(fault, "skipped", reason=reason)
-            with contextlib.suppress(PlaceError):  # as in `_perform`
+            with contextlib.suppress(PlaceError):  # `_inject_and_heal` retries
                 await self._heal([fault])
             return False
         self._tell_of(fault, "injected", evidence=evidence)
@@ -312,7 +312,7 @@ class Nemesis:
             raise PlaceError("; ".join(stuck))
 
     async def _undo(self, fault: Fault) -> str | None:
-        """Returns what went wrong; the fault then stays active and in the ledger."""
+        """Undo a fault. On failure, return the error and leave the fault active and in the ledger."""
         try:
             async with asyncio.timeout(HEAL_BUDGET_S):
                 await self._injectors[fault.kind].undo(fault)
@@ -331,7 +331,7 @@ class Nemesis:
         except (PlaceError, TimeoutError) as problem:
             return f"undone, but not shown to be: {str(problem) or f'no evidence within {CONFIRM_BUDGET_S:g} s'}"
 
-    # ---- telling
+    # ---- recording
 
     def _tell_of(self, fault: Fault, action: Action, **more: str) -> None:
         extra: dict[str, Any] = {"breaks": list(fault.breaks)} if fault.breaks else {}
@@ -344,7 +344,7 @@ class Nemesis:
         self._record(NEMESIS, "info", kind, value={"fault": id, "action": action, **more})
 
     def _resolve(self, done: _Done) -> FaultSpec:
-        """Whole milliseconds, and inside the time limit like every valid spec, although steps run late."""
+        """Return a spec with the actual times in whole milliseconds, clamped to the time limit since steps run late."""
         lasted_ns = max(_whole_ms(done.end_ns - done.start_ns), FOR_NS_MIN)
         at_ns = min(_whole_ms(done.start_ns - self._started_ns), self._time_limit_ns - FOR_NS_MIN)
         lasted_ns = min(lasted_ns, self._time_limit_ns - at_ns)

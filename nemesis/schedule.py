@@ -1,8 +1,8 @@
-"""From specs to planned injections: pure, and the same for the same seed on every machine.
+"""Turns fault specs into planned injections, deterministically for a given seed.
 
-Each spec draws from a random stream of its own, named by the seed and by what the spec says (not by its place in the
-list), and each injection from one named by its number within the spec. So taking a spec away, or skipping an injection,
-leaves all other draws as they were: that is what lets a failing scenario be made smaller.
+Each spec has its own random stream, derived from the seed and the spec's contents rather than its position. Each
+injection's stream adds its number within the spec. Removing a spec or skipping an injection therefore changes no other
+random choice, which makes shrinking possible.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ class Planned:
     stream: str
 
     def draws(self) -> random.Random:
-        """This injection's own random stream, from its beginning."""
-        # Seeding with text, unlike `hash`, gives the same in every process.
+        """Return a fresh generator for this injection's random stream."""
+        # A string seed, unlike `hash`, is the same in every process.
         return random.Random(self.stream)
 
 
 def plan(specs: Iterable[FaultSpec], seed: int, time_limit_ns: int) -> tuple[Planned, ...]:
-    """All injections that last in full within the time limit, in the order of their starts."""
+    """Return all injections that end within the time limit, ordered by start time."""
     seen: Counter[FaultSpec] = Counter()
     drafts = []
     for position, spec in enumerate(specs):

@@ -11,17 +11,17 @@ Cuts = frozenset[Link]
 
 
 def majority(count: int) -> int:
-    """The fewest nodes that are a majority of `count`."""
+    """Return the size of the smallest majority of `count` nodes."""
     return count // 2 + 1
 
 
 def minority(count: int) -> int:
-    """The most nodes that a cluster of `count` can lose and still have a majority."""
+    """Return how many of `count` nodes can fail while a majority remains."""
     return (count - 1) // 2
 
 
 def build(shape: str, nodes: Sequence[str], around: Sequence[str], draws: random.Random) -> Cuts:
-    """The cuts of `shape`; `around` is the resolved target: the node, or the group, that the shape is about."""
+    """Return the cuts for `shape`, built around the resolved target nodes."""
     match shape:
         case "one" | "isolated-leader":
             return isolate(nodes, around)
@@ -38,19 +38,19 @@ def build(shape: str, nodes: Sequence[str], around: Sequence[str], draws: random
 
 
 def isolate(nodes: Sequence[str], group: Sequence[str]) -> Cuts:
-    """The group and the rest hear nothing of each other."""
+    """Cut all links between `group` and the other nodes."""
     return _between(group, [node for node in nodes if node not in group])
 
 
 def fill(nodes: Sequence[str], group: Sequence[str], size: int, draws: random.Random) -> Sequence[str]:
-    """The group, with nodes drawn to make it `size` if it is smaller."""
+    """Return `group`, extended with random nodes to `size`."""
     others = [node for node in nodes if node not in group]
     return [*group, *draws.sample(others, max(0, size - len(group)))]
 
 
 def majorities_ring(ring: Sequence[str]) -> Cuts:
-    """Every node sees a majority, and no two see the same one: each sees its nearest neighbours around the ring, as
-    many on either side as make up a majority with itself."""
+    """Connect each node only to enough neighbours on either side of the ring to form a majority. No two nodes see the
+    same majority."""
     count = len(ring)
     reach = majority(count) // 2
     return frozenset(
@@ -62,14 +62,14 @@ def majorities_ring(ring: Sequence[str]) -> Cuts:
 
 
 def bridge(middle: str, others: Sequence[str]) -> Cuts:
-    """Two halves that hear nothing of each other, and one node in the middle that sees both."""
+    """Split `others` into two disconnected halves that can both reach `middle`."""
     assert middle not in others
     half = len(others) // 2
     return _between(others[:half], others[half:])
 
 
 def one_way(nodes: Sequence[str], node: str, *, outward: bool) -> Cuts:
-    """`outward`: nobody hears `node`, which hears everybody; else it hears nobody, and everybody hears it."""
+    """Cut the node's outgoing links if `outward`, otherwise its incoming links."""
     cuts = [Link(node, other) for other in nodes if other != node]
     return frozenset(cuts if outward else [link.reverse for link in cuts])
 

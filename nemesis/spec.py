@@ -1,8 +1,8 @@
-"""What a scenario may ask of the nemesis, and whether a given cluster can be asked for it.
+"""A scenario's fault specifications, and their validation against a cluster.
 
-A `FaultSpec` says when (`at`, `every`, `for`, and the moment `when`), what (`fault`, with the options of its kind) and
-where: `target` for faults of nodes and of clients; for faults of links a `shape`, with `target` naming the node or
-group that the shape is about, a `target` alone, whose links are meant, or the very links as `cuts`.
+A `FaultSpec` says when (`at`, `every`, `for`, and the trigger `when`), what (`fault` and its options) and where. Node
+and client faults take a `target`. Link faults take a `shape`, optionally built around a `target`; a `target` alone,
+meaning all its links; or explicit `cuts`.
 """
 
 from __future__ import annotations
@@ -37,28 +37,28 @@ from nemesis.signals import STARTED
 
 __all__ = ["FAULTS", "KILL", "PARTITION", "PAUSE", "FaultSpec", "Moment", "Problem", "first_start_ns", "validate"]
 
-#: Every kind of fault, with what a place must be able to do for it (None: nothing).
+#: Every fault kind, with the capability that it needs, if any.
 FAULTS: Mapping[str, Capability | None] = MappingProxyType({name: kind.needs for name, kind in KINDS.items()})
 
-#: How a target may be named, beside a list of nodes; the fewest nodes that it needs.
+#: The named node targets, with their minimum cluster sizes.
 TARGETS: Mapping[str, int] = MappingProxyType(
     {"one": 1, "minority": 3, "majority": 1, "all": 1, "leader": 1, "follower": 2}
 )
 
 
-#: What a node may be beside leader or follower, where its system has such roles; one of those that are is meant.
+#: Additional targets for systems with these roles. Each selects one node that has the role.
 ROLES = ("primary", "replica", "sentinel")
 
 
 @dataclass(frozen=True, slots=True)
 class ShapeRule:
-    """What a shape needs: the fewest nodes and why, and the named targets that it can be built around (the first is
-    the default; none: the shape takes no target)."""
+    """A shape's minimum cluster size with the reason, and its allowed named targets. The first target is the default;
+    if there are none, the shape takes no target."""
 
     nodes_min: int
     reason: str
     targets: tuple[str, ...] = ()
-    list_max: int | None = 1  # the most nodes in an explicit list; None: any number that leaves somebody out
+    list_max: int | None = 1  # the maximum length of an explicit node list; None allows all but one
 
 
 SHAPES: Mapping[str, ShapeRule] = MappingProxyType(
@@ -76,16 +76,16 @@ SHAPES: Mapping[str, ShapeRule] = MappingProxyType(
     }
 )
 
-#: Where clients are processes on hosts of their own, links may name them.
+#: With these capabilities, clients have their own hosts and cuts may name them.
 CLIENTS_WITH_LINKS = frozenset({Capability.HAVE_CLIENT_PROCESSES, Capability.HOST_CLIENTS})
 
-#: How the target of a fault of clients may be named, beside a list of clients: "holder" is one that holds a lock.
+#: The named client targets. "holder" selects a client that holds a lock.
 CLIENT_TARGETS = ("one", "holder", "minority", "majority", "all")
 
-#: A client in a list of targets: the thread of that number.
+#: A client's name in a target list, with its thread number.
 CLIENT = re.compile(r"client-(0|[1-9][0-9]{0,6})", re.ASCII)
 
-#: A fault that lasts less could end before a time-out of the probes has shown that it took effect.
+#: A shorter fault could end before a probe timeout has shown that it took effect.
 FOR_NS_MIN = 500_000_000
 
 
@@ -93,9 +93,9 @@ FOR_NS_MIN = 500_000_000
 class FaultSpec:
     """One entry of a scenario's `nemesis`. Times are nanoseconds since the start of the run's main phase.
 
-    `at_ns` alone: once. `every_ns` alone: first after that time, then again and again while it fits into the time
-    limit. Both: first at `at_ns`. `cuts` are directed links (source, target); only in place of a shape. `options` are
-    those parameters of the kind that the scenario gives, in the order of their names.
+    With only `at_ns`, the fault occurs once. With `every_ns` it repeats while it fits into the time limit, starting at
+    `at_ns` or else after one period. `cuts` lists directed links (source, target) instead of a shape. `options` holds
+    the parameters that the scenario gives, sorted by name.
     """
 
     fault: str
@@ -126,12 +126,12 @@ class FaultSpec:
         return bool(self.id or self.waits_for or self.until)
 
     def given(self) -> dict[str, Value]:
-        """The options, and the defaults of those that are not given and have one."""
+        """Return the options with defaults filled in."""
         known = kinds.parameters(self.fault)
         return {name: entry.default for name, entry in known.items() if entry.default is not None} | dict(self.options)
 
     def span_ms(self, name: str) -> tuple[int, int]:
-        """An option of the form SPAN."""
+        """Return a SPAN option as (low, high) in ms."""
         value = self.given()[name]
         assert isinstance(value, tuple)
         low, high = value
@@ -140,7 +140,7 @@ class FaultSpec:
         return low, high
 
     def number(self, name: str) -> float:
-        """An option that is a number. Raises KeyError when it isn't given and has no default."""
+        """Return a numeric option. Raises KeyError if it is absent and has no default."""
         value = self.given()[name]
         assert isinstance(value, int | float)
         return value
@@ -148,8 +148,7 @@ class FaultSpec:
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """Why a spec can't be run: the scenario's `field` ("fault", "target", "shape", "cuts", "at", "every", "for"),
-    what was found there, and what would do."""
+    """A validation error: the scenario `field`, what was found there, and what was expected."""
 
     field: str
     found: str
@@ -171,10 +170,12 @@ def validate(
     files: Collection[str] | None = None,
     roles: Collection[str] = ROLES,
 ) -> list[Problem]:
-    """All that is wrong with `spec` for a cluster of `nodes` at a place with `capabilities`, used by so many `clients`
-    (None: that isn't known); empty if nothing. `lacking`: what the place could do if the system had such features;
-    `ports` and `files`: the names of the system's ports, and of the files that a node keeps (None: not known);
-    `roles`: those that its nodes may have."""
+    """Return all problems with `spec` for a cluster of `nodes` on a place with `capabilities`.
+
+    `lacking` maps unusable capabilities to the system features that they need. `clients` is the client count, `ports`
+    the system's port names and `files` a node's file names; each is None if unknown. `roles` lists the system's node
+    roles.
+    """
     if spec.cuts is not None and clients and CLIENTS_WITH_LINKS.issubset(capabilities):
         nodes = [*nodes, *(f"client-{number}" for number in range(clients))]
     kind = KINDS.get(spec.fault)
@@ -205,7 +206,7 @@ def validate(
 
 
 def _link_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -> list[Problem]:
-    """A partition needs a shape; other faults of links may name a target instead, whose links are then meant."""
+    """Validate a link fault. A partition needs a shape; other kinds may give just a target, meaning all its links."""
     if spec.fault != PARTITION and spec.shape is None and spec.cuts is None:
         if len(nodes) < 2:
             return [Problem("fault", f"{spec.fault} with 1 node", "at least 2 nodes: one alone has no links")]
@@ -314,7 +315,7 @@ def _shapeless(spec: FaultSpec) -> list[Problem]:
 
 
 def _unable(field: str, fault: str, needs: Capability, lacking: Mapping[Capability, Feature]) -> Problem:
-    """Whose fault it is that a fault can't be done: the place's or the system's, or that of the clients."""
+    """Explain whether the place, the system or the clients lack support for a fault."""
     if needs is Capability.HAVE_CLIENT_PROCESSES:
         return Problem(
             field, f"{fault}, which needs clients that are processes", "`library:`, a client library to test"
@@ -434,7 +435,7 @@ def _time_problems(spec: FaultSpec, time_limit_ns: int) -> list[Problem]:
     if age_ns > first_start_ns(spec) >= 0:
         found = f"data that is {_seconds(age_ns)} old at {_seconds(first_start_ns(spec))}"
         problems.append(Problem("age", found, "less than the time at which the fault begins"))
-    overlaps = spec.fault == RANDOM  # with others of its own, which are faults by themselves
+    overlaps = spec.fault == RANDOM  # it expands to separate faults, which may overlap
     if spec.every_ns is not None and spec.every_ns <= spec.for_ns and not overlaps:
         found = f"every {_seconds(spec.every_ns)} for {_seconds(spec.for_ns)}"
         problems.append(Problem("every", found, "a period that is longer than the fault lasts"))
@@ -447,7 +448,6 @@ def _time_problems(spec: FaultSpec, time_limit_ns: int) -> list[Problem]:
 
 
 def first_start_ns(spec: FaultSpec) -> int:
-    """When the spec's first injection starts."""
     return spec.at_ns if spec.at_ns is not None else spec.every_ns or 0
 
 

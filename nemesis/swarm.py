@@ -1,14 +1,12 @@
-"""The fault `random`: other faults, drawn from the seed.
+"""The fault `random`, which expands into other faults drawn from the seed.
 
-Swarm testing: a run that can do everything a little does nothing much, and what one fault sets up the next one takes
-away again. So each `random` first draws which kinds are on in this run at all, about half of them, and how hard; then,
-one after another, faults of those kinds, with targets, shapes and options of their own. What comes out are plain specs:
-everything after this (the plan, the resolved schedule) knows no `random`.
+This is swarm testing (Groce, Zhang, Eide, Chen and Regehr, ISSTA 2012). If every run mixes all kinds, none is exercised
+deeply, and one fault undoes what another sets up. Each `random` therefore first picks about half of the kinds and an
+intensity. It then draws faults of those kinds, with their targets, shapes and options. The result is ordinary specs, so
+the plan and the resolved schedule never contain `random`.
 
-Kinds that break what scenarios take for granted (clocks: they run true within a bound; disks: what was on them doesn't
-come back) come in only where `kinds` names them: a run whose findings are excused proves little.
-
-(Groce, Zhang, Eide, Chen, Regehr: Swarm Testing, ISSTA 2012.)
+Kinds that break a scenario's assumptions (bounded clock error, no disk rollback) are used only if `kinds` names them,
+because a run whose violations are exempt proves little.
 """
 
 from __future__ import annotations
@@ -33,7 +31,7 @@ ONLY_WHEN_NAMED = frozenset(
     {kinds.CLOCK, kinds.DISK_RESTORE, kinds.DISK_WIPE, kinds.LOSE_REPLY, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK, RANDOM}
 ).union(kinds.WIRE_FAULTS)
 
-#: A shape or a target can be too much for a small cluster; so many draws find one that isn't.
+#: Retries, because a random shape or target may not fit a small cluster.
 ATTEMPTS_MAX = 50
 
 Options = dict[str, Value]
@@ -47,7 +45,7 @@ def expand(
     capabilities: Collection[Capability] = tuple(Capability),
     clients: int | None = None,
 ) -> tuple[FaultSpec, ...]:
-    """The specs, with each `random` replaced by what it draws; the same for the same seed everywhere."""
+    """Return the specs with each `random` expanded, deterministically for a given seed."""
     seen: Counter[FaultSpec] = Counter()
     expanded: list[FaultSpec] = []
     for spec in specs:
@@ -57,7 +55,7 @@ def expand(
         draws = random.Random(f"{seed}/random/{spec}/{seen[spec]}")
         seen[spec] += 1
         on = _kinds_on(spec, draws, capabilities)
-        if not on:  # nothing of it can be done here, which is refused elsewhere
+        if not on:  # no kind is supported here; validation reports that
             continue
         hardness = draws.uniform(0.5, 1.5)
         for start_ns in _starts(spec, time_limit_ns):

@@ -1,4 +1,4 @@
-"""Who is hit: names of targets to nodes, at the moment of injection."""
+"""Resolves target names to nodes at injection time."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ LEADER_TARGETS = frozenset({"leader", "follower"})
 
 
 class NoTargetError(Exception):
-    """There is nobody to hit right now, and why."""
+    """No node currently matches the target."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,8 +42,8 @@ def choose(
     leader: str | None,
     draws: random.Random,
 ) -> tuple[str, ...]:
-    """The nodes that `target` names. What is drawn is drawn among `candidates`, those that a fault could still change;
-    how many make a minority or a majority is a matter of all `nodes`. Raises NoTargetError."""
+    """Return the nodes for `target`. Random targets come from `candidates`, the nodes that the fault can affect;
+    minority and majority sizes refer to all `nodes`. Raises NoTargetError."""
     if not isinstance(target, str):
         return tuple(target)
     if target in LEADER_TARGETS and leader is None:
@@ -64,8 +64,8 @@ def choose(
 async def playing(
     place: Place, target: str | Sequence[str], candidates: Collection[str], budget_s: float = LEADER_BUDGET_S
 ) -> Collection[str]:
-    """Those of the candidates that say they have the role `target`, asked again for so long if nobody does; all, where
-    it is no role."""
+    """Return the candidates that report the role `target`, retrying for `budget_s` if none does. If `target` is not a
+    role, return all candidates."""
     if target not in ROLES:
         return candidates
     clock = asyncio.get_running_loop().time
@@ -81,8 +81,8 @@ async def playing(
 
 
 async def find_leader(place: Place, nodes: Collection[str], budget_s: float = LEADER_BUDGET_S) -> Leader | None:
-    """Ask every node who leads and believe the highest term, again until nobody knows of a higher term than the
-    leader's own or `budget_s` is over; then the best that is known, which may be a leader about to be deposed."""
+    """Return the leader with the highest term, retrying until no node reports a higher term. After `budget_s`, return
+    the best known one, which may be about to be deposed, or None."""
     clock = asyncio.get_running_loop().time
     deadline = clock() + budget_s
     while True:
@@ -98,7 +98,7 @@ async def find_leader(place: Place, nodes: Collection[str], budget_s: float = LE
 
 
 async def ask_node(place: Place, node: str, timeout: float) -> NodeStatus:
-    """What a node says of itself, under the name that the place gives it. Raises NodeUnreachable."""
+    """Return a node's status, with the place's name for it if it reports none. Raises NodeUnreachable."""
     status = await place.system.status(place.address(node), timeout)
     return status if status.id else msgspec.structs.replace(status, id=node)
 
@@ -113,7 +113,7 @@ async def _ask_slow(place: Place, nodes: Collection[str], answers: Sequence[Node
 
 
 async def ask_all(place: Place, nodes: Collection[str], timeout_s: float | None = None) -> list[NodeStatus]:
-    """The statuses of those nodes that answer in time; all are asked at once."""
+    """Query the nodes concurrently and return the statuses that arrive in time."""
 
     async def ask(node: str) -> NodeStatus | None:
         try:

@@ -1,8 +1,8 @@
-"""Faults that wait for a moment: a line in a log, or a counter that has grown.
+"""Fault triggers: a matching log line, or a counter that grows.
 
 "Kill the leader after the next grant commits" finds what "kill the leader at 12 s" finds once in a thousand runs. Logs
-and counters are looked at every few milliseconds; how long after the moment a fault acts is what that and the choice of
-its target take, some ten milliseconds.
+and counters are polled every few milliseconds. Including target selection, a fault acts tens of milliseconds after its
+trigger.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from nemesis.spec import Moment
 from nemesis.targets import ask_all
 
 POLL_S = 0.005
-#: A moment that has not come by then does not come: the fault is skipped.
+#: The fault is skipped if its trigger does not fire within this time.
 MOMENT_BUDGET_S = 10.0
 
 
 async def moment(place: Place, nodes: Sequence[str], wanted: Moment) -> str:
-    """Wait for it; says what was seen. Raises Skipped when it doesn't come in time."""
+    """Wait for the trigger and describe what fired it. Raises Skipped on timeout."""
     try:
         async with asyncio.timeout(MOMENT_BUDGET_S):
             if wanted.log is not None:

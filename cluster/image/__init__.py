@@ -1,1 +1,1 @@
-"""The image that nodes run from in Docker: what is in it, and how it is made, with or without a registry."""
+"""Packages the node software for Docker images and SSH hosts."""

@@ -1,8 +1,7 @@
-"""What goes into the image: this project's `cluster` package and the libraries that a node imports.
+"""The contents of the node image: the `cluster` package and the libraries that a node imports.
 
-The libraries are those of the environment that runs the testbed, so nothing has to be downloaded and a node in a
-container is the node that runs here. Only where they can't run in the image (another Python, another system, another
-processor) uv fetches the same versions for it.
+The libraries are copied from the testbed's environment, so nothing is downloaded and containers run the same code as
+local nodes. If the image has a different Python version, OS or architecture, uv fetches the same versions for it.
 """
 
 from __future__ import annotations
@@ -20,8 +19,8 @@ from pathlib import Path
 from cluster.errors import PlaceError
 from cluster.venvs.installer import InstallError, uv
 
-#: Parts of `cluster` that run where the testbed runs. What they import, nodes need not have; the agent, which is among
-#: the places, uses the standard library alone.
+#: The parts of `cluster` that run only in the testbed, so nodes do not need their imports. The agent is under `places`
+#: but uses only the standard library.
 NOT_FOR_NODES = frozenset(
     {"image", "libraries", "mounted", "places", "systems", "wire", "requirements.py", "subject.py", "venvs"}
 )
@@ -34,7 +33,7 @@ _MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """What the image's programs run on: Python's version and the processor."""
+    """The image's Python version and CPU architecture."""
 
     python: tuple[int, int]
     machine: str
@@ -46,14 +45,14 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """`sources`: our modules by their path in the image's folder. `libraries`: versions by name."""
+    """An image's inputs: the Dockerfile, our `sources` by path, and the versions of the `libraries` by name."""
 
     dockerfile: str
     sources: Mapping[str, bytes]
     libraries: Mapping[str, str]
 
     def digest(self) -> str:
-        """The same for the same content on the same kind of machine."""
+        """Return a short digest of the content and this machine's Python version and architecture."""
         hashed = hashlib.sha256()
         parts = [
             repr(Target.here()),
@@ -67,7 +66,7 @@ class Content:
         return hashed.hexdigest()[:DIGEST_DIGITS]
 
     def write(self, folder: Path, target: Target) -> None:
-        """Lay out what the engine builds from. Raises PlaceError when a library can't be had."""
+        """Write the build context. Raises PlaceError if a library is unavailable."""
         (folder / "Dockerfile").write_text(self.dockerfile)
         libraries, sources = folder / "libraries", folder / "sources"
         libraries.mkdir()
@@ -81,8 +80,8 @@ class Content:
 
 
 def read(also: Iterable[str] = (), without: Collection[str] = ()) -> Content:
-    """The content as it is now; `also` names libraries that are needed beside those that nodes import, `without` some
-    that can be done without. Raises PlaceError."""
+    """Collect the current content, adding the libraries in `also` and omitting those in `without`. Raises
+    PlaceError."""
     package = Path(__file__).parents[1]
     sources = {
         f"{package.name}/{path.relative_to(package).as_posix()}": path.read_bytes()
@@ -93,12 +92,12 @@ def read(also: Iterable[str] = (), without: Collection[str] = ()) -> Content:
 
 
 def machine_name(name: str) -> str:
-    """A processor under the name that wheels give it."""
+    """Return the architecture's name as used in wheel tags."""
     return _MACHINES.get(name.lower(), name.lower())
 
 
 def _imported(sources: Mapping[str, bytes]) -> set[str]:
-    """The names of the distributions that nodes import."""
+    """Return the names of the distributions that nodes import."""
     modules: set[str] = set()
     for path, source in sources.items():
         if path.split("/")[1] in NOT_FOR_NODES:
@@ -119,7 +118,7 @@ def _imported(sources: Mapping[str, bytes]) -> set[str]:
 
 
 def _versions(names: Iterable[str], without: Collection[str]) -> dict[str, str]:
-    """These distributions and all that they need here, with their versions; save some, and what only those need."""
+    """Return the versions of these distributions and their installed dependencies, not following those in `without`."""
     found: dict[str, str] = {}
     waiting = list(names)
     while waiting:
@@ -140,7 +139,7 @@ def _versions(names: Iterable[str], without: Collection[str]) -> dict[str, str]:
 def _copy(libraries: Iterable[str], site: Path) -> None:
     for name in libraries:
         for file in metadata.distribution(name).files or ():
-            # Scripts lie outside; what was compiled is compiled anew.
+            # Skip scripts, which are outside site-packages, and bytecode, which is recompiled.
             if file.parts[0] == ".." or file.is_absolute() or "__pycache__" in file.parts:
                 continue
             source = Path(str(file.locate()))

@@ -1,9 +1,8 @@
-"""What runs from on a host without Docker: a wheel of this project's `cluster` package, with the libraries that nodes
-and the agent import inside.
+"""Builds the wheel for SSH hosts, which bundles the `cluster` package and the libraries of the node and agent.
 
-Python on the host imports from it as it is (save for packages with compiled parts, which have to be unpacked), so
-nothing has to be downloaded there and no environment be made. It has bytecode where that can be made here. It is named
-by its content and kept, so one that is there need not be made again.
+The host's Python imports directly from the wheel; only packages with compiled extensions are unpacked. The host
+therefore needs no download or virtual environment. The wheel includes bytecode if the Python versions match, and is
+cached by content digest.
 """
 
 from __future__ import annotations
@@ -23,13 +22,13 @@ from cluster.errors import PlaceError
 from cluster.image import content
 from cluster.image.content import Content, Target
 
-#: What the agent imports beside the libraries of nodes, and what makes file systems, if that is here.
+#: The agent's additional libraries. mfusepy is included only if it is installed.
 AGENT_LIBRARIES = ("psutil", "mfusepy")
 
-#: What `typer` can do without, as it draws on terminals alone. It would be half of the wheel.
+#: `typer` needs this only for terminal formatting, and it would be half of the wheel.
 NOT_ON_HOSTS = ("rich",)
 
-#: The earliest that an archive can say: the same content makes the same wheel.
+#: The earliest ZIP timestamp, for reproducible builds.
 _DATE = (1980, 1, 1, 0, 0, 0)
 
 _METADATA = """\
@@ -47,7 +46,7 @@ Tag: {tag}
 
 
 def cached(target: Target, say: Callable[[str], object] = lambda _: None) -> Path:
-    """The wheel's file, which is made if it isn't there; `say` is told. Raises PlaceError when it can't be made."""
+    """Return the wheel's path. If it is not cached, build it and report that to `say`. Raises PlaceError."""
     parts = content.read(AGENT_LIBRARIES, NOT_ON_HOSTS)
     python = f"cp{target.python[0]}{target.python[1]}"
     tag = f"{python}-{python}-linux_{target.machine}"
@@ -70,7 +69,7 @@ def _make(path: Path, parts: Content, target: Target, version: str, tag: str) ->
         laid_out.mkdir()
         parts.write(laid_out, target)
         if target.python == Target.here().python:
-            # Beside its source, where it is looked for in an archive; and by hash, as files in there have no dates.
+            # zipimport expects bytecode next to its source. Use hashes, because the archive has no real timestamps.
             how = py_compile.PycInvalidationMode.UNCHECKED_HASH
             compileall.compile_dir(
                 laid_out, maxlevels=20, quiet=2, legacy=True, stripdir=str(laid_out), invalidation_mode=how

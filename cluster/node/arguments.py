@@ -1,4 +1,4 @@
-"""What subcommands of `lockd` are given, and how it is read."""
+"""Options and argument parsers shared by the `lockd` subcommands."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ _BUILTIN = MappingProxyType(
 
 @runtime_checkable
 class Simulation(Protocol):
-    """What makes a place that lives in virtual time: on an event loop of its own kind, and from a seed."""
+    """The factory of a seeded, virtual-time place with its own event loop."""
 
     def new_loop(self) -> asyncio.AbstractEventLoop: ...
     def __call__(self, system: System, nodes: Sequence[str], folder: Path, *, seed: int) -> Place: ...
@@ -36,15 +36,15 @@ class Simulation(Protocol):
 
 @runtime_checkable
 class Preparable(Protocol):
-    """What makes a place that needs something once, before any run: an image, say."""
+    """The factory of a place that needs one-time preparation, such as building an image."""
 
     def prepare(self, say: Callable[[str], object]) -> None:
-        """`say` gets a line for each step that takes long. Raises PlaceError."""
+        """Prepare the place, reporting each slow step to `say`. Raises PlaceError."""
 
 
 @runtime_checkable
 class PreparesSystem(Protocol):
-    """What makes a place that needs something for each system: the image that its nodes run from, say."""
+    """The factory of a place that needs preparation for each system, such as its node image."""
 
     def prepare_system(self, system: System, say: Callable[[str], object]) -> None:
         """As `Preparable.prepare`."""
@@ -52,7 +52,7 @@ class PreparesSystem(Protocol):
 
 @runtime_checkable
 class OfServers(Protocol):
-    """What makes a place whose nodes run already."""
+    """The factory of a place whose nodes are already running."""
 
     takes_servers: bool
 
@@ -61,22 +61,20 @@ class OfServers(Protocol):
 
 @runtime_checkable
 class OnHosts(Protocol):
-    """What makes a place on machines that a user names."""
+    """The factory of a place that runs on the user's hosts."""
 
     def prepare_hosts(self, hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:
-        """See that there is what a run needs; `accept_new`: take the word of hosts that nobody knows. Raises
-        PlaceError."""
+        """Check that the hosts meet a run's requirements. `accept_new` trusts unknown host keys. Raises PlaceError."""
 
     def __call__(self, system: System, nodes: Sequence[str], folder: Path, *, hosts: Sequence[Host]) -> Place: ...
 
 
 @runtime_checkable
 class ChoosesNetwork(Protocol):
-    """What makes a place whose nodes can reach each other in several ways."""
+    """The factory of a place that supports several kinds of network."""
 
     def network_words(self, wanted: str | None) -> str:
-        """Which way it is, if this one is wanted (None: the best that there can be), and why no better one. Raises
-        PlaceError."""
+        """Describe the network used for `wanted` (None: the best available), and any fallback. Raises PlaceError."""
 
     def __call__(
         self,
@@ -87,15 +85,15 @@ class ChoosesNetwork(Protocol):
         network: str | None = None,
         outside: Sequence[Address] = (),
     ) -> Place:
-        """`outside`: servers that aren't of the run, and that nodes have to reach."""
+        """Create the place. `outside` lists external servers that the nodes must reach."""
 
 
 @runtime_checkable
 class Selective(Protocol):
-    """What makes a place that can't run every system."""
+    """The factory of a place that cannot run every system."""
 
     def unfit(self, system: System) -> str | None:
-        """Why it can't run the system; None if it can."""
+        """Return why it can't run the system, or None if it can."""
 
 
 def names() -> tuple[str, ...]:
@@ -103,7 +101,7 @@ def names() -> tuple[str, ...]:
 
 
 def load(name: str) -> PlaceFactory:
-    """What makes a place called `name`, or `package.module:Class` of the user's own. Raises UnknownNameError."""
+    """Return the factory for a built-in place or a user's `package.module:Class`. Raises UnknownNameError."""
     factory: PlaceFactory = resolve("place", _BUILTIN, name)
     if not callable(factory) or not hasattr(factory, "capabilities"):
         raise UnknownNameError(f"place {name!r} is no place: it can't be called, or states no capabilities")
@@ -111,24 +109,23 @@ def load(name: str) -> PlaceFactory:
 
 
 def unfit(name: str, system: System) -> str | None:
-    """Why the place can't run the system; None if it can. Raises UnknownNameError."""
+    """Return why the place can't run the system, or None if it can. Raises UnknownNameError."""
     factory = load(name)
     return factory.unfit(system) if isinstance(factory, Selective) else None
 
 
 def takes_servers(name: str) -> bool:
-    """Whether its nodes run already, and the user says where. Raises UnknownNameError."""
+    """Return whether the place uses running servers that the user lists. Raises UnknownNameError."""
     return isinstance(load(name), OfServers)
 
 
 def needs_hosts(name: str) -> bool:
-    """Whether the user has to name hosts for it. Raises UnknownNameError."""
+    """Return whether the place needs a list of hosts. Raises UnknownNameError."""
     return isinstance(load(name), OnHosts)
 
 
 def network(name: str, wanted: str | None) -> str | None:
-    """How the place's nodes reach each other, in words; None where there is one way only. Raises UnknownNameError,
-    PlaceError."""
+    """Describe the place's network, or return None if it offers no choice. Raises UnknownNameError, PlaceError."""
     factory = load(name)
     return factory.network_words(wanted) if isinstance(factory, ChoosesNetwork) else None
 
@@ -145,8 +142,7 @@ def create(
     network: str | None = None,
     outside: Sequence[Address] = (),
 ) -> Place:
-    """A place for one run; `hosts`, `servers`, `network` and `outside` for one that needs them. Raises
-    UnknownNameError, PlaceError."""
+    """Create a place for one run, passing it the arguments that it supports. Raises UnknownNameError, PlaceError."""
     factory = load(name)
     if isinstance(factory, OfServers):
         return factory(system, nodes, folder, servers=servers)
@@ -167,8 +163,8 @@ def prepare(
     accept_new_host_keys: bool = False,
     system: System | None = None,
 ) -> None:
-    """See that there is what the place needs, to run `system` if one is given; may take minutes the first time.
-    Raises UnknownNameError, PlaceError."""
+    """Prepare the place, and `system` if given. The first call may take minutes. Raises UnknownNameError,
+    PlaceError."""
     factory = load(name)
     if not hasattr(os, "fork") and not isinstance(factory, Simulation):
         raise PlaceError(f"the place {name} needs Linux (on Windows, use WSL); --place sim runs anywhere")
@@ -181,11 +177,11 @@ def prepare(
 
 
 def loop_factory(name: str) -> Callable[[], asyncio.AbstractEventLoop] | None:
-    """What makes the event loop that runs at this place need; None: any. Raises UnknownNameError."""
+    """Return the factory of the event loop that the place needs, or None for the default. Raises UnknownNameError."""
     factory = load(name)
     return factory.new_loop if isinstance(factory, Simulation) else None
 
 
 def node_names(count: int) -> tuple[str, ...]:
-    """The names of a cluster's nodes: n1, n2, ..."""
+    """Return the names of a cluster's nodes: n1, n2, ..."""
     return tuple(f"n{number}" for number in range(1, count + 1))

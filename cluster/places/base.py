@@ -1,4 +1,4 @@
-"""What the testbed asks of a place: run nodes, break and mend processes and links, clean up."""
+"""The interface of a place, which runs nodes, injects and heals faults, and cleans up."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ class ProcessState(StrEnum):
 
 
 class Capability(StrEnum):
-    """What a place can do to nodes; a scenario that needs more is refused before the run starts.
+    """A kind of fault that a place supports. A scenario that needs a missing one is rejected before it starts.
 
-    A place that has one of those below PAUSE implements the protocol that is named beside it. Some need something of
-    the system too (see `usable`).
+    A place with a capability after PAUSE implements the protocol named next to it. Some capabilities also need a system
+    feature (see `usable`).
     """
 
     CUT_LINKS = "cut-links"
@@ -49,35 +49,35 @@ class Capability(StrEnum):
     SHAPE_FRAMES = "shape-frames"  # ShapesLinks
     CORRUPT_LINKS = "corrupt-links"  # ShapesLinks
     LOSE_PACKETS = "lose-packets"  # ShapesLinks
-    TURN_LEASE_CLOCKS = "turn-lease-clocks"  # TurnsClocks
-    TURN_WALL_CLOCKS = "turn-wall-clocks"  # TurnsClocks
-    BREAK_DISKS = "break-disks"  # BreaksDisks
-    MOUNT_DISKS = "mount-disks"  # BreaksDisks, by a file system over the data of systems that don't offer Feature.DISK
+    TURN_LEASE_CLOCKS = "turn-lease-clocks"  # SupportsClockSkew
+    TURN_WALL_CLOCKS = "turn-wall-clocks"  # SupportsClockSkew
+    BREAK_DISKS = "break-disks"  # SupportsDiskFaults
+    MOUNT_DISKS = "mount-disks"  # SupportsDiskFaults, through FUSE for systems without Feature.DISK
     CUT_PORTS = "cut-ports"  # CutsPorts
-    STARVE_CPU = "starve-cpu"  # StarvesNodes
-    STARVE_MEMORY = "starve-memory"  # StarvesNodes
-    CHANGE_FILES = "change-files"  # HoldsData
-    MOVE_LEADERSHIP = "move-leadership"  # the system does it
-    CHANGE_MEMBERS = "change-members"  # HoldsData; the system does the rest
-    HAVE_CLIENT_PROCESSES = "have-client-processes"  # no place's doing: clients of a library are processes
-    LOSE_REPLIES = "lose-replies"  # no place's doing either: by proxies before the nodes, in real time
-    HOST_CLIENTS = "host-clients"  # HostsClients; of use for such clients
+    STARVE_CPU = "starve-cpu"  # SupportsResourceLimits
+    STARVE_MEMORY = "starve-memory"  # SupportsResourceLimits
+    CHANGE_FILES = "change-files"  # SupportsDataAccess
+    MOVE_LEADERSHIP = "move-leadership"  # implemented by the system
+    CHANGE_MEMBERS = "change-members"  # SupportsDataAccess; the system implements the rest
+    HAVE_CLIENT_PROCESSES = "have-client-processes"  # provided by library clients, not by a place
+    LOSE_REPLIES = "lose-replies"  # provided by client-facing proxies in real time, not by a place
+    HOST_CLIENTS = "host-clients"  # HostsClients, for client processes
 
 
-#: What is done by proxies between nodes, or beside them.
+#: The capabilities for link shaping, which may need proxies between nodes.
 SHAPING = frozenset(
     {Capability.SHAPE_LINKS, Capability.SHAPE_FRAMES, Capability.CORRUPT_LINKS, Capability.LOSE_PACKETS}
 )
 
 
 class Clock(StrEnum):
-    """Which of a node's clocks: the one that leases run on, or the one that tells the date."""
+    """A node's monotonic lease clock or its wall clock."""
 
     LEASE = "lease"
     WALL = "wall"
 
 
-#: What a system must offer for a capability of its place to be of use.
+#: The system feature that each capability requires.
 NEEDED_FEATURES: Mapping[Capability, Feature] = MappingProxyType(
     {
         Capability.SHAPE_FRAMES: Feature.FRAMES,
@@ -93,12 +93,12 @@ NEEDED_FEATURES: Mapping[Capability, Feature] = MappingProxyType(
 
 
 def usable(capabilities: Collection[Capability], system: System) -> frozenset[Capability]:
-    """Those of a place's capabilities that it has with this system."""
+    """Return the capabilities that work with this system."""
     return frozenset(capabilities) - lacking(capabilities, system).keys()
 
 
 def lacking(capabilities: Collection[Capability], system: System) -> Mapping[Capability, Feature]:
-    """Those of a place's capabilities that are of no use with this system, and what it would have to offer."""
+    """Return the capabilities that do not work with this system, each with the missing feature."""
     offered = features(system)
     if Capability.MOUNT_DISKS in capabilities and Feature.DATA in offered:
         offered |= {Feature.DISK}
@@ -106,12 +106,12 @@ def lacking(capabilities: Collection[Capability], system: System) -> Mapping[Cap
 
 
 def mounts_disks(capabilities: Collection[Capability], system: System) -> bool:
-    """Whether disks fail by a file system over the nodes' data, as the system doesn't do it itself."""
+    """Return whether disk faults need a FUSE mount because the system has none built in."""
     return Capability.BREAK_DISKS in usable(capabilities, system) and Feature.DISK not in features(system)
 
 
 class Place(Protocol):
-    """Where the nodes of one run live. Every method that changes something is idempotent."""
+    """The environment that runs one run's nodes. All methods that change state are idempotent."""
 
     name: str
     capabilities: frozenset[Capability]
@@ -119,51 +119,52 @@ class Place(Protocol):
     nodes: Sequence[str]
 
     async def start(self) -> None:
-        """Lay out and start every node; does not wait for readiness. Raises PlaceError."""
+        """Set up and start every node, without waiting for readiness. Raises PlaceError."""
 
     def address(self, node: str) -> Address:
-        """Where clients of this node connect; stays the same when the node restarts."""
+        """Return the node's client address, which is stable across restarts."""
 
     async def start_node(self, node: str) -> None:
-        """Start a node that is dead, with the data that it left."""
+        """Start a dead node with its existing data."""
 
     async def kill_node(self, node: str) -> None:
-        """SIGKILL; returns when the process is gone."""
+        """Send SIGKILL and wait for the process to exit."""
 
     async def stop_node(self, node: str) -> None:
-        """SIGTERM, and SIGKILL if it does not end in time."""
+        """Send SIGTERM, then SIGKILL if the process does not exit in time."""
 
     async def pause_node(self, node: str) -> None: ...
 
     async def resume_node(self, node: str) -> None: ...
 
     async def state(self, node: str) -> ProcessState:
-        """The process as the operating system sees it: the evidence for kill and pause."""
+        """Return the process state according to the operating system, as evidence for kills and pauses."""
 
     async def account(self, node: str) -> str:
-        """For error messages: the node's state, how it ended if it did, and the last lines that it wrote."""
+        """Describe the node's state, exit status and last log lines, for error messages."""
 
     async def set_cuts(self, links: Iterable[Link]) -> None:
-        """Replace the set of links that let nothing through. Bytes of a cut link wait, as TCP makes them wait
-        behind a rule that drops packets, and go on when it is mended."""
+        """Replace the set of cut links. Data on a cut link is delayed until it heals, as with TCP behind a rule that
+        drops packets."""
 
     async def probe_link(self, link: Link, timeout: float) -> bool:
-        """Whether something sent along this link arrives within `timeout` seconds: the evidence for cuts."""
+        """Return whether a probe crosses the link within `timeout` seconds, as evidence for cuts."""
 
     async def close(self) -> None:
-        """Stop every node, collect logs into the run's folder, remove everything that the place made."""
+        """Stop every node, collect the logs into the run directory, and remove everything that the place created."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shaping:
-    """What happens to the bytes of a link. The stream stays a stream, save for `duplicate` and `reorder`, which are
-    shares of whole frames and need a system with Feature.FRAMES.
+    """The impairments of one link.
 
-    `delay_ms`: each piece arrives so much later, between the two (pieces never overtake each other). `rate`: bytes a
-    second, None: no limit. `stall`: connections that are open when this begins carry nothing more, new ones do.
-    `largest`: a piece that is larger, and all that follows it on its connection, does not get through. `corrupt`: the
-    share of the pieces in which a bit is changed. `loss`: the share of the packets that are lost; where there are no
-    packets, pieces are as late as TCP makes them by sending lost ones again.
+    - `delay_ms`: the range of delays for each chunk of data. Chunks stay in order.
+    - `rate`: the bandwidth in bytes per second, or None for no limit.
+    - `stall`: existing connections carry no more data; new ones work.
+    - `largest`: a larger chunk is blocked, with everything after it on its connection.
+    - `duplicate`, `reorder`: the fraction of whole frames affected. The system needs Feature.FRAMES.
+    - `corrupt`: the fraction of chunks with a flipped bit.
+    - `loss`: the fraction of packets lost. Without real packets, chunks are delayed as by TCP retransmission.
     """
 
     delay_ms: tuple[int, int] = (0, 0)
@@ -176,7 +177,7 @@ class Shaping:
     loss: float = 0.0
 
     def __or__(self, other: Shaping) -> Shaping:
-        """Both at once."""
+        """Combine two shapings."""
         return Shaping(
             (self.delay_ms[0] + other.delay_ms[0], self.delay_ms[1] + other.delay_ms[1]),
             _least(self.rate, other.rate),
@@ -194,8 +195,8 @@ def _least(left: int | None, right: int | None) -> int | None:
 
 
 class LinkCounts(NamedTuple):
-    """What a link has done since the start: the evidence for shaping, where a probe can't give it. `held_bytes` are
-    those that wait now."""
+    """A link's cumulative counters, as evidence for shaping that probes cannot show. `held_bytes` is the current
+    backlog."""
 
     forwarded_bytes: int
     held_bytes: int
@@ -208,10 +209,10 @@ class LinkCounts(NamedTuple):
 @runtime_checkable
 class ShapesLinks(Protocol):
     async def shape_links(self, shapings: Mapping[Link, Shaping]) -> None:
-        """Replace what is done to links; those that aren't named are plain. Raises PlaceError."""
+        """Replace all shapings. Links that are not listed become unshaped. Raises PlaceError."""
 
     async def reset_links(self, links: Collection[Link]) -> int:
-        """Reset every connection through these links; says how many there were."""
+        """Reset every connection on these links and return the count."""
 
     async def link_counts(self, link: Link) -> LinkCounts: ...
 
@@ -219,21 +220,21 @@ class ShapesLinks(Protocol):
 @runtime_checkable
 class SupportsNodeInspection(Protocol):
     def seen(self, node: str) -> NodeStatus | None:
-        """What the node would say of itself, without asking it; None while it would not answer. Whoever only watches
-        uses this; whoever wants to know whether a node answers asks it."""
+        """Return the node's status without a request, or None if it would not reply. This is for monitoring; to test
+        whether a node responds, send it a request."""
 
 
 @runtime_checkable
 class CutsClients(Protocol):
     def client_address(self, node: str) -> Address:
-        """Where clients connect; `Place.address` then is for those who ask past the fault."""
+        """Return the address for clients. `Place.address` then bypasses client partitions."""
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
-        """Replace the set of nodes that clients don't reach: bytes wait in both directions."""
+        """Replace the set of nodes that clients cannot reach. Data is held in both directions."""
 
 
 class Process(Protocol):
-    """What `asyncio.subprocess.Process` has, at least."""
+    """The required subset of `asyncio.subprocess.Process`."""
 
     @property
     def pid(self) -> int: ...
@@ -244,19 +245,20 @@ class Process(Protocol):
 
 @runtime_checkable
 class HostsClients(Protocol):
-    """Clients that are processes, each on a host of its own. From `add_client` on, a client's name stands for its host
-    in a `Link` to or from a node: so `set_cuts`, `shape_links` and `reset_links` do to it what they do to nodes."""
+    """A place that gives each client process its own host. After `add_client`, a `Link` may name the client, so
+    `set_cuts`, `shape_links` and `reset_links` apply to it as to a node."""
 
     async def add_client(self, client: str) -> Mapping[str, Address]:
-        """Make its host, in a place that has started; where the client reaches each node. Raises PlaceError."""
+        """Create the client's host, after `start`. Return its address for each node. Raises PlaceError."""
 
     async def start_client(self, client: str, *argv: str, **options: Any) -> Process:
-        """Start a process there, again if need be; to be called as `asyncio.create_subprocess_exec`, in whose place a
-        `NodeProcess` takes it. It is the caller's to end; what is left ends with the place. Raises OSError."""
+        """Start or restart a process on the client's host. `NodeProcess` uses this like
+        `asyncio.create_subprocess_exec`. The caller stops the process; otherwise it ends with the place. Raises
+        OSError."""
 
 
 class PortCut(NamedTuple):
-    """A link of which one port lets nothing through: neither what goes to that port, nor what comes from it."""
+    """A cut of the traffic to and from one port on a link."""
 
     link: Link
     port: str
@@ -264,10 +266,10 @@ class PortCut(NamedTuple):
 
 @runtime_checkable
 class CutsPorts(Protocol):
-    """Of systems that have several ports. `Place.set_cuts` is about all of them."""
+    """A place that can cut individual ports of a system. `Place.set_cuts` affects all ports."""
 
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
-        """Replace the set of cuts of one port; links that are cut as a whole stay so. Raises PlaceError."""
+        """Replace the per-port cuts, leaving whole-link cuts in place. Raises PlaceError."""
 
     async def probe_port(self, cut: PortCut, timeout: float) -> bool:
         """As `Place.probe_link`, to that port."""
@@ -275,15 +277,15 @@ class CutsPorts(Protocol):
 
 @runtime_checkable
 class DetectsProxyBypass(Protocol):
-    """Where nodes could reach each other past the links that the place can cut."""
+    """A place whose nodes might bypass the proxies that cut links."""
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
-        """Those of the links whose two nodes are connected past them."""
+        """Return the links whose nodes are connected directly."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClockSetting:
-    """How a clock is off: `step_ns` is added to what it says now, and from now on it runs at `rate`."""
+    """A clock change: shift by `step_ns`, then run at `rate`."""
 
     step_ns: int = 0
     rate: float = 1.0
@@ -314,13 +316,13 @@ class SupportsClockSkew(Protocol):
         """Raises PlaceError, also when the node isn't running."""
 
     async def reset_clock(self, node: str, clock: Clock) -> None:
-        """Undo every step and rate. A lease clock keeps what it is ahead, as no monotonic clock goes back. Idempotent;
-        does nothing to a node that isn't running. Raises PlaceError."""
+        """Undo all steps and rates. A lease clock is monotonic, so it keeps any time gained. Idempotent, and a no-op if
+        the node is not running. Raises PlaceError."""
 
 
 class DiskReport(NamedTuple):
-    """What a node's disk says: `hits` counts the calls that met the fault since it was set, `unsynced_bytes` were
-    written, and not on disk when it was last heard of; `waiting`: a call is being kept waiting."""
+    """A disk's latest report: the calls affected by the current fault (`hits`), the unsynced bytes, and whether a call
+    is blocked."""
 
     hits: int = 0
     unsynced_bytes: int = 0
@@ -330,38 +332,38 @@ class DiskReport(NamedTuple):
 @runtime_checkable
 class SupportsDiskFaults(Protocol):
     async def break_disk(self, node: str, mode: DiskMode | None, slow_ms: int = 0) -> None:
-        """None: whole again. `slow_ms`: how long an fsync takes while the disk is volatile. Raises PlaceError."""
+        """Set the disk fault, or heal it with None. `slow_ms` is the fsync time of a volatile disk. Raises
+        PlaceError."""
 
     async def disk_report(self, node: str) -> DiskReport: ...
 
 
 @runtime_checkable
 class SupportsDataAccess(Protocol):
-    """A place that gets at what its nodes have on disk."""
+    """A place that can read and replace its nodes' data."""
 
     async def read_data(self, node: str) -> Mapping[str, bytes]:
-        """Every file in the node's data folder, by its path there. The node may be running: then each file is as it
-        was at some moment. Raises PlaceError."""
+        """Return the node's data files by relative path. If it is running, each file is read at an arbitrary moment.
+        Raises PlaceError."""
 
     async def replace_data(self, node: str, files: Mapping[str, bytes]) -> None:
-        """Have exactly these files in the data folder of a dead node. Raises PlaceError."""
+        """Replace the contents of a dead node's data directory. Raises PlaceError."""
 
     async def wipe_node(self, node: str) -> None:
-        """Have nothing in the data folder of a dead node, which from now on waits, whenever it starts, to be added to
-        the cluster of the others (`NodeView.join`). Raises PlaceError."""
+        """Empty a dead node's data directory. From then on it starts as a joining node (`NodeView.join`). Raises
+        PlaceError."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What a node may use: `cpu` as a share of one core, `memory` in bytes; None: as much as ever."""
+    """A node's resource limits: `cpu` as a fraction of one core, `memory` in bytes. None means no limit."""
 
     cpu: float | None = None
     memory: int | None = None
 
 
 class Usage(NamedTuple):
-    """What a node has used: CPU time since its process began. `limits` are those that hold now, read back from whoever
-    enforces them."""
+    """The CPU time since the node's process started, and the current limits as read back from their enforcer."""
 
     cpu_ns: int
     limits: Limits
@@ -369,10 +371,10 @@ class Usage(NamedTuple):
 
 @runtime_checkable
 class SupportsResourceLimits(Protocol):
-    """A process that is started again has the same share of CPU time. Its limit of memory may be gone."""
+    """A place that can limit CPU and memory. The CPU limit survives a restart; the memory limit may not."""
 
     async def starve_node(self, node: str, limits: Limits) -> None:
-        """Replace its limits; `Limits()`: none but the place's own. Raises PlaceError."""
+        """Replace the node's limits. `Limits()` restores the place's defaults. Raises PlaceError."""
 
     async def usage(self, node: str) -> Usage:
         """Raises PlaceError, also when the node isn't running."""
@@ -381,42 +383,41 @@ class SupportsResourceLimits(Protocol):
 @runtime_checkable
 class ReadsLogs(Protocol):
     async def read_log(self, node: str, offset: int) -> tuple[bytes, int]:
-        """What the node has logged since `offset`, and the offset behind it; -1: nothing, and where it ends now."""
+        """Return the node's log from `offset`, and the next offset. With -1, return only the end offset."""
 
 
 @runtime_checkable
 class EmitsNotices(Protocol):
     def tell_to(self, tell: Callable[[str], object]) -> None:
-        """Have `tell` told, in the event loop's thread, of what happens to the place and ends no run, such as a
-        connection that was lost and made again."""
+        """Report non-fatal events, such as a reconnect, to `tell` in the event loop's thread."""
 
 
 @runtime_checkable
 class SupportsHealthCheck(Protocol):
     async def lost(self) -> str | None:
-        """What of the place itself is gone that no fault takes, such as an engine that was stopped; None while all is
-        there. Raises PlaceError."""
+        """Describe a failure of the place itself that no fault caused, such as a stopped engine, or return None. Raises
+        PlaceError."""
 
 
 @runtime_checkable
 class KnowsVersion(Protocol):
     def system_version(self) -> str | None:
-        """What runs there, where that need not be what this machine has; None: the same. Raises PlaceError."""
+        """Return the system's version at this place, or None if it is the locally installed one. Raises PlaceError."""
 
 
 @runtime_checkable
 class Equippable(Protocol):
     def equip(self, capabilities: Collection[Capability]) -> None:
-        """Called before `start` with what the run is going to need: a place may leave out the proxies and control files
-        that nobody uses."""
+        """Declare the capabilities that the run needs, before `start`, so that unused proxies and control files can be
+        omitted."""
 
 
 class PlaceFactory(Protocol):
-    #: Known before a place is made, so that a scenario can be refused in time.
+    #: Available without creating the place, so that scenarios can be validated early.
     capabilities: frozenset[Capability]
 
     def __call__(self, system: System, nodes: Sequence[str], folder: Path) -> Place:
-        """`folder` is the run's; node data and logs go to `folder/nodes/<node>/`."""
+        """Create a place for the run directory `folder`. Node data and logs go to `folder/nodes/<node>/`."""
 
 
 # Released names, which users' modules may import.

@@ -1,5 +1,7 @@
-"""Servers that run already, wherever that is. Nothing is started, stopped or broken there: faults are those of clients,
-and of the links between clients and servers, which then lead through proxies of ours."""
+"""The place `existing`: servers that are already running, and are never started, stopped or modified.
+
+Faults affect only clients and their connections, which then go through our proxies.
+"""
 
 from __future__ import annotations
 
@@ -13,11 +15,11 @@ from cluster.systems.base import Address, System
 
 
 class ExistingPlace:
-    """See `cluster.places.base.Place`. `servers`: where each node is, in their order."""
+    """See `cluster.places.base.Place`. `servers` lists the nodes' addresses in order."""
 
     name = "existing"
     capabilities = frozenset({Capability.CUT_CLIENTS})
-    #: What tells it from places that make their nodes.
+    #: Distinguishes it from places that create their nodes.
     takes_servers = True
 
     def __init__(self, system: System, nodes: Sequence[str], folder: Path, *, servers: Sequence[Address]) -> None:
@@ -50,7 +52,7 @@ class ExistingPlace:
         self._doors.shut(nodes)
 
     async def state(self, node: str) -> ProcessState:
-        """Nobody here can see it; whether it serves shows."""
+        """Assume that the server is running. Readiness probes show whether it serves."""
         return ProcessState.RUNNING
 
     async def account(self, node: str) -> str:
@@ -60,7 +62,7 @@ class ExistingPlace:
         if self._doors is not None:
             self._doors.close()
 
-    # ---- what is not done to servers of others
+    # ---- unsupported on external servers
 
     async def start_node(self, node: str) -> None:
         raise _not_ours(node)

@@ -1,15 +1,15 @@
-"""What is done on a host without anything of ours being there: its source is sent to `python3 -`.
+"""A standalone script for inspecting and cleaning up a host. Its source is piped to `python3 -`.
 
-look PORT SUDO          what the host has, JSON; SUDO "no": it is not to be used
-lay-out FOLDER RUN WHEEL    make the run's folder: stdin has its mark in one line, and then the wheel
-list FOLDER             the runs that have left something, by the folder of runs and by their processes: JSON
-end RUN                 end the run's processes and remove its rules; JSON: what could not be done
-pack FOLDER             the folder as a tar archive
-clear RUN FOLDER        remove the run's folder, and the folder of runs if it is empty then; JSON as above
+look PORT SUDO              print the host's properties as JSON; SUDO "no" forbids sudo
+lay-out FOLDER RUN WHEEL    create the run directory; stdin has a one-line marker, then the wheel
+list FOLDER                 print the runs with leftover directories or processes as JSON
+end RUN                     kill the run's processes and remove its rules; print the failures as JSON
+pack FOLDER                 write the directory as a tar archive
+clear RUN FOLDER            remove the run directory, and FOLDER if it is then empty; print the failures as JSON
 
-It may be older or newer than what a run uploaded, so it knows of that only names: processes bear RUN_VARIABLE in their
-environment, rules are in a table or chains that are called after the run, so is the unit if systemd started the agent,
-and the folder has a file MARK. The standard library alone.
+Its version may differ from that of the run, so it relies only on naming conventions: processes have RUN_VARIABLE in
+their environment; filter tables, chains and the systemd unit are named after the run; and the directory contains MARK.
+It uses only the standard library.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def look(port: int, may_sudo: bool) -> dict[str, object]:
 
 
 def root(may_sudo: bool) -> tuple[bool, str]:
-    """Whether to become root by sudo; and why root's rights can't be had, if so."""
+    """Return whether to use sudo, and why root privileges are unavailable ("" if they are available)."""
     if os.getuid() == 0:
         return False, ""
     if not may_sudo:
@@ -76,7 +76,8 @@ def find(tool: str) -> str | None:
     return shutil.which(tool, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin:/usr/local/sbin")
 
 
-#: Writes what is there already where a process' vDSO is: code, which a kernel may protect even from who may write data.
+#: Rewrites a process's vDSO with the same bytes. A kernel may forbid writes to code even where it allows writes to
+#: data.
 REWRITE = (
     "import os, sys; own = '/proc/' + sys.argv[1];"
     " at = int(next(line for line in open(own + '/maps') if '[vdso]' in line).split('-')[0], 16);"
@@ -85,12 +86,12 @@ REWRITE = (
 
 
 def memory(sudo: bool) -> str:
-    """Why root, or this user, can't change the code of another process of the user's; empty if that is possible."""
+    """Return why the code of another of the user's processes cannot be patched, or "" if it can."""
     child = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert child.stdin is not None
     assert child.stdout is not None
     try:
-        # Before it has begun it may have no vDSO yet.
+        # Wait until it has started, since it may have no vDSO before.
         child.stdin.write(b"\n")
         child.stdin.flush()
         child.stdout.readline()
@@ -107,7 +108,7 @@ def memory(sudo: bool) -> str:
 
 
 def systemd(sudo: bool, root: bool) -> str:
-    """Whose systemd can start units that outlive a login: the system's, or the user's if it lingers; empty: none."""
+    """Return the manager whose units outlive a login: "system", "user" (with lingering), or "" for none."""
     if not os.path.isdir("/run/systemd/system"):
         return ""
     if root:
@@ -120,7 +121,7 @@ def systemd(sudo: bool, root: bool) -> str:
 
 
 def unit_command(run: str, whose: str) -> list[str]:
-    """What a command begins with that is to run as a unit of the run's own."""
+    """Return the command prefix that runs a program in the run's systemd unit."""
     names = ["--unit=" + unit(run), "--description=Agent and node of Fencepost's run " + run]
     return ["systemd-run", "--" + whose, "--scope", "--quiet", "--collect", *names]
 
@@ -130,11 +131,11 @@ def unit(run: str) -> str:
 
 
 def outgoing_ports() -> list[int]:
-    """The first and the last that a connection may get which asks for none. They hold for IPv6 as well."""
+    """Return the first and last ephemeral port, which also apply to IPv6."""
     try:
         with open("/proc/sys/net/ipv4/ip_local_port_range") as file:
             return [int(port) for port in file.read().split()]
-    except OSError:  # no Linux, which is complained of elsewhere
+    except OSError:  # not Linux, which is reported elsewhere
         return [0, 0]
 
 
@@ -149,7 +150,7 @@ def free(port: int) -> bool:
 
 
 def lay_out(folder: str, run: str, wheel: str) -> None:
-    """Packages with compiled parts can't be imported from an archive; they are unpacked."""
+    """Create the run directory from stdin. Unpack packages with compiled extensions, which zipimport cannot load."""
     os.umask(0o077)
     own = os.path.join(folder, run)
     os.makedirs(folder, exist_ok=True)
@@ -167,8 +168,8 @@ def lay_out(folder: str, run: str, wheel: str) -> None:
 
 
 def processes() -> dict[str, list[int]]:
-    """Those that bear a run's name, and all that they have started, by that name; this one and who started it excepted.
-    Some programs write over their environment."""
+    """Return the pids of each run, excluding this process and its parent. Descendants of marked processes are included,
+    because some programs overwrite their environment."""
     runs: dict[int, str] = {}
     parents: dict[int, int] = {}
     for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
@@ -193,7 +194,7 @@ def processes() -> dict[str, list[int]]:
 
 
 def run_of(pid: int) -> str | None:
-    """The one that the process' environment names. Raises OSError."""
+    """Return the run named in the process's environment. Raises OSError."""
     with open(f"/proc/{pid}/environ", "rb") as file:
         variables = file.read().decode(errors="replace").split("\0")
     runs = [value for name, _, value in (variable.partition("=") for variable in variables) if name == RUN_VARIABLE]
@@ -214,7 +215,7 @@ def end(run: str) -> list[str]:
     deadline = time.monotonic() + KILL_BUDGET_S
     problems = []
     while alive := processes().get(run):
-        # Who was started last first: file systems end otherwise when they see the agent die.
+        # Kill the newest first. Otherwise a FUSE process would start its own shutdown when it sees the agent die.
         for pid in reversed(alive):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
@@ -226,7 +227,7 @@ def end(run: str) -> list[str]:
 
 
 def end_unit(run: str) -> list[str]:
-    """Also what is in it and can't be told by anything else."""
+    """Kill the run's systemd unit, including processes that nothing else identifies. Return the failures."""
     if not os.path.isdir("/run/systemd/system"):
         return []
     whose = "--system" if os.geteuid() == 0 else "--user"
@@ -239,8 +240,8 @@ def end_unit(run: str) -> list[str]:
 
 
 def mounts() -> list[tuple[str, str, str]]:
-    """What is mounted here: where, of which type, from which source. Of a path the kernel writes blanks and backslashes
-    as three octal digits, and all other bytes as they are. Raises OSError."""
+    """Return each mount's point, type and source. The kernel octal-escapes only whitespace and backslashes in paths.
+    Raises OSError."""
     found = []
     with open("/proc/self/mountinfo", "rb") as lines:
         for line in lines:
@@ -255,7 +256,7 @@ def mounts() -> list[tuple[str, str, str]]:
 
 
 def unmount(run: str) -> list[str]:
-    """Nobody serves the file system over the node's data any more: have the files there that were behind it."""
+    """Unmount the run's dead FUSE file system and move its backing files into place. Return the failures."""
     for point, _, _ in mounts():
         if "/" + run + "/" in point:
             done = call("umount", "-l", point) or call("fusermount3", "-u", "-z", point)
@@ -303,7 +304,7 @@ def call(tool: str, *arguments: str) -> bool:
 
 
 def pack(folder: str) -> None:
-    """Whatever goes away meanwhile is left out."""
+    """Write the directory to stdout as a tar archive, skipping files that vanish meanwhile."""
     with tarfile.open(fileobj=sys.stdout.buffer, mode="w|") as archive:
         for base, folders, files in os.walk(folder):
             for name in folders + files:

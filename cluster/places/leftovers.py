@@ -1,8 +1,8 @@
-"""What runs have left on this machine, whatever the place, and how to be rid of it.
+"""Finds and removes the leftovers of runs, for all places.
 
-A run that ends, in whichever way its harness can still act, leaves nothing. One whose harness was killed leaves what
-bears its marks: containers and networks in Docker; processes here, if their reaper was killed too; processes, rules and
-a folder on hosts, of which a record is kept here.
+A run cleans up after itself unless its harness is killed. It may then leave marked resources: Docker containers and
+networks; local processes, if the reaper was killed too; and processes, rules and a directory on SSH hosts, which are
+recorded locally.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ KILL_BUDGET_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class Leftover:
-    """All of one run at one place. `remove` raises PlaceError when something stays; it returns what could not be saved
-    of its logs."""
+    """One run's resources at one place. `remove` returns errors from saving logs, and raises PlaceError if anything
+    remains."""
 
     place: str
     what: str
@@ -40,7 +40,7 @@ class Leftover:
     remove: Callable[[], list[str]] = field(compare=False)
 
     def alive(self) -> bool | None:
-        """Whether its harness lives; None when that can't be told from here."""
+        """Return whether the harness is alive, or None if that cannot be determined from here."""
         return None if self.harness is None else self.harness.alive()
 
     def describe(self) -> str:
@@ -48,8 +48,8 @@ class Leftover:
 
 
 def find(folder: Path | None = None) -> tuple[list[Leftover], str | None]:
-    """What there is, in use or not; and why Docker could not be asked, if so. On hosts: what is recorded, of this
-    user's runs and of the one with this folder."""
+    """Return the resources of all runs, including live ones, and any error from querying Docker. For SSH hosts, use the
+    records of this user's runs and of the run in `folder`."""
     found = [*_processes(), *_mounts(), *map(_on_hosts, resources.find(folder))]
     try:
         found += _containers()
@@ -62,7 +62,7 @@ def _processes() -> list[Leftover]:
     groups: dict[tuple[str, str], list[psutil.Process]] = {}
     own = os.getpid()
     for process in psutil.process_iter():
-        # Other people's processes can't be looked into, and are not ours.
+        # Other users' processes are unreadable, and are not ours.
         with contextlib.suppress(psutil.Error, OSError):
             environment = process.environ()
             harness = environment.get(HARNESS_VARIABLE)
@@ -81,7 +81,7 @@ def _processes() -> list[Leftover]:
 
 
 def _mounts() -> list[Leftover]:
-    """Whose file system is dead, as that of one which lives is among the processes."""
+    """Return the FUSE mounts by run. `_processes` misses those whose process has died."""
     groups: dict[tuple[Path, Harness | None], list[Path]] = {}
     for mounted in mount.mounts():
         groups.setdefault((mounted.run, mounted.harness), []).append(mounted.point)
@@ -122,7 +122,7 @@ def _on_hosts(left: resources.RunResources) -> Leftover:
 
 
 def find_on(hosts: Sequence[Host]) -> tuple[list[Leftover], list[str]]:
-    """What there is on these hosts, whoever's it is; and what went wrong at those that could not be asked."""
+    """Return all runs' resources on these hosts, whoever started them, and the errors from querying hosts."""
     found, problems = resources.left_on(hosts)
     return [_on_hosts(left) for left in found], problems
 

@@ -1,4 +1,4 @@
-"""What every place of real nodes does with its links in the same way, whatever cuts and shapes them there."""
+"""Link operations shared by all non-simulated places."""
 
 from __future__ import annotations
 
@@ -11,11 +11,10 @@ from cluster.systems.base import MAIN_PORT, Address, HasPorts, System
 
 
 class Links(Protocol):
-    """Of one run; the calls are those of `cluster.places.base.Place` and its other protocols. Everything here raises
-    PlaceError."""
+    """The links of one run, with the methods of the protocols in `cluster.places.base`. All may raise PlaceError."""
 
     def probe_address(self, link: Link, port: str = MAIN_PORT) -> AbstractAsyncContextManager[Address]:
-        """An address for this process that leads to a port of the link's target through this link alone."""
+        """Open a local address that reaches a port of the link's target through only this link."""
 
     async def set_cuts(self, links: Iterable[Link]) -> None: ...
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None: ...
@@ -25,7 +24,7 @@ class Links(Protocol):
 
 
 class Linked:
-    """That part of a place; the rest says what its `links` are."""
+    """A mixin that delegates a place's link methods to its `links`."""
 
     system: System
 

@@ -1,8 +1,8 @@
-"""Nodes as processes of this machine, with their own sockets and folders, and links that can be cut without root.
+"""The place `local`: nodes as processes on this machine, with links that can be cut without root.
 
-A node's process leads a session and process group of its own: a Ctrl-C at the terminal reaches the harness alone, which
-then ends the nodes in order, and a signal to a node reaches what it started too. How nodes reach each other is a matter
-of the network (`cluster.places.networks`): hosts of their own, or ports of this machine with proxies between them.
+Each node has its own session and process group. Ctrl-C therefore reaches only the harness, which stops the nodes in
+order, and a signal to a node also reaches its children. Nodes are connected by namespaces or by proxies
+(`cluster.places.networks`).
 """
 
 from __future__ import annotations
@@ -56,9 +56,11 @@ class _Node:
 
 
 class LocalPlace(Linked):
-    """Runs a cluster as processes of this machine; see `cluster.places.base.Place`. `network`: one of
-    `cluster.places.networks.choice.NAMES`; None: the best that there can be. `outside`: servers that aren't of the run,
-    and that nodes and clients have to reach."""
+    """Runs a cluster as local processes; see `cluster.places.base.Place`.
+
+    `network` is one of `cluster.places.networks.choice.NAMES`, or None for the best available. `outside` lists external
+    servers that nodes and clients must reach.
+    """
 
     name = "local"
     capabilities = frozenset(
@@ -108,7 +110,7 @@ class LocalPlace(Linked):
 
     @staticmethod
     def prepare_system(system: System, say: Callable[[str], object]) -> None:
-        """Have the version of it that is asked for. Raises PlaceError."""
+        """Provide the requested version of the system. Raises PlaceError."""
         versions.take(system, say)
 
     @staticmethod
@@ -116,7 +118,7 @@ class LocalPlace(Linked):
         return choose(wanted).describe()
 
     def equip(self, capabilities: Collection[Capability]) -> None:
-        # Disks of systems that can't fail by themselves are mounted.
+        # Systems without built-in disk faults get a FUSE mount.
         wanted = frozenset(capabilities) | (self.capabilities & {Capability.MOUNT_DISKS})
         self._equipment = usable(wanted, self.system)
         self._controls.equip(wanted, self.system)
@@ -182,7 +184,7 @@ class LocalPlace(Linked):
         await all_of(mount.start(self._folder) for mount in self._mounts.values())
 
     def _faketime(self, file: Path) -> faketime.FaketimeClock | None:
-        """Where the vDSO can't be patched, what turns a wall clock has to be there before the node starts."""
+        """Return a libfaketime clock if the vDSO cannot be patched. It must be set up before the node starts."""
         if Capability.TURN_WALL_CLOCKS not in self._equipment or vdso.refusal() is None:
             return None
         library = faketime.library()
@@ -282,7 +284,7 @@ class LocalPlace(Linked):
     async def close(self) -> None:
         try:
             for node in self._mounts:
-                self._controls.break_disk(node, None, 0)  # who waits for its disk can't end
+                self._controls.break_disk(node, None, 0)  # a process blocked on its disk cannot exit
             await all_of(self.stop_node(node) for node in self._nodes)
         finally:
             # Reached with nodes alive only when the above was cancelled or failed.

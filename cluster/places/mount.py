@@ -1,6 +1,6 @@
-"""The testbed's side: mounts over nodes' data folders, and how to be rid of them.
+"""Mounts the faulty FUSE file system over nodes' data directories, and removes it again.
 
-The files themselves are in the folder `behind`, beside the mount point; when all is over they take its place.
+The backing files are in the directory `behind`, next to the mount point, and replace it after unmounting.
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ BEHIND = "behind"
 START_BUDGET_S = 20.0
 STEP_BUDGET_S = 5.0
 
-#: The capability to mount, as a bit of those in `/proc/self/status`.
+#: The CAP_SYS_ADMIN bit in `/proc/self/status`.
 SYS_ADMIN = 1 << 21
 
 
 def installed() -> bool:
-    """Whether there is the library that file systems are written with."""
+    """Return whether the Python FUSE bindings are installed."""
     return importlib.util.find_spec("mfusepy") is not None
 
 
 def unsupported(*, hosts: bool = False) -> str | None:
-    """Why there can be no such mounts here, and what would help; None if there can. `hosts`: those that are seen on
-    hosts by namespaces alone are enough."""
+    """Return why FUSE mounts are unavailable, with a remedy, or None if they work. With `hosts`, mounts inside
+    namespaced hosts are sufficient."""
     if not installed():
         return f"the library for FUSE is missing: {install_command('mfusepy')}"
     if not (ctypes.util.find_library("fuse3") or ctypes.util.find_library("fuse")):
@@ -66,14 +66,14 @@ def unsupported(*, hosts: bool = False) -> str | None:
 
 
 def _rights() -> dict[str, int]:
-    """Of this process, as the kernel tells them."""
+    """Return this process's capability sets and NoNewPrivs flag."""
     lines = (line.partition(":") for line in Path("/proc/self/status").read_text().splitlines())
     return {name: int(value, 16) for name, _, value in lines if name in {"CapEff", "CapBnd", "NoNewPrivs"}}
 
 
 class Mount:
-    """Over one node's data folder, for one user alone, whom root is not excepted from. `start` starts its process, and
-    gets `options`: that user, a group. Raises PlaceError."""
+    """A FUSE mount over one node's data directory. Only the mounting user can access it, not even root. `start` spawns
+    its process with `options`, such as user and group. Raises PlaceError."""
 
     def __init__(
         self,
@@ -92,7 +92,7 @@ class Mount:
         self._lock = asyncio.Lock()
 
     async def start(self, run: Path) -> None:
-        """`run` is the run's folder. What is in the data folder now is in the mounted one."""
+        """Mount, keeping the existing data visible. `run` is the run directory."""
         behind = self._data.parent / BEHIND
         self._data.rename(behind)
         self._data.mkdir()
@@ -112,12 +112,12 @@ class Mount:
         if line != "ready":
             await self.end()
             said = self._log.read_text(errors="replace").strip().splitlines() or ["no word from FUSE"]
-            # What FUSE itself complains of comes before a number for it.
+            # Prefer FUSE's own message to the error number that follows it.
             why = next((line for line in said if line.startswith("fuse")), said[-1])
             raise PlaceError(f"{self._data} could not be mounted: {why}")
 
     async def lose(self) -> int:
-        """Undo what was written and not synced; how many bytes that was."""
+        """Discard unsynced writes and return the number of bytes lost."""
         async with self._lock:
             if self._process is None:
                 raise PlaceError(f"{self._data} is not mounted")
@@ -136,11 +136,11 @@ class Mount:
         try:
             async with asyncio.timeout(budget_s):
                 return (await self._process.reader.readline()).decode().strip()
-        except OSError:  # a time-out among them
+        except OSError:  # includes TimeoutError
             return ""
 
     async def end(self) -> None:
-        """Unmount, and put the files where they were. Idempotent."""
+        """Unmount and restore the files. Idempotent."""
         if self._process is None:
             return
         process, self._process = self._process, None
@@ -156,24 +156,24 @@ class Mount:
 
 
 def restore(data: Path) -> None:
-    """Unmount what is mounted there, if anything is, and put the files back. Raises PlaceError."""
+    """Unmount `data` if it is mounted, and restore its files. Raises PlaceError."""
     behind = data.parent / BEHIND
     if data in {mounted.point for mounted in mounts()}:
         unmount(data)
         if data in {mounted.point for mounted in mounts()}:
             raise PlaceError(f"{data} could not be unmounted: fusermount3 -uz {data}, or umount -l as root")
     try:
-        # Replaces the empty mount point in one step. So nobody who is killed in between leaves no folder at all, and of
-        # several who put the files back at once one does.
+        # Replace the empty mount point atomically, so that a kill never leaves it missing and concurrent restores are
+        # safe.
         behind.rename(data)
     except FileNotFoundError:
-        return  # they are there
+        return  # already restored
     except OSError as problem:
         raise PlaceError(f"the files of {data} are in {behind}: they could not be put back ({problem})") from problem
 
 
 def unmount(point: Path) -> None:
-    """Also when it is in use, or its file system is dead."""
+    """Unmount lazily, which works even if the mount is busy or its process is dead."""
     commands = [["fusermount3", "-u", "-z", str(point)], ["umount", "-l", str(point)]]
     for command in commands:
         if shutil.which(command[0]) and subprocess.run(command, capture_output=True, check=False).returncode == 0:
@@ -187,15 +187,15 @@ class Mounted:
 
     @property
     def run(self) -> Path:
-        """The run's folder."""
+        """The run directory."""
         return self.point.parents[2]
 
 
 def mounts() -> list[Mounted]:
-    """Those of all runs on this machine."""
+    """Return the mounts of all runs on this machine."""
     try:
         listed = host_script.mounts()
-    except OSError:  # not Linux, where there is no such thing
+    except OSError:  # not Linux
         return []
     return [
         Mounted(Path(point), Harness.parse(urllib.parse.unquote(source)))

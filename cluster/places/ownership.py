@@ -1,9 +1,8 @@
-"""Whose is it: what says that a container, a network or a process belongs to a run, and whether its harness lives.
+"""Ownership markers, which tie containers, networks and processes to a run and its harness.
 
-What a run makes outlives a harness that is killed. So everything bears who made it, from the moment that it exists, and
-another process can tell what was left behind from what is in use. A harness is known by its machine, its pid and when
-it started, since numbers are used again. One on another machine (or in another container, which sees other pids) can't
-be judged from here.
+Resources outlive a killed harness. Each is therefore marked at creation, so that another process can distinguish
+leftovers from resources in use. A harness is identified by its machine, pid and start time, because pids are reused.
+Its liveness cannot be checked from another machine or PID namespace.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ HARNESS_VARIABLE = "FENCEPOST_HARNESS"
 
 @dataclass(frozen=True, slots=True)
 class Harness:
-    """`started` is what `identity.start_of` says. `str` and `parse` are inverse."""
+    """The identity of a harness process. `started` comes from `identity.start_of`."""
 
     machine: str
     pid: int
@@ -35,7 +34,7 @@ class Harness:
 
     @staticmethod
     def parse(text: str) -> Harness | None:
-        """None for what is no harness' name."""
+        """Parse the result of `str`. Return None if the text is invalid."""
         pid, _, rest = text.partition(" ")
         started, _, machine = rest.partition(" ")
         return Harness(machine, int(pid), started) if pid.isdecimal() and is_start(started) else None
@@ -45,24 +44,24 @@ class Harness:
         return Harness(_machine(), os.getpid(), start_of(os.getpid()))
 
     def alive(self) -> bool | None:
-        """None when it can't be told from here."""
+        """Return whether the harness is alive, or None if that cannot be determined from here."""
         if self.machine != _machine():
             return None
         process = identify(self.pid, self.started)
         try:
-            # Nobody need have waited for one that was killed.
+            # A killed harness may not have been reaped yet.
             return process is not None and process.status() != psutil.STATUS_ZOMBIE
         except psutil.NoSuchProcess:
             return False
 
 
 def environment(folder: Path) -> dict[str, str]:
-    """What a process of this harness bears: whose it is, and of which run."""
+    """Return the environment variables that mark a process as belonging to this harness and run."""
     return {FOLDER_VARIABLE: str(folder), HARNESS_VARIABLE: str(Harness.this())}
 
 
 def _machine() -> str:
-    """What has pids of its own: a machine, or a container on it."""
+    """Return an identifier of this machine and PID namespace."""
     try:
         pids = os.readlink("/proc/self/ns/pid")
     except OSError:

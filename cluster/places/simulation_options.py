@@ -1,6 +1,6 @@
-"""What may be unusual about simulated nodes and the network between them, beside the faults of a run.
+"""Unusual settings for simulated nodes and their network.
 
-Nothing of it is a fault: a correct service keeps its promises with any of these values.
+These are not faults: a correct service keeps its guarantees with any of these values.
 """
 
 from __future__ import annotations
@@ -11,18 +11,18 @@ from typing import Protocol, runtime_checkable
 
 @dataclass(frozen=True, slots=True)
 class SimulationOptions:
-    """None: as usual."""
+    """Overrides for one simulation. None keeps the default."""
 
-    #: The share of the messages between nodes of which a copy comes later, by up to ten seconds: after a change of
-    #: leaders, or when the receiver was started again.
+    #: The fraction of peer messages that are duplicated up to ten seconds later, possibly after a leader change or
+    #: restart.
     late: float = 0.0
-    #: How long a node hears nothing before it begins an election, in ms.
+    #: The election timeout.
     election_ms: int | None = None
-    #: Of a snapshot, so many bytes are in one message.
+    #: The snapshot bytes per message.
     chunk_bytes: int | None = None
-    #: So many entries are in one append.
+    #: The maximum entries per append.
     append_entries: int | None = None
-    #: A node does together all that has come within so many ms, and that has come due.
+    #: A node processes the inputs and timers of this interval as one batch.
     batch_ms: int = 0
 
 
@@ -31,6 +31,6 @@ USUAL = SimulationOptions()
 
 @runtime_checkable
 class SupportsSimulationOptions(Protocol):
-    """A place that can be told of them before it starts."""
+    """A place that accepts simulation options before it starts."""
 
     oddities: SimulationOptions

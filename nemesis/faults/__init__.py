@@ -1,1 +1,1 @@
-"""What each kind of fault does to a cluster, shows and undoes (`nemesis.injector`); `injectors` lists them."""
+"""The injectors for each kind of fault. `nemesis.injector` defines their interface, and `injectors` lists them."""

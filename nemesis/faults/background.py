@@ -1,4 +1,4 @@
-"""What faults do over and over while they last."""
+"""Background tasks for faults that act repeatedly."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 
 class Background:
-    """One task for each fault that has one."""
+    """At most one background task per fault."""
 
     def __init__(self) -> None:
         self._tasks: dict[str, asyncio.Task[Any]] = {}
@@ -18,7 +18,7 @@ class Background:
         self._tasks[fault] = asyncio.create_task(work, name=f"fault {fault}")
 
     async def stop(self, fault: str) -> str | None:
-        """End it; what it failed at before, if it did. Idempotent."""
+        """Cancel the fault's task. Return its error message if it had already failed. Idempotent."""
         task = self._tasks.pop(fault, None)
         if task is None:
             return None

@@ -1,4 +1,4 @@
-"""Faults that only clients with processes of their own can have, as those of a library under test do."""
+"""Faults that require each client to have its own process, as library clients do."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ from nemesis.faults.clients import ClientFaults, client_number
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_KILL
 
-#: How long a client may be in a call before it tells its time, and how often that is looked at.
+#: How long to wait for a client's next reply, which carries its clock reading.
 ANSWER_BUDGET_S = 5.0
 ANSWER_POLL_S = 0.01
-#: What an answer may be late on a busy machine, for jumps that are larger.
+#: The tolerance for reply latency on a busy machine. For small jumps it is capped at half the jump.
 CLOCK_SLACK_NS = 400_000_000
 
 
 class ClientKills(ClientFaults):
-    """SIGKILL. The client begins again with a new process that knows nothing."""
+    """Kills clients with SIGKILL. Each restarts as a new process without state."""
 
     kind = CLIENT_KILL
 
@@ -42,14 +42,14 @@ class ClientKills(ClientFaults):
             await super().undo(fault)
 
     async def confirm(self, fault: Fault) -> str:
-        """A start that failed, or took too long, is tried again by the client's next call."""
+        """Report whether the clients have restarted. A failed or slow start is retried on the client's next call."""
         if missing := [one.name for one in self._processes(fault.targets) if not one.opened]:
             return f"undone, but no new process of {', '.join(missing)} is at work yet"
         return await super().confirm(fault)
 
 
 class ClientClocks(ClientFaults):
-    """The wall clock of a client's process jumps, while it works on."""
+    """Steps the wall clock of a running client process."""
 
     kind = CLIENT_CLOCK
 
@@ -58,13 +58,13 @@ class ClientClocks(ClientFaults):
         processes = self._processes(fault.targets)
         before = {one.name: one.ahead_ns for one in processes}
         await all_of(one.turn_clock(ClockSetting(step_ns)) for one in processes)
-        # A holder was frozen when it was chosen. With another clock it goes on.
+        # Choosing a holder freezes it. Let it continue with the shifted clock.
         self._clients.thaw([client_number(name) for name in fault.targets])
         told = await all_of(self._shown(one, before[one.name], step_ns) for one in processes)
         return f"as their own clocks tell: {', '.join(told)}"
 
     async def _shown(self, process: ClientProcess, before_ns: int, step_ns: int) -> str:
-        """Each answer of a client has its time. Raises Skipped when none comes that shows the fault."""
+        """Wait for a reply whose timestamp shows the jump, and return the evidence. Raises Skipped on timeout."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + ANSWER_BUDGET_S
         slack_ns = min(CLOCK_SLACK_NS, abs(step_ns) // 2)

@@ -1,8 +1,7 @@
-"""Faults of clients: cut off from their nodes, or frozen.
+"""Client faults: pauses, and partitions from the nodes.
 
-A frozen client is the fault that breaks naive locks: a holder stops, its lease ends, another one gets the lock, and the
-first goes on believing that it holds it. What is frozen is a client as the history sees it: what comes back meanwhile
-is not known to it, and it begins nothing, until it is thawed.
+A paused client breaks naive locks: its lease expires, another client acquires the lock, and the first resumes believing
+that it still holds it. In the history, a frozen client neither starts operations nor sees replies until it is thawed.
 """
 
 from __future__ import annotations
@@ -23,23 +22,23 @@ from nemesis.schedule import Planned
 from nemesis.shapes import majority, minority
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
-#: That nothing comes through is waited for in full.
+#: How long a probe must fail to prove a cut. This time is always spent in full.
 CUT_TIMEOUT_S = 0.3
-#: Holders hold for milliseconds; one is sure to come by within this, if the service grants anything at all.
+#: Holds last milliseconds, so some client holds a lock within this time if the service grants any.
 HOLDER_BUDGET_S = 2.0
 HOLDER_POLL_S = 0.002
-#: A stopped process is seen to be so within milliseconds.
+#: SIGSTOP normally shows within milliseconds.
 STOP_BUDGET_S = 5.0
 
 
 class Freezer(Protocol):
-    """The clients of a run, by the numbers of their threads."""
+    """Controls a run's clients by thread number."""
 
     @property
     def threads(self) -> Sequence[int]: ...
 
     def holding(self) -> Collection[int]:
-        """Those that hold a lock, as far as they know."""
+        """Return the clients that believe they hold a lock."""
 
     def freeze(self, threads: Collection[int]) -> None: ...
 
@@ -48,16 +47,16 @@ class Freezer(Protocol):
     def frozen(self) -> Collection[int]: ...
 
     def bury(self, threads: Collection[int]) -> None:
-        """Write down that their processes are about to be killed."""
+        """Record that these clients' processes are about to be killed."""
 
 
 class ClientFaults:
-    """What faults of chosen clients have in common: each leaves its targets frozen, and `undo` thaws them."""
+    """The base class of faults that target clients. They freeze their targets, and `undo` thaws them."""
 
     kind: str
 
     def __init__(self, clients: Freezer, library: LibraryClients | None = None) -> None:
-        """Clients of a library have processes, to which the fault is done."""
+        """With a `library`, the fault also acts on the clients' processes."""
         self._clients = clients
         self._library = library
         self._frozen: dict[str, list[int]] = {}
@@ -89,7 +88,7 @@ class ClientFaults:
             holders = sorted(set(self._clients.holding()) - set(self._clients.frozen()))
             if holders:
                 chosen = draws.choice(holders)
-                # Now: a moment later it may have given the lock back.
+                # Freeze it immediately, before it can release the lock.
                 self._freeze([chosen])
                 return [chosen]
             await asyncio.sleep(HOLDER_POLL_S)
@@ -100,7 +99,7 @@ class ClientFaults:
         self._clients.freeze(threads)
 
     def _take(self, fault: Fault) -> str:
-        """Freeze the targets; says who of them held a lock."""
+        """Freeze the targets and describe which of them held a lock."""
         threads = self._frozen[fault.id] = [client_number(name) for name in fault.targets]
         self._freeze(threads)
         holders = [client_name(thread) for thread in threads if thread in self._clients.holding()]
@@ -137,7 +136,7 @@ class ClientPauses(ClientFaults):
             process.pause()
 
     async def _show_stopped(self, names: Sequence[str]) -> None:
-        """As the kernel sees it, a moment after the signal. Raises Skipped."""
+        """Wait until the kernel reports the processes as stopped. Raises Skipped on timeout."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + STOP_BUDGET_S
         while running := [one.name for one in self._processes(names) if one.state() is ProcessState.RUNNING]:
@@ -149,17 +148,15 @@ class ClientPauses(ClientFaults):
 
 
 def client_name(thread: int) -> str:
-    """What a client is called, by the number of its thread."""
     return f"client-{thread}"
 
 
 def client_number(name: str) -> int:
-    """The number of a client's thread."""
     return int(name.removeprefix("client-"))
 
 
 class ClientPartitions:
-    """Clients of some nodes reach them no more, nor do their answers come back; nodes reach each other."""
+    """Cuts clients off from some nodes in both directions. Links between nodes are unaffected."""
 
     kind = CLIENT_PARTITION
 
@@ -199,7 +196,7 @@ class ClientPartitions:
         try:
             await _abilities(self._place).cut_clients(self._cut())
         except BaseException:
-            self._active[fault.id] = cut  # so that who heals once more does not find it done
+            self._active[fault.id] = cut  # so that healing can be retried
             raise
 
     async def confirm(self, fault: Fault) -> str:
@@ -213,7 +210,7 @@ class ClientPartitions:
         return f"a client reaches {', '.join(reached)} again"
 
     async def _open(self, nodes: Sequence[str]) -> list[str]:
-        """Those that a client should reach."""
+        """Return the nodes that clients should be able to reach."""
         running = [node for node in nodes if await self._place.state(node) is ProcessState.RUNNING]
         return [node for node in running if node not in self._cut()]
 

@@ -3,9 +3,9 @@
 The evidence is the difference between two readings. A wall clock's offset is read back from the node's processes, so it
 works for any server. Other clocks are reported by the node, with an error of half the request's duration.
 
-A scenario declares how wrong the clocks that measure leases may be (`clock_error`, a share of any span of time; over
-the shortest lease, a step of so much). A fault beyond that says so (`breaks`): what the checker then finds is reported
-as what it is, a consequence of a broken assumption.
+A scenario bounds the error of lease clocks with `clock_error`: a relative rate error, or a step of that fraction of the
+shortest lease. A fault that exceeds the bound sets `breaks`, so that the checker attributes the resulting violations to
+the broken assumption.
 """
 
 from __future__ import annotations
@@ -26,27 +26,27 @@ from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
-#: A node that is alive answers in milliseconds; on a loaded machine it takes longer.
+#: Replies normally take milliseconds; this allows for a loaded machine.
 ASK_TIMEOUT_S = 1.0
-#: Between the two readings that show a rate, or that a clock stands still.
+#: The time between the two readings that measure a clock's rate.
 RATE_WINDOW_S = 0.4
-#: A reading is taken anew, so many times at most, while the answer took longer than this.
+#: A reading that takes longer than this is repeated, up to READINGS_MAX times in total.
 READING_S_MAX = 0.02
 READINGS_MAX = 5
-#: A node that was just started again comes up meanwhile.
+#: Enough for a node that has just restarted to come up.
 SILENCE_BUDGET_S = 2.0
 SILENCE_POLL_S = 0.1
 
-#: What the machine's own corrections may move a wall clock by while a fault lasts.
+#: The tolerance for the machine's own wall-clock corrections during a fault.
 BACK_NS_MAX = 50_000_000
 
-#: What a fault beyond the declared bound breaks, in the checker's words.
+#: The checker's name for the assumption that an excessive clock fault breaks.
 CLOCK_ERROR = "clock_error"
 
 
 @dataclass(frozen=True, slots=True)
 class ClockBound:
-    """The scenario's promise: `error` as a share, and the shortest lease that it has to hold over."""
+    """The scenario's bound on relative clock `error`, and the shortest lease that it applies to."""
 
     error: float = 0.0
     lease_ns: int = 0
@@ -58,13 +58,13 @@ class ClockBound:
         return step_ns > self.error * self.lease_ns or abs(rate - 1) > self.error
 
 
-#: Clocks that may not be wrong at all.
+#: Allows no clock error.
 EXACT = ClockBound()
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """A node's clock less our own, in nanoseconds, give or take `error_ns`; `at_ns` is our own."""
+    """A node's clock offset from ours at our time `at_ns`, accurate to `error_ns`."""
 
     at_ns: int
     ahead_ns: int
@@ -73,7 +73,7 @@ class Reading:
 
 
 async def read(place: Place, node: str, clock: Clock, timeout_s: float = ASK_TIMEOUT_S) -> Reading | None:
-    """None: no answer, or one without this clock."""
+    """Ask the node for its clock. Return None if it does not reply or does not report this clock."""
     loop = asyncio.get_running_loop()
     before_ns = round(loop.time() * 1e9)
     try:
@@ -111,7 +111,7 @@ async def read_closely(place: Place, node: str, clock: Clock) -> Reading:
 
 
 class Clocks:
-    """One fault at a time turns a clock of a node; others leave that node out."""
+    """Skews node clocks. A clock that one fault has skewed is not available to others."""
 
     kind = CLOCK
 

@@ -1,7 +1,6 @@
-"""Which links are cut.
+"""Tracks which links are cut.
 
-Several faults may cut at once. What is cut is the union of their cuts, and each that ends takes only its own away, so a
-link that two of them cut stays cut until both have ended.
+The cuts of overlapping faults are combined, so a link stays cut until every fault that cut it has ended.
 """
 
 from __future__ import annotations
@@ -13,14 +12,14 @@ from cluster.systems.base import MAIN_PORT
 
 
 class Cuts:
-    """All cuts of a place, by the fault that made them; one for all injectors."""
+    """A place's cuts by fault id, shared by all injectors."""
 
     def __init__(self, place: Place) -> None:
         self._place = place
         self._active: dict[str, tuple[frozenset[Link], str | None]] = {}
 
     async def add(self, fault: str, links: frozenset[Link], port: str | None) -> None:
-        """`port`: that one alone; None: whatever the port."""
+        """Cut `links` on `port`, or on all ports if that is None."""
         self._active[fault] = links, port
         await self._set()
 
@@ -30,11 +29,11 @@ class Cuts:
         try:
             await self._set()
         except BaseException:
-            self._active[fault] = cut  # so that who heals once more does not find it done
+            self._active[fault] = cut  # so that healing can be retried
             raise
 
     def uncut(self, links: Iterable[Link], port: str | None) -> list[Link]:
-        """Those of the links on which something passes, to that port if one is named."""
+        """Return the links that are open on `port`, by default the main port."""
         named = port or MAIN_PORT
         cut = self._whole() | {link for links, of in self._active.values() if of == named for link in links}
         return [link for link in links if link not in cut]

@@ -1,15 +1,13 @@
-"""What nodes have on disk is changed behind their backs: bits flip, files are cut short, old data comes back, or all is
-gone.
+"""Faults in stored data: bit flips, truncation, rollback to an old copy, and total loss.
 
-A node is killed, its data is changed, and it is started again. Evidence is what its data was and became, by size and
-digest; and of damage, how the node took it. A node that refuses to start with damaged data is right. At the end of the
-fault it gets back, byte for byte, what it had: to the others it was dead meanwhile. One that starts with damaged data
-all the same keeps what it has: by then it may have told others what rests on it.
+The node is killed, its data is modified, and it is restarted. The evidence is the data's size and digest before and
+after and, for corruption, the node's reaction. Refusing to start with corrupt data is correct; healing then restores
+the original bytes, so its peers see only downtime. A node that starts anyway keeps its data, since it may already have
+sent messages that depend on it.
 
-Old data is a copy that was taken so long before, of a node that stood still for a moment, as a snapshot of a volume is
-taken. Of a node whose data is damaged at that moment it is what the node gets back: damage that a fault undoes must not
-come back by another. Nothing undoes its return: at the end of the fault the nodes are started with it, or with
-nothing, if all was lost.
+A rollback uses a copy taken earlier while the node was briefly paused, like a volume snapshot. If another fault has
+corrupted the data at that time, the intact original is copied, so that healed corruption does not return. Rollbacks and
+wipes are not undone: healing restarts the nodes with the old data, or with none.
 """
 
 from __future__ import annotations
@@ -33,7 +31,7 @@ from nemesis.kinds import DISK_FLIP, DISK_RESTORE, DISK_TRUNCATE, DISK_WIPE
 from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
 
-#: From the start of a process until it answers, or has refused to. On a busy machine it is seen only when it is healed.
+#: How long a restarted node has to respond or exit. A slower reaction is recorded at healing time.
 TAKE_BUDGET_S = 6.0
 TAKE_POLL_S = 0.05
 STATUS_TIMEOUT_S = 0.3
@@ -43,20 +41,20 @@ Files = Mapping[str, bytes]
 
 
 class Damages(ProcessFaults):
-    """What flips and cuts have in common."""
+    """The base class of bit flips and truncations."""
 
     _changes = frozenset({ProcessState.RUNNING})
 
     def __init__(self, place: Place, nodes: Sequence[str], holds: Holds, kept: dict[str, Files]) -> None:
         super().__init__(place, nodes, holds)
-        #: What nodes had that have not started since; one for all that is in this module.
+        #: The original files of corrupted nodes that have not started since, shared by this module's injectors.
         self._kept = kept
-        #: Of nodes that had neither ended nor answered in time, how they took it after all.
+        #: The eventual reactions of nodes that neither exited nor responded in time.
         self._later: dict[str, str] = {}
 
     @abstractmethod
     def _damage(self, data: bytes, spec: FaultSpec, draws: random.Random) -> tuple[bytes, str]:
-        """The file as it becomes, and what was done to it in words."""
+        """Return the corrupted contents and a description of the change."""
 
     async def apply(self, fault: Fault) -> str:
         await self._bring(fault, self._place.kill_node, ProcessState.DEAD)
@@ -80,7 +78,7 @@ class Damages(ProcessFaults):
         return f"{node}: {words} of {name} (sha256 {_digest(files[name])} became {_digest(damaged)})"
 
     async def _took(self, node: str) -> str:
-        """How the node takes it."""
+        """Wait for the node to start or exit, and describe its reaction."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + TAKE_BUDGET_S
         while clock() < deadline:
@@ -91,7 +89,7 @@ class Damages(ProcessFaults):
         return f"{node} neither ended nor answered within {TAKE_BUDGET_S:g} s"
 
     async def _taken(self, node: str) -> str | None:
-        """How, if that shows by now. What a node runs with, it keeps."""
+        """Describe the node's reaction, or return None if there is none yet. A node that starts keeps its data."""
         if await self._place.state(node) is ProcessState.DEAD:
             how, _, log = (await self._place.account(node)).partition(";")
             return f"{how}: {log.strip().splitlines()[-1].strip()}"
@@ -154,7 +152,7 @@ class Restores(ProcessFaults):
         return _age_ms(planned) * 1_000_000
 
     async def foresee(self, planned: Planned) -> None:
-        """Copy every node's data: who is hit is decided later."""
+        """Copy every node's data, because the targets are chosen later."""
         try:
             self._copies[planned.id] = {node: await self._copy(node) for node in self._nodes}
         except PlaceError as problem:
@@ -193,7 +191,7 @@ class Restores(ProcessFaults):
 
 
 class Wipes(ProcessFaults):
-    """A node that comes back without its data, as a server without persistence does, or one with a new disk."""
+    """Restarts a node without its data, like a server without persistence or with a new disk."""
 
     kind = DISK_WIPE
     _changes = frozenset({ProcessState.RUNNING, ProcessState.PAUSED})
@@ -210,7 +208,7 @@ class Wipes(ProcessFaults):
 
 
 async def put_in_place(place: Place, node: str, files: Files) -> str:
-    """Have exactly these files in a dead node's data folder; what that changed, in words."""
+    """Replace a dead node's data with `files`. Describe the change, or return "" if there is none."""
     now = await _abilities(place).read_data(node)
     if now == files:
         return ""

@@ -1,9 +1,8 @@
-"""Disks that stall, are slow, are full, fail, or forget.
+"""Disk faults: stalls, slow syncs, a full disk, I/O errors, and loss of unsynced data.
 
-What a disk does is the place's; that a node has met it, its disk reports. A node that finds its disk full or failing
-stops, as it has to: what it holds on disk is then unknown. So these faults end by starting it again on a disk that
-works; a disk that forgets needs a kill at the right moment, when something was written and not synced, and then the
-same.
+The place injects the fault, and the disk reports whether the node ran into it. A node must stop on a full or failing
+disk, because its contents are then unknown, so healing restarts it on a healthy one. Losing unsynced data requires a
+kill between a write and its sync, followed by the same restart.
 """
 
 from __future__ import annotations
@@ -22,12 +21,12 @@ from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL
 from nemesis.schedule import Planned
 
-#: Nodes under load write many times a second; who doesn't for so long has no disk that could be seen to fail.
+#: Nodes under load write many times a second. Without a write in this time, the fault has no evidence.
 WRITE_BUDGET_S = 3.0
 WRITE_POLL_S = 0.005
-#: Without the nodes that were killed already there may be no leader, and nothing to write.
+#: The shorter wait after the first kill, when there may be no leader and nothing more to write.
 STRAGGLER_BUDGET_S = 0.3
-#: From the failed write to the end of the process.
+#: How long a node may take to exit after a failed write.
 END_BUDGET_S = 3.0
 END_POLL_S = 0.02
 
@@ -41,19 +40,19 @@ MODES = {
 
 
 class Disks(ProcessFaults):
-    """One kind of disk fault; `broken` says which fault has which node's disk, and is shared by all kinds."""
+    """Injects one kind of disk fault. `broken` maps nodes to their active disk fault and is shared by all kinds."""
 
     _changes = frozenset({ProcessState.RUNNING})
 
     def __init__(self, kind: str, place: Place, nodes: Sequence[str], holds: Holds, broken: dict[str, str]) -> None:
         super().__init__(place, nodes, holds)
         self.kind = kind
-        #: Only the node's own writes can show it, and it ends no process.
+        #: These depend only on the node's own writes for evidence and kill no process, so other faults need not wait.
         self.patient = kind in (DISK_STALL, DISK_SLOW)
         self._broken = broken
 
     async def prepare(self, planned: Planned) -> Fault:
-        """How slow a disk becomes is drawn here, so that the same again is as slow again."""
+        """Choose the targets and the sync delay. The delay is drawn here so that a replay uses the same one."""
         fault = await super().prepare(planned)
         if self.kind not in (DISK_LOSE_UNSYNCED, DISK_SLOW):
             return fault
@@ -73,7 +72,7 @@ class Disks(ProcessFaults):
         return "; ".join(await all_of(self._break(fault, node) for node in targets))
 
     async def _slow_down(self, fault: Fault, targets: Sequence[str]) -> str:
-        """Who has nothing to write now may have later."""
+        """Slow down all targets' disks, including idle ones, which may write later."""
         disks, slow_ms = _abilities(self._place), fault.explicit.span_ms("slow")[1]
         await all_of(disks.break_disk(node, MODES[self.kind], slow_ms) for node in targets)
         wrote = [node for node, met in zip(targets, await all_of(map(self._writes, targets)), strict=True) if met]
@@ -89,7 +88,7 @@ class Disks(ProcessFaults):
         return True
 
     async def _lose(self, fault: Fault, targets: Sequence[str]) -> str:
-        """All at once: who is left alone by the death of the others has nothing to write, and dies with them."""
+        """Kill all targets concurrently. One that stops writing because the others died is killed anyway."""
         disks, slow_ms = _abilities(self._place), fault.explicit.span_ms("slow")[1]
         await all_of(disks.break_disk(node, MODES[self.kind], slow_ms) for node in targets)
         begun = asyncio.Event()
@@ -101,10 +100,10 @@ class Disks(ProcessFaults):
         )
 
     async def _kill_dirty(self, fault: Fault, node: str, begun: asyncio.Event) -> int:
-        """How many bytes it lost: none, when it wrote nothing any more once the killing had `begun`."""
+        """Kill the node, if possible while it has unsynced data. Return the bytes lost."""
         disks = _abilities(self._place)
         if await self._dirty(node, begun):
-            # A kill takes its time, longer than a sync where an engine does it.
+            # Block syncs, because a kill through a container engine takes longer than a sync.
             await disks.break_disk(node, DiskMode.HELD)
             await self._dirty(node, begun)
         begun.set()
@@ -113,8 +112,7 @@ class Disks(ProcessFaults):
         return (await disks.disk_report(node)).unsynced_bytes
 
     async def _dirty(self, node: str, begun: asyncio.Event) -> bool:
-        """Whether the node has written something that isn't on disk; waits for that, and not for long once the killing
-        has `begun`."""
+        """Wait for unsynced data, only briefly once the kills have `begun`. Return whether there is any."""
         clock = asyncio.get_running_loop().time
         deadline, alone_since = clock() + WRITE_BUDGET_S, None
         while not (await _abilities(self._place).disk_report(node)).unsynced_bytes:

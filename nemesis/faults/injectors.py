@@ -1,4 +1,4 @@
-"""The built-in injectors of faults."""
+"""The built-in fault injectors."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ SHAPED = (
 
 
 def built_in(place: Place, clock_bound: ClockBound) -> list[FaultInjector]:
-    """One of each; what a place can't do is refused before it is asked of them."""
+    """Return one injector per kind. Validation has already rejected faults that the place does not support."""
     nodes, cuts, holds, shapings = place.nodes, Cuts(place), Holds(), Shapings(place)
     broken_disks: dict[str, str] = {}
     undamaged: dict[str, Files] = {}

@@ -1,4 +1,4 @@
-"""Which links a fault of links is about."""
+"""Selects the links that a network fault affects."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, 
 
 @dataclass(frozen=True, slots=True)
 class Aim:
-    """`around` are the nodes that the links were chosen by; `shape` is for words."""
+    """The selected links, the target nodes that they are `around`, and the shape's name for messages."""
 
     around: tuple[str, ...]
     links: frozenset[Link]
@@ -28,7 +28,7 @@ class Aim:
         return tuple(sorted((link.source, link.target) for link in self.links))
 
     def explicit(self, spec: FaultSpec) -> FaultSpec:
-        """The same again, by its links."""
+        """Return `spec` with these links as explicit cuts, for replay."""
         return replace(spec, shape=None, target=None, cuts=self.listed())
 
     def words(self, kind: str, nodes: Sequence[str]) -> str:
@@ -36,7 +36,7 @@ class Aim:
 
 
 async def take_aim(place: Place, nodes: Sequence[str], planned: Planned) -> Aim:
-    """Raises Skipped when there is nobody to hit."""
+    """Resolve a fault's shape and target to links. Raises Skipped if there is no target."""
     spec = planned.spec
     if spec.cuts is not None:
         links = frozenset(Link(*link) for link in spec.cuts)
@@ -65,6 +65,6 @@ def _target(spec: FaultSpec) -> str | Sequence[str]:
 
 
 def links_of(detail: object) -> frozenset[Link]:
-    """The links in a fault's detail."""
+    """Parse the links stored in a fault's detail."""
     assert isinstance(detail, list)
     return frozenset(Link(source, target) for source, target in detail)

@@ -1,14 +1,14 @@
-"""Faults of links that let something through: late, slowly, in part, twice, or only until the connection is reset.
+"""Network faults that degrade links without cutting them.
 
-What links do to bytes is the place's (`Shaping`). Several faults may shape a link at once; each that ends takes only
-its own part away. How each is shown to have taken effect:
+The place applies the `Shaping`. Several faults may shape one link, and each removes only its own part when it ends. The
+evidence for each kind:
 
-delay                   a probe takes at least so long
-throttle, stall,        traffic that was sent into a link waits there, and did not before; a link that nobody talks
-large-packets           over can't be shown to hold anything back, so such a fault is skipped
-loss, duplicate,        the link has done it to a packet, a frame, or some bytes
+delay                   a probe takes at least the delay
+throttle, stall,        the link's backlog grows; an idle link has none, so the fault is then skipped
+large-packets
+loss, duplicate,        the link's counter of affected packets, frames or chunks grows
 reorder, corrupt
-reset                   there were connections, and they were reset
+reset                   at least one connection was reset
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from nemesis.kinds import RESET
 from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
 
-#: Nodes speak to each other several times a second at least; who is silent for longer says nothing over this link.
+#: Nodes exchange several messages a second, so a link that is silent for this long is unused.
 TRAFFIC_BUDGET_S = 3.0
 TRAFFIC_POLL_S = 0.02
 
@@ -40,7 +40,7 @@ def _abilities(place: Place) -> ShapesLinks:
 
 
 class Shapings:
-    """All that is done to links, by the fault that does it; one for all injectors."""
+    """The active link shapings by fault id, shared by all injectors."""
 
     def __init__(self, place: Place) -> None:
         self._place = place
@@ -56,7 +56,7 @@ class Shapings:
         try:
             await self._set()
         except BaseException:
-            self._active[fault] = shaped  # so that who heals once more does not find it done
+            self._active[fault] = shaped  # so that healing can be retried
             raise
 
     async def _set(self) -> None:
@@ -88,7 +88,7 @@ def _shaping(spec: FaultSpec) -> Shaping:
     raise ValueError(f"{spec.fault} is no shaping of links")
 
 
-#: What counts as an effect where a probe can't show it: how much, of what, and what became of it.
+#: The evidence that probes cannot give: a counter, its unit, and a description of the effect.
 _EFFECTS: dict[str, tuple[Callable[[LinkCounts], int], str, str]] = {
     kinds.THROTTLE: (lambda counts: counts.held_bytes, "byte", "held up"),
     kinds.STALL: (lambda counts: counts.held_bytes, "byte", "held up"),
@@ -148,7 +148,7 @@ class ShapedLinks:
         return {link: effect(count) for link, count in zip(links, counts, strict=True)}
 
     async def _grown(self, before: dict[Link, int], effect: Callable[[LinkCounts], int]) -> dict[Link, int]:
-        """By how much the effect has grown on each link where it has, once there is one. Raises Skipped."""
+        """Wait for the counter to grow on any link, and return the increases. Raises Skipped on timeout."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + TRAFFIC_BUDGET_S
         while True:
@@ -168,7 +168,7 @@ class ShapedLinks:
 
 
 class Resets:
-    """Connections are reset, again and again."""
+    """Resets connections repeatedly."""
 
     kind = RESET
 

@@ -1,13 +1,11 @@
-"""Who belongs to the cluster changes: nodes are removed, and come back with their data or with nothing.
+"""Membership faults: nodes are removed and later rejoin, with or without their data.
 
-What is asked for is made true by asking again and again, whoever leads by then, until the system says that it is final:
-a change whose answer was lost may or may not have been begun, and asking for what is so already is no change. Several
-nodes are asked for at once; that only one change is on its way at a time is the system's own matter. A node is wiped
-only after its removal is final: before that, what it has promised may still count.
+Each change is retried against the current leader until the system reports it as final. This is safe after a lost reply,
+because requests are idempotent. Several nodes are requested concurrently; serializing the changes is the system's job.
+A node is wiped only after its removal is final, since its votes and acknowledgements may count until then.
 
-The end of the fault adds them again. That asks the system, as no other healing does, and so needs a leader: when there
-is none the fault stays active, and healing everything at the end of the run, which mends the rest at the same time,
-brings the members back.
+Healing adds the nodes again. Unlike other healing, this needs a leader. Without one the fault stays active, at the
+latest until the end of the run, when all other faults are healed too.
 """
 
 from __future__ import annotations
@@ -28,12 +26,12 @@ from nemesis.schedule import Planned
 from nemesis.shapes import majority
 from nemesis.targets import LEADER_BUDGET_S, LEADER_POLL_S, NoTargetError, ask_all, choose
 
-#: A change takes milliseconds; with a leader that is lost on the way, an election more. Other faults wait meanwhile.
+#: A change takes milliseconds, plus an election if the leader is lost. Other faults wait meanwhile.
 CHANGE_BUDGET_S = 2.5
-#: A node that has lost everything gets it first. What takes longer, or has no leader to ask, is tried again later.
+#: A wiped node must catch up first. A rejoin that takes longer, or finds no leader, is retried later.
 RETURN_BUDGET_S = 4.0
 RETURN_LEADER_BUDGET_S = 0.5
-#: How long one answer is waited for, and how long until the same is asked again.
+#: The timeout of one request, and the delay before a retry.
 ASK_TIMEOUT_S = 2.0
 ASK_POLL_S = 0.1
 
@@ -42,7 +40,7 @@ REMOVE, REPLACE = "remove", "replace"
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """What the leader of a term lists."""
+    """The members according to the leader of `term`."""
 
     leader: str
     term: int
@@ -54,7 +52,7 @@ class Configuration:
 
 
 async def configuration(place: Place, budget_s: float = LEADER_BUDGET_S) -> Configuration | None:
-    """As the leader of the highest term lists it; None when there is none within `budget_s`."""
+    """Return the highest-term leader's configuration, or None if no leader appears within `budget_s`."""
     clock = asyncio.get_running_loop().time
     deadline = clock() + budget_s
     while True:
@@ -74,9 +72,9 @@ class Memberships:
         self._place = place
         self._nodes = tuple(nodes)
         self._holds = holds
-        #: Where others find each node, as they were told first.
+        #: Each node's peer address, as first seen.
         self._where: dict[str, str] = {}
-        #: Of each fault, the nodes that may not belong to the cluster because of it.
+        #: The nodes that each fault may have removed.
         self._out: dict[str, set[str]] = {}
         self._asked: dict[str, int] = {}
 
@@ -127,7 +125,7 @@ class Memberships:
         return f"{before.words()} before and {after.words()} after {asked} in {took_ms:.0f} ms{wiped}"
 
     async def _known(self, without: Collection[str] = ()) -> Configuration:
-        """Raises Skipped when nobody leads, or, where some were removed, when no leader lists the rest alone."""
+        """Wait for a leader's configuration that excludes `without`, and return it. Raises Skipped on timeout."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + LEADER_BUDGET_S
         while True:
@@ -149,8 +147,8 @@ class Memberships:
     async def _until_final(
         self, fault: str, ask: Callable[[str], Awaitable[Outcome]], budget_s: float, leader_budget_s: float
     ) -> str | None:
-        """Ask whoever leads until the change is final; what was in the way, if it never was. Nobody may lead for so
-        long."""
+        """Retry against the leader until the change is final. Return None on success, or the last error. Give up after
+        `leader_budget_s` without a leader."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + budget_s
         complaint = "no node leads"

@@ -1,4 +1,4 @@
-"""Partitions and flapping: sets of links that let nothing through, for a while or on and off."""
+"""Partitions, which cut a set of links, and flapping, which cuts them intermittently."""
 
 from __future__ import annotations
 
@@ -16,9 +16,10 @@ from nemesis.kinds import FLAPPING, PARTITION
 from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
 
-#: That a probe doesn't pass is waited for in full, while the partition already lasts.
+#: How long a probe must fail to prove a cut. This time is spent in full, as part of the partition.
 CUT_TIMEOUT_S = 0.3
-#: Where one took nearly as long before the cut, as on a busy machine, slowness is no proof: then so many times as long.
+#: If a probe took SLOW_S or more before the cut, that timeout proves nothing. Wait SLOW_FACTOR times its duration
+#: instead.
 SLOW_S, SLOW_FACTOR = 0.2, 5
 
 
@@ -72,7 +73,7 @@ class Partitions:
 
 
 class Flappings(Partitions):
-    """The same, on and off; the first cut is the one that is shown to take effect."""
+    """An intermittent partition. Only the first cut is verified."""
 
     kind = FLAPPING
 
@@ -100,6 +101,6 @@ class Flappings(Partitions):
 
 
 def _port(spec: FaultSpec) -> str | None:
-    """The only port that it is about, if one is named."""
+    """Return the port that the fault is limited to, if any."""
     port = spec.given().get("port")
     return None if port is None else str(port)

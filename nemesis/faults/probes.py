@@ -1,4 +1,4 @@
-"""Probes through links: the evidence that bytes pass, or don't."""
+"""Link probes, which provide the evidence that a link is cut or healed."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from nemesis.faults.cuts import Cuts
 
 T = TypeVar("T")
 
-#: A probe through a whole link is back in milliseconds; one that should pass may take longer on a loaded machine.
+#: A probe on a healthy link takes milliseconds; this allows for a loaded machine.
 PASS_TIMEOUT_S = 1.0
-#: After mending: a node that was restarted meanwhile must come up before it answers.
+#: How long probes may fail after healing, since a restarted node must come up first.
 MEND_BUDGET_S = 3.0
 MEND_POLL_S = 0.1
-#: Enough to see what kind of links they are; the history holds the complete list.
+#: The number of links named in a message. The history has the full list.
 LINKS_NAMED_MAX = 4
 
 
@@ -29,24 +29,24 @@ class Probes:
         self._cuts = cuts
 
     async def to_running_nodes(self, links: Iterable[Link]) -> list[Link]:
-        """Those of the links whose target runs, and so could answer."""
+        """Return the links whose target is running and can therefore reply."""
         states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
-        return [link for link in links if states.get(link.target) is ProcessState.RUNNING]  # a client answers nobody
+        return [link for link in links if states.get(link.target) is ProcessState.RUNNING]  # clients do not reply
 
     async def open(self, links: Iterable[Link], port: str | None = None) -> list[Link]:
-        """Those of the links that should let a probe through: nothing cuts them, and their target runs."""
+        """Return the links that a probe should pass: those that are uncut and have a running target."""
         return self._cuts.uncut(await self.to_running_nodes(links), port)
 
     async def passing(
         self, links: Iterable[Link], timeout_s: float = PASS_TIMEOUT_S, port: str | None = None
     ) -> list[Link]:
-        """Those of the links that let a probe through, to that port if one is named; all are probed at once."""
+        """Probe the links concurrently, on `port` if given, and return those that pass."""
         return sorted(await self.times(links, timeout_s, port))
 
     async def times(
         self, links: Iterable[Link], timeout_s: float = PASS_TIMEOUT_S, port: str | None = None
     ) -> dict[Link, float]:
-        """How many seconds a probe took through each link, of those that let one through."""
+        """Return the probe time in seconds for each link that passes."""
         clock = asyncio.get_running_loop().time
 
         async def probe(link: Link) -> float | None:
@@ -64,7 +64,7 @@ class Probes:
         return await self._place.probe_port(PortCut(link, port), timeout_s)
 
     async def say_mended(self, links: Collection[Link], port: str | None = None) -> str:
-        """Wait until probes pass these links again, for a while; what came of it."""
+        """Wait up to MEND_BUDGET_S for probes to pass the links again, and describe the result."""
         passed, silent = await until_mended(
             links, lambda some: self.open(some, port), lambda some: self.passing(some, port=port)
         )
@@ -78,9 +78,9 @@ class Probes:
 async def until_mended(
     ways: Iterable[T], due: Callable[[list[T]], Awaitable[list[T]]], passing: Callable[[list[T]], Awaitable[list[T]]]
 ) -> tuple[list[T], list[T]]:
-    """The ways that let a probe through within the budget, and those that did not although they were `due` to.
+    """Return the routes that pass a probe within the budget, and those that fail although they are `due` to pass.
 
-    The next fault may begin meanwhile, and its silence is not this one's: so what is due is asked after every round.
+    `due` is checked again after every round, because another fault may start meanwhile.
     """
     clock = asyncio.get_running_loop().time
     passed: list[T] = []

@@ -1,8 +1,8 @@
-"""Kill, stop, crash loops and pause.
+"""Process faults: kill, stop, crash loop and pause.
 
-At most one fault holds a node's process at a time. A kill takes a paused process over from the pause: the pause ended
-with the process, and healing it leaves the node to the kill. Any other second fault on a held node, or on one that died
-by itself, would change nothing and leaves that node out. So healing a fault touches exactly the nodes that it holds.
+At most one fault holds a node's process at a time. A kill takes over a paused process, and healing the pause then
+leaves that node alone. Any other fault skips a node that is held or has crashed, where it would have no effect. Healing
+a fault therefore affects exactly the nodes that it holds.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
 from nemesis.schedule import Planned
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
-#: A running node answers in milliseconds; that a paused one doesn't is waited for in full.
+#: How long a node must stay silent to prove a pause. A running node replies in milliseconds.
 SILENCE_TIMEOUT_S = 0.3
 
 
 class Holds:
-    """Which fault holds which node; one for both injectors."""
+    """Tracks which fault holds each node's process. Shared by all injectors."""
 
     def __init__(self) -> None:
         self._holders: dict[str, str] = {}
@@ -48,8 +48,8 @@ class Holds:
 
 
 class ProcessFaults(ABC):
-    """What kill and pause have in common: choosing among the nodes whose process the fault can still change, and
-    healing those that it still holds."""
+    """The base class of process faults. It targets nodes whose state is in `_changes`, and heals those that the fault
+    still holds."""
 
     kind: str
     _changes: frozenset[ProcessState]
@@ -96,7 +96,7 @@ class ProcessFaults(ABC):
         return ", ".join(told)
 
     async def _bring(self, fault: Fault, step: Callable[[str], Awaitable[None]], state: ProcessState) -> None:
-        """Hold all targets and take the step with each. Raises Skipped unless all processes are then in that state."""
+        """Hold all targets and apply `step` to each. Raises Skipped unless all then have `state`."""
         for node in fault.targets:
             self._holds.take(node, fault)
         await all_of(map(step, fault.targets))
@@ -123,7 +123,7 @@ class ProcessFaults(ABC):
 
 
 class Kills(ProcessFaults):
-    """SIGKILL; healed by starting the node again with the data that it left."""
+    """Sends SIGKILL. Healing restarts the node with its existing data."""
 
     kind = KILL
     _changes = frozenset({ProcessState.RUNNING, ProcessState.PAUSED})
@@ -133,7 +133,7 @@ class Kills(ProcessFaults):
         return f"the process of {', '.join(fault.targets)} is gone"
 
     async def _heal_nodes(self, fault: Fault, nodes: Sequence[str]) -> None:
-        """All at once, or with `stagger` one after the other, in an order and at intervals that are drawn."""
+        """Restart the nodes together or, with `stagger`, in random order at random intervals."""
         if "stagger" not in fault.explicit.given():
             await super()._heal_nodes(fault, nodes)
             return
@@ -148,7 +148,7 @@ class Kills(ProcessFaults):
 
 
 class Stops(ProcessFaults):
-    """SIGTERM, and SIGKILL for a node that doesn't end; healed as a kill is."""
+    """Sends SIGTERM, then SIGKILL if the node does not exit. Healing restarts it."""
 
     kind = STOP
     _changes = frozenset({ProcessState.RUNNING})
@@ -163,8 +163,8 @@ class Stops(ProcessFaults):
 
 
 class CrashLoops(Kills):
-    """SIGKILL and start, again and again, each node at times of its own; between two of its deaths a node may get far
-    enough to serve, or not. The first kill is the one that is shown to take effect."""
+    """Kills and restarts each node repeatedly on its own random schedule, possibly before it is ready. Only the first
+    kill is verified."""
 
     kind = CRASH_LOOP
 

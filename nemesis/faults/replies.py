@@ -1,6 +1,6 @@
-"""A reply that is lost: the server did what it was asked for, and the client never hears of it.
+"""Lost replies: the server executes a request, but the client never gets the reply.
 
-Libraries that ask again, or take a broken connection for a refusal, then go wrong: the lock is held, and nobody knows.
+A library that retries, or treats the broken connection as a failure, can then hold the lock without knowing it.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from nemesis.kinds import LOSE_REPLY
 from nemesis.schedule import Planned
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
-#: Clients ask all the time, unless none is connected to the node.
+#: Connected clients send requests constantly, so a longer silence means that the node has none.
 REPLY_BUDGET_S = 5.0
 REPLY_POLL_S = 0.01
 
 
 class LostReplies:
-    """The next reply of each target is lost, and its connection breaks."""
+    """Drops each target's next reply and resets its connection."""
 
     kind = LOSE_REPLY
 
     def __init__(self, place: Place, nodes: Sequence[str], doors: ClientProxies | None) -> None:
-        """`doors`: those that clients come in by; None where no scenario asks for the fault."""
+        """`doors` are the client-facing proxies, or None if the scenario does not use this fault."""
         self._place = place
         self._doors = doors
         self._nodes = tuple(nodes)

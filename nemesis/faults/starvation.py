@@ -1,8 +1,7 @@
-"""Nodes that get too little CPU time, or too little memory.
+"""Resource starvation: limits on a node's CPU time or memory.
 
-What a node may use is the place's to limit; that the limit holds is read back from whoever enforces it, and for CPU
-time also measured: what the node used before, and what since. A node that is short of memory may end; then it is
-started again in the end, unless another fault has its process by then.
+The place enforces the limits. As evidence they are read back, and CPU usage is also measured before and after. A node
+may exit for lack of memory; healing restarts it, unless another fault holds its process by then.
 """
 
 from __future__ import annotations
@@ -21,16 +20,16 @@ from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
-#: Over how long CPU time is measured, before and since. Some periods of the quota, which is kept on average.
+#: The measurement windows before and after the limit. They span several quota periods, as the quota is an average.
 BEFORE_S = 0.3
 SINCE_S = 0.7
-#: What a quota lets through beyond the share: half of it, and a few milliseconds that were under way.
+#: The tolerated excess over the quota: 50%, plus a few milliseconds of work in progress.
 EXCESS = 1.5
 EXCESS_S = 0.03
 
 
 class Starvations:
-    """Several may limit a node at once; what holds is the least of each."""
+    """Limits node resources. If faults overlap, the lowest limit on each resource applies."""
 
     kind = STARVE
 
@@ -84,7 +83,7 @@ class Starvations:
         return f"CPU time used over {SINCE_S:g} s: {', '.join(told)}"
 
     async def _rates(self, nodes: Sequence[str], window_s: float) -> dict[str, float]:
-        """CPU time by real time. Raises Skipped for a process that ended meanwhile."""
+        """Return each node's CPU usage over the window, in cores. Raises PlaceError if a process has exited."""
         clock = asyncio.get_running_loop().time
 
         async def look(node: str) -> tuple[float, int]:
@@ -106,7 +105,7 @@ class Starvations:
         return await _abilities(self._place).usage(node)
 
     async def _set(self, nodes: Sequence[str]) -> None:
-        """Have each of the nodes limited as all faults together say."""
+        """Apply the combined limits of all active faults to the nodes."""
         await all_of(_abilities(self._place).starve_node(node, self._least(node)) for node in nodes)
 
     def _least(self, node: str) -> Limits:
@@ -122,7 +121,7 @@ class Starvations:
         try:
             await self._set(fault.targets)
         except BaseException:
-            self._active[fault.id] = active  # so that who heals once more does not find it done
+            self._active[fault.id] = active  # so that healing can be retried
             raise
         _, limits = active
         if limits.memory is None:

@@ -1,29 +1,31 @@
-"""The program that holds a node's network: it filters packets there, and lets probes start from there.
+"""The network agent, which filters packets and originates probes in a node's network namespace.
 
-It is the main process of the container that owns the network namespace which the node's own container joins. So it
-lives while the node is dead or frozen, and what it needs (the packet filter's tools, the right to use them) the node
-needs not have.
+It is the main process of the container that owns the namespace, which the node's container joins. It therefore keeps
+running while the node is dead or paused, and the node needs neither filter tools nor privileges.
 
-Run as `python -m cluster.places.agents.agent`; the secret is in the environment. It listens on AGENT_PORT, published on
-the engine's loopback. A connection begins with one line of JSON; the answer is one line, {"ok": ...} or {"error": ...}.
-    {"secret": ..., "do": "block", "seconds": 10, "lost": [...], ...}    replaces what is blocked (see `Blocked`)
-    {"secret": ..., "do": "blocked"}    what is blocked now
-    {"secret": ..., "do": "lost", "from": ...}    {"ok": how many packets from there `Blocked.thinned` has lost}
+Run as `python -m cluster.places.agents.agent`, with the secret in the environment. It listens on AGENT_PORT, published
+on the engine's loopback. A request is one line of JSON; the reply is one line, {"ok": ...} or {"error": ...}.
+
+    {"secret": ..., "do": "block", "seconds": 10, "lost": [...], ...}    replaces the blocks (see `Blocked`)
+    {"secret": ..., "do": "blocked"}    returns the current blocks
+    {"secret": ..., "do": "lost", "from": ...}    {"ok": packets from that address dropped by `Blocked.thinned`}
     {"secret": ..., "do": "connect", "host": ..., "port": ..., "link": [source, target], "named": ...}
-        from then on the connection leads there, as a probe of that link; `named` is the port's name
-It blocks nobody for longer than it was last told to.
+        relays the connection there, as a probe of that link; `named` is the port's name
 
-Where links are to be shaped, the agent also proxies what the node sends, as `cluster.places.proxies.links` does for
-local nodes: the node reaches its peers through listeners of the agent in the network that they share. What a link does
-to bytes is done by the agent of whoever opened the connection, in both directions; so both ends' agents are told of it.
+Blocks expire after the most recently requested number of seconds.
+
+For link shaping, the agent also proxies the node's outgoing connections, as `cluster.places.proxies.links` does for
+local nodes. The agent of the node that opened a connection shapes both of its directions, so the agents at both ends
+need each link's settings.
+
     {"secret": ..., "do": "links", "node": ..., "targets": {port: {name: [host, number]}}, "framed": ...}
-        {"ok": {port: {name: number}}}; with "transparent": true, the packet filter redirects all TCP connections to
-        the peers through those listeners, so that the node can use its peers' real addresses
-    {"secret": ..., "do": "shape", "shapings": [[source, target, {...}]]}    replaces them all
-    {"secret": ..., "do": "reset", "links": [[source, target]]}    {"ok": how many connections there were}
+        {"ok": {port: {name: number}}}; with "transparent": true, the packet filter redirects all TCP connections to the
+        peers through those listeners, so that the node can use its peers' real addresses
+    {"secret": ..., "do": "shape", "shapings": [[source, target, {...}]]}    replaces all shapings
+    {"secret": ..., "do": "reset", "links": [[source, target]]}    {"ok": the number of connections reset}
     {"secret": ..., "do": "counts", "link": [source, target]}    {"ok": [...]}
 
-It uses the standard library alone, besides modules of this project that do too.
+The agent and the project modules that it imports use only the standard library.
 """
 
 from __future__ import annotations

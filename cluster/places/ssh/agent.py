@@ -1,22 +1,23 @@
-"""The agent of a host: what `cluster.places.agents.agent` is to a container, and it runs the node, as its child.
+"""The host agent, which extends `cluster.places.agents.agent` to run the node as its child process.
 
-Run as `python -m cluster.places.ssh.agent`, by root where the run needs a packet filter or turns wall clocks. It reads
-one line of JSON from stdin (see `config`), goes into the background, and says on stdout where it listens:
-{"ok": port}, or {"error": ...}. It listens on loopback alone: who talks to it comes through SSH, and has the secret.
+Run as `python -m cluster.places.ssh.agent`, as root if the run filters packets or skews wall clocks. It reads one line
+of JSON from stdin (see `agent_config`), daemonizes, and prints {"ok": port} or {"error": ...}. It listens only on
+loopback, so callers need both SSH access and the secret.
 
-Beside the requests of `cluster.places.agents.agent` it takes these, about the node; each is answered with {"ok": ...}.
-    {"do": "hold"}, {"do": "release"}    listen where the node is going to, so that its way can be tried
-    {"do": "reach", "others": {name: [host, port]}}    {"ok": the names of those that can't be reached from here}
+It accepts these node requests in addition to the base agent's, and answers each with {"ok": ...}:
+
+    {"do": "hold"}, {"do": "release"}    listen on the node's port, to test connectivity before the node starts
+    {"do": "reach", "others": {name: [host, port]}}    {"ok": the names that are unreachable from here}
     {"do": "start", "argv": [...], "env": {...}}
     {"do": "kill"}, "stop", "pause", "resume", "state", "account"
     {"do": "starve", "cpu": ... | null, "memory": ... | null}    {"do": "usage"}    {"ok": [cpu_ns, cpu, memory]}
     {"do": "turn", "clock": "lease" | "wall", "step_ns": ..., "rate": ...}    {"do": "right", "clock": ...}
     {"do": "offset"}    {"ok": [the true time, the wall clock's offset]}, in ns
     {"do": "disk", "mode": ... | null, "slow_ms": ...}    {"do": "disk-report"}
-    {"do": "log", "offset": ...}    {"ok": [the bytes in base64, the offset behind them]}
+    {"do": "log", "offset": ...}    {"ok": [the bytes in base64, the next offset]}
     {"do": "data"}    {"do": "fill", "files": {path: bytes in base64}}
 
-Told to end (SIGTERM), or not talked to for ORPHANED_AFTER_S, it ends the node and removes its rules.
+On SIGTERM, or after ORPHANED_AFTER_S without a request, it stops the node and removes its filter rules.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ THREADS = 32
 
 
 def look(hosts: Sequence[Host], *, accept_new: bool = False) -> list[HostInfo | str]:
-    """At all hosts at once: what each has, or why that can't be told."""
+    """Inspect all hosts in parallel. Return each host's properties or an error message."""
 
     def look_at(host: Host) -> HostInfo | str:
         connection = Connection(host, accept_new=accept_new)

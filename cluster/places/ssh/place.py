@@ -1,14 +1,14 @@
-"""Nodes on hosts that are reached by SSH: one host for each node, and on it an agent that runs the node.
+"""The place `ssh`: one host per node, each with an agent that runs the node.
 
-The agent is the one of Docker's containers (`cluster.places.agents.agent`) with a node as its child; it listens on the
-host's loopback and is reached through the SSH connection. Nodes talk to each other, and clients to nodes, directly,
-where the network lets them; where only SSH gets through, clients go through it as well, and can't be cut off then.
+The agent extends the one in Docker (`cluster.places.agents.agent`). It listens on the host's loopback and is reached
+over SSH. Nodes connect to each other directly, and so do clients if the network allows it. Otherwise clients are
+tunnelled over SSH and cannot be partitioned.
 
-Who asks past a fault of the clients' way (`address`) goes through SSH in a run that has such faults: the packet filter
-of a host cuts this machine off from the node's port, never from sshd's.
+In a run with client partitions, `address` bypasses them over SSH: a host's packet filter blocks this machine from the
+node's port, but never from sshd.
 
-A connection that is lost is made again, and the run goes on; that is logged, and told (`tell_to`) for the history.
-Cuts end by themselves when they are not renewed, so a host that is out of reach for longer is not cut off any more.
+A lost SSH connection is restored and the run continues; this is logged and reported for the history (`tell_to`). Cuts
+expire unless renewed, so they end on a host that stays unreachable for longer.
 """
 
 from __future__ import annotations
@@ -60,13 +60,13 @@ from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLaunc
 P = ParamSpec("P")
 T = TypeVar("T")
 
-#: Whether clients reach a node's port directly: what the network answers at once, if there is a way at all.
+#: The timeout for testing whether clients can reach the nodes directly. A working route answers quickly.
 DIRECT_BUDGET_S = 1.5
-#: An agent that nobody talks to ends its node; what tells it that we are there.
+#: The keep-alive interval. An agent that gets no requests eventually stops its node.
 HEARTBEAT_S = 60.0
 THREADS_PER_HOST = 4
 
-#: What needs the rights of root on a host.
+#: The capabilities that need root on a host.
 FOR_ROOT = frozenset(
     {
         Capability.CUT_LINKS,
@@ -82,8 +82,8 @@ logger = logging.getLogger(__name__)
 
 @dataclass(slots=True, eq=False)
 class _Node:
-    """`folder` is where runs keep what they need on the host, `modules` where Python finds them there; `ways` lead
-    through SSH to the node's ports."""
+    """One node's host. `folder` is the remote working directory, `modules` the remote PYTHONPATH, and `ways` the SSH
+    forwards to the node's ports."""
 
     name: str
     connection: Connection
@@ -96,11 +96,11 @@ class _Node:
 
 
 class SshPlace(Linked):
-    """Runs a cluster on hosts; see `cluster.places.base.Place`. `packet_filter`: the name of one; by default the first
-    that works."""
+    """Runs a cluster on hosts; see `cluster.places.base.Place`. `packet_filter` names the filter to use; the default is
+    the first that works."""
 
     name = "ssh"
-    #: Over a slow line what is uploaded and collected takes a while.
+    #: Uploading and collecting files takes a while on a slow connection.
     start_budget_s = 120.0
     stop_budget_s = 120.0
     capabilities = frozenset(Capability) - (frozenset() if mount.installed() else {Capability.MOUNT_DISKS})
@@ -118,7 +118,7 @@ class SshPlace(Linked):
             raise PlaceError(f"{len(nodes)} nodes need as many hosts, and there are {len(hosts)}")
         self.system = system
         self.nodes: Sequence[str] = tuple(nodes)
-        #: Names the run on its hosts: its folder, its processes, its rules.
+        #: Identifies the run's directory, processes and filter rules on its hosts.
         self.run = secrets.token_hex(4)
         self._folder = folder.resolve()
         self._hosts = dict(zip(self.nodes, hosts, strict=False))
@@ -137,20 +137,20 @@ class SshPlace(Linked):
         self._tell: Callable[[str], object] = lambda _: None
 
     def equip(self, capabilities: Collection[Capability]) -> None:
-        # Disks of systems that can't fail by themselves are mounted.
+        # Systems without built-in disk faults get a FUSE mount.
         self._equipment = usable({*capabilities, *(self.capabilities & {Capability.MOUNT_DISKS})}, self.system)
 
     def tell_to(self, tell: Callable[[str], object]) -> None:
-        """Have `tell` told, in the event loop's thread, what happens to connections."""
+        """Report reconnects to `tell`, in the event loop's thread."""
         self._tell = tell
 
     @staticmethod
     def prepare_hosts(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:
-        """See that every host can be reached and has what a run needs. Raises PlaceError, which tells of all."""
+        """Check that every host is reachable and meets the requirements. Raises PlaceError listing all problems."""
         inspection.prepare(hosts, say, accept_new=accept_new)
 
     def system_version(self) -> str | None:
-        """Whether hosts have servers of their own shows when these are started."""
+        """Return a placeholder, because the hosts' servers are not checked until they start."""
         return f"{self.system.name}, as the hosts have it" if packages(self.system) else None
 
     async def start(self) -> None:
@@ -161,7 +161,7 @@ class SshPlace(Linked):
             await self.close()
             raise
 
-    # ---- laying out
+    # ---- setup
 
     async def _lay_out(self) -> None:
         made = await all_of(self._call(self._connect, node, host) for node, host in self._hosts.items())
@@ -169,7 +169,7 @@ class SshPlace(Linked):
         self._check()
         if self._equipment & FOR_ROOT:
             self._probes = probe_ports(node.look.ports for node in made)
-        # Before anything is on any host.
+        # Record the run before creating anything on a host.
         await self._call(resources.keep, self._resources)
         self._kept = True
         wheels = {node.look.target: await self._call(wheel.cached, node.look.target) for node in made}
@@ -193,7 +193,7 @@ class SshPlace(Linked):
         return _Node(name, connection, remote, look, remote.folder(look.home), {})
 
     def _check(self) -> None:
-        """Raises PlaceError for what hosts lack."""
+        """Raise PlaceError if a host does not meet the run's requirements."""
         problems = []
         ours = {node.look.harness for node in self._nodes.values()}
         for name, node in self._nodes.items():
@@ -204,7 +204,7 @@ class SshPlace(Linked):
             raise PlaceError("; ".join(problems))
 
     def _upload(self, node: _Node, archive: Path) -> int:
-        """Have the agent run; on which port of the host's loopback."""
+        """Upload the wheel and start the agent. Return its loopback port."""
         host, own = node.remote.host, f"{node.folder}/{self.run}"
         mark = {"harness": str(self._resources.harness), "folder": str(self._folder), "node": node.name}
         node.modules = node.remote.lay_out(self.run, node.folder, mark, archive)
@@ -232,7 +232,7 @@ class SshPlace(Linked):
         return Address(host.node_address, host.node_port)
 
     def _inner_ports(self, node: str) -> dict[str, Address]:
-        """Where the other ports of the system are: behind the main one."""
+        """Return the addresses of the system's additional ports, which follow the main port."""
         host = self._hosts[node]
         names = enumerate(other_ports(self.system), start=1)
         return {name: Address(host.node_address, host.node_port + position) for position, name in names}
@@ -261,11 +261,11 @@ class SshPlace(Linked):
         )
 
     async def _reachable(self) -> bool:
-        """Whether clients reach the nodes' ports without SSH: for a moment, the agents listen there. Raises PlaceError
-        when not even the nodes reach each other."""
+        """Return whether clients can reach the node ports without SSH; the agents briefly listen on them. Raises
+        PlaceError if the nodes cannot reach each other."""
         await all_of(self._agents.ask(node, "hold") for node in self.nodes)
         try:
-            # Again, if it seems so: a busy host may only have been late.
+            # Check twice, because a busy host may just have been slow.
             if problems := await self._agents.unreached() and await self._agents.unreached():
                 remedy = "a firewall? `node_port` and `node_address` in the hosts file name other ways"
                 raise PlaceError(f"{'; '.join(problems)}: {remedy}")
@@ -281,7 +281,7 @@ class SshPlace(Linked):
         return True
 
     def _outer(self, node: str) -> Address:
-        """Where this machine finds the node's port."""
+        """Return the node's address as seen from this machine."""
         host = self._hosts[node]
         return Address(host.address, host.node_port)
 
@@ -293,7 +293,7 @@ class SshPlace(Linked):
                     logger.warning("%s", outcome)
 
     def _heard(self, node: str, words: str) -> None:
-        """Of a connection, in whatever thread has made it again."""
+        """Report a reconnect. May be called from any thread."""
         logger.warning("%s: %s", node, words)
         loop = self._heart.get_loop() if self._heart is not None else None
         if loop is not None and not loop.is_closed():
@@ -384,7 +384,7 @@ class SshPlace(Linked):
         return data_folder.decode({"": piece})[""], int(end)
 
     async def lost(self) -> str | None:
-        """Nothing but the end of a run ends an agent."""
+        """Describe the agents that have gone, or return None. They should live until the run ends."""
         outcomes = await asyncio.gather(*map(self._agents.check, self._nodes), return_exceptions=True)
         gone = [
             f"{node} on {self._hosts[node]} ({outcome})"
@@ -395,7 +395,7 @@ class SshPlace(Linked):
             return None
         return f"a host can't be reached any more, or was started again, or somebody ended its agent: {', '.join(gone)}"
 
-    # ---- the end
+    # ---- teardown
 
     async def close(self) -> None:
         if self._heart is not None:
@@ -408,8 +408,8 @@ class SshPlace(Linked):
                 outcomes = await asyncio.gather(*stopping, return_exceptions=True)
                 problems += [str(outcome) for outcome in outcomes if isinstance(outcome, PlaceError)]
         finally:
-            # Also when the above was cancelled: what is cleared need not have been stopped. And the thread goes on
-            # when this is cancelled.
+            # Clean up even if the above was cancelled, since nodes need not be stopped first. The thread also continues
+            # if this await is cancelled.
             problems += await asyncio.to_thread(self._collect_and_clear)
         if problems:
             raise PlaceError("; ".join(problems))
@@ -438,10 +438,10 @@ class SshPlace(Linked):
         except PlaceError as problem:
             return [], [f"{node.name}: {problem}; `fencepost heal` undoes what is left there"]
 
-    # ---- details
+    # ---- helpers
 
     async def _call(self, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """In a thread: all of SSH blocks."""
+        """Run a blocking SSH call in a thread."""
         return await asyncio.wrap_future(self._threads.submit(work, *args, **kwargs))
 
     async def _ask(self, node: str, what: str, **about: Any) -> Any:
@@ -461,5 +461,5 @@ def _connect(host: Host, heard: Callable[[str], object]) -> tuple[Connection, Re
 
 
 def _any_address(host: Host) -> str:
-    """Where a node listens so that it is found at all of the host's addresses of that family."""
+    """Return the wildcard address of the node's address family."""
     return "::" if ipaddress.ip_address(host.node_address).version == 6 else "0.0.0.0"
