@@ -16,6 +16,13 @@ class RunFolder(msgspec.Struct, frozen=True):
 
     path: Path
 
+    @staticmethod
+    def context_of(path: Path) -> RunFolder:
+        """Return the finding's directory for a finding's history, which needs its promises; otherwise `path`."""
+        parent = RunFolder(path.parent)
+        kept = path == parent.history and (path.parent / "finding.json").is_file() and parent.versions.is_file()
+        return parent if kept else RunFolder(path)
+
     @property
     def history(self) -> Path:
         return self.path / "history.jsonl"

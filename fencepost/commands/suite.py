@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
-from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Literal
@@ -28,9 +25,9 @@ from fencepost.commands.search_options import EngineOption, engine_named
 from fencepost.executors import EngineError
 from fencepost.exits import Finished, UserError
 from fencepost.files import write_json, write_text
-from fencepost.findings.finding import Finding
+from fencepost.findings import accepted as accepted_file
+from fencepost.suites import conclusion, latest_releases, runner, tables, workers
 from fencepost.suites import junit as junit_xml
-from fencepost.suites import latest_releases, runner, tables, workers
 from fencepost.suites import markdown as markdown_page
 from fencepost.suites import metrics as open_metrics
 from fencepost.suites import suite as suites
@@ -97,6 +94,7 @@ def suite(
     for path in filter(None, (junit, summary, markdown, metrics)):
         expect_writable(path)
     name = suites.title(scenarios)
+    decided = {} if accepted is None else accepted_file.load(accepted)
     where = findings or folder / "findings"
     drawn = int(datetime.now(UTC).strftime("%Y%m%d")) if seed is None else seed
     interrupted = Journal.resume(folder, name) if resume else None
@@ -107,18 +105,24 @@ def suite(
         )
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
     budget_s = journal.budget_s if budget is None else _seconds(budget)
-    plan = Plan(planned, seed=journal.seed, budget_s=budget_s, shard=_shard(shard), red=runner.red(where))
+    plan = Plan(
+        planned, seed=journal.seed, budget_s=budget_s, shard=_shard(shard), red=conclusion.recently_failing(where)
+    )
     width = jobs or workers.usual(planned)
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     try:
         entries = runner.run(plan, journal, folder, progress, width, cluster)
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
-    result, found = runner.concluded(name, entries, where, accepted, only_new=fail_on == "new")
+    result, found = conclusion.conclude(
+        name, entries, where, decided, journal.name, only_new=fail_on == "new", announce=on_new is not None
+    )
     journal.end(result.exit)
     console.print(tables.summary_table(result), soft_wrap=True)
     if found.known:
         console.print(tables.findings_table(found), soft_wrap=True)
+    if found.problem is not None:
+        console.print(f"warning     {found.problem}", style="yellow", markup=False, soft_wrap=True)
     if junit is not None:
         write_file(junit, lambda path: junit_xml.write(path, result))
     if summary is not None:
@@ -128,7 +132,7 @@ def suite(
     if metrics is not None:
         write_file(metrics, lambda path: write_text(path, open_metrics.page(result, found)))
     if on_new is not None:
-        for warning in _tell(on_new, found.new):
+        for warning in conclusion.announce(on_new, found, where):
             console.print(f"warning     {warning}", style="yellow", markup=False)
     if as_json:
         print_json(result.to_dict())
@@ -149,12 +153,3 @@ def _shard(text: str) -> tuple[int, int]:
     if not (number.isdecimal() and count.isdecimal() and 1 <= int(number) <= int(count)):
         raise UserError(f"--shard: found {text!r}; expected a part and how many there are, such as 1/4")
     return int(number), int(count)
-
-
-def _tell(command: str, findings: Iterable[Finding]) -> Iterable[str]:
-    """Hand each finding to the user's command; what it says goes where ours goes. Problems in words."""
-    for finding in findings:
-        document = json.dumps(finding.to_dict())
-        result = subprocess.run(command, shell=True, input=document, text=True, check=False)
-        if result.returncode:
-            yield f"--on-new: {command!r} ended with {result.returncode} for {finding.id}"

@@ -18,33 +18,38 @@ from fencepost.store import index
 from fencepost.store.index import Run
 from fencepost.suites import comparison
 from fencepost.suites.comparison import Change
+from fencepost.terminal import harmless
 
 app = typer.Typer()
 
 
 @app.command(epilog=EPILOG)
 def diff(
-    before: Annotated[str, typer.Argument(metavar="A", help="A version of the system, or a folder of runs.")],
+    before: Annotated[str, typer.Argument(metavar="A", help="A version or commit of the subject, or a store.")],
     after: Annotated[str, typer.Argument(metavar="B", help="What is compared with it.")],
     folder: StoreOption = Path("store"),
     as_json: JsonOption = False,
 ) -> None:
-    """Compare two versions of a system, scenario by scenario.
+    """Compare two releases, scenario by scenario.
 
     Exits with 1 when one got worse, with 2 when the two have no scenario in common.
     """
-    rows = comparison.compare(_runs(before, folder), _runs(after, folder))
+    old, new = _runs(before, folder), _runs(after, folder)
+    rows = comparison.compare(old, new)
+    subjects = {"before": comparison.labels(old), "after": comparison.labels(new)}
     console = make_console(as_json)
+    for side, labels in subjects.items():
+        console.print(Text(harmless(f"{side:<8}{'; '.join(labels)}")), soft_wrap=True)
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     for column in ("scenario", "change", f"violated in {before}", f"in {after}"):
-        table.add_column(column, overflow="fold")
+        table.add_column(Text(column), overflow="fold")
     styles = {Change.WORSE: "bold red", Change.BETTER: "bold green", Change.SAME: "dim"}
     for row in rows:
         change = Text(row.change, styles.get(row.change, "yellow"))
         table.add_row(Text(row.scenario), change, row.before.words(), row.after.words())
     console.print(table, soft_wrap=True)
     if as_json:
-        print_json({"rows": [row.to_dict() for row in rows]})
+        print_json({"rows": [row.to_dict() for row in rows], **subjects})
     if any(row.change is Change.WORSE for row in rows):
         raise Finished(Exit.VIOLATED)
     raise Finished(Exit.UNKNOWN if all(row.change is Change.MISSING for row in rows) else Exit.VALID)
@@ -57,7 +62,9 @@ def _runs(of: str, store: Path) -> list[Run]:
     else:
         found = comparison.of(index.runs(store), of) if store.is_dir() else []
     if not found:
-        raise UserError(f"{of}: no run in {store} is of such a version, and no folder has that name")
+        known = dict.fromkeys(run.version for run in index.runs(store, keep=False) if run.version)
+        choice = f"; it has runs of {', '.join([*known][:10])}" if known else ""
+        raise UserError(f"{of}: no run in {store} has that version or commit, and no store has that name{choice}")
     return found
 
 

@@ -1,1 +1,1 @@
-"""What suites have found, night after night: a finding, not a run, is what people work with."""
+"""Findings: violations grouped by cause and tracked across suite runs."""

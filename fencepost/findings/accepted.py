@@ -1,24 +1,31 @@
-"""Findings that a team has decided to live with, in a file of its repository, where a review sees it.
+"""Findings that a team has accepted, in a file that goes through code review.
 
 accepted:
-  - signature: 7c1e02ab
-    reason: leases follow the wall clock, which our runbook says
-    until: 2027-03-01          # a date, or a version of the system; without it for good
+  - signature: f7c1e02a
+    reason: leases follow the wall clock, as the runbook says
+    until: 2027-03-01          # a date, or the subject's version that fixes it; default: no end
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import date
 from pathlib import Path
+
+from packaging.version import InvalidVersion, Version
 
 from fencepost.findings.finding import Finding
 from fencepost.scenario import Problem, ScenarioError
 from fencepost.scenario.yaml_file import InvalidValueError, Item, open_yaml
 
 FIELDS = ("signature", "reason", "until")
+_AN_END = "a date as YYYY-MM-DD, or a version such as 1.2"
+_DATE = re.compile(r"(\d{4})([-/])(\d\d?)\2(\d\d?)([T ]\d.*)?")
+#: Malformed or ambiguous dates, which would otherwise be taken for versions that are never reached.
+_DATE_LIKE = re.compile(r"\d+[-/,]\s*\d.*|\d\d?\.\d\d?\.\d{4}|.*\s20\d\d|\d+\s.*|\d+[dhwmy]")
+_FIRST_YEAR = 1990
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,18 +34,29 @@ class Accepted:
     reason: str
     until: str | None = None
 
-    def holds(self, today: date, version: str) -> bool:
-        """Until the day is over, or until that version of the system is there."""
+    def holds(self, today: date, version: str, server: str = "") -> bool:
+        """Return whether the end date has not passed, or the subject's `version` is older than the end version.
+
+        An end such as "etcd 3.6" that names the server, and not the subject, refers to the server's version.
+        """
         if self.until is None:
             return True
-        try:
-            return today <= date.fromisoformat(self.until)
-        except ValueError:
-            return _numbers(version) < _numbers(self.until)
+        if (day := _date(self.until)) is not None:
+            return today <= day
+        name = f"{self.until.split()[0]} "
+        end = _version(self.until)
+        current = _version(server if server.startswith(name) and not version.startswith(name) else version)
+        if end is None or current is None:
+            return False
+        if end.major >= _FIRST_YEAR > current.major:  # 2027.03.01, for a subject without calendar versions
+            day = _date(self.until.replace(".", "-"))
+            return day is not None and today <= day
+        # A release candidate is expected to have the fix for its release.
+        return (current if end.is_prerelease else Version(current.base_version)) < end
 
 
 def load(path: Path) -> Mapping[str, Accepted]:
-    """By signature. Raises ScenarioError with every problem that was found."""
+    """Return the entries by signature. Raises ScenarioError with every problem that was found."""
     root = open_yaml(path, "a list of accepted findings")
     try:
         fields = root.fields(("accepted",))
@@ -50,14 +68,31 @@ def load(path: Path) -> Mapping[str, Accepted]:
 
 
 def of(findings: Iterable[Finding], accepted: Mapping[str, Accepted], today: date) -> set[str]:
-    """The names of those that still show, and are accepted today."""
+    """Return the IDs of the findings that still occur and are accepted today."""
+    entries = matched(findings := list(findings), accepted)
     return {
         finding.id
         for finding in findings
-        if finding.nights[-1].seen
-        and finding.id in accepted
-        and accepted[finding.id].holds(today, finding.nights[-1].version)
+        if (last := finding.nights[-1]).seen
+        and finding.id in entries
+        and entries[finding.id].holds(today, last.version, last.server)
     }
+
+
+def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> dict[str, Accepted]:
+    """Return each finding's entry, by the finding's ID.
+
+    An entry written before signatures included the library applies to the stored finding with that ID. Without one, as
+    in a fresh store, it applies to each finding that would have had that ID.
+    """
+    stored = {finding.id for finding in findings}
+    entries = {}
+    for finding in findings:
+        legacy = replace(finding.signature, library="").id
+        names = [finding.id, finding.signature.id, *({legacy} - stored)]
+        if (name := next((name for name in names if name in accepted), None)) is not None:
+            entries[finding.id] = accepted[name]
+    return entries
 
 
 def _all(item: Item) -> tuple[Accepted, ...]:
@@ -69,11 +104,31 @@ def _accepted(item: Item) -> Accepted:
     return Accepted(
         fields.need("signature", lambda one: one.text("a finding's signature"), "", "the signature of a finding"),
         fields.need("reason", lambda one: one.text("why it is accepted"), "", "why it is accepted"),
-        fields.get("until", lambda one: one.text("a date or a version"), None),
+        fields.get("until", _until, None),
     )
 
 
-def _numbers(version: str) -> tuple[int, ...]:
-    """The last dotted number in it, as numbers."""
-    found = re.findall(r"\d+(?:\.\d+)*", version)
-    return tuple(map(int, found[-1].split("."))) if found else ()
+def _until(item: Item) -> str:
+    text = item.text(_AN_END).strip()
+    if _date(text) is None and (_DATE_LIKE.fullmatch(text) or _version(text) is None):
+        raise InvalidValueError(item.found(), _AN_END)
+    return text
+
+
+def _date(text: str) -> date | None:
+    found = _DATE.fullmatch(text)
+    try:
+        return date.fromisoformat(text) if found is None else date(int(found[1]), int(found[3]), int(found[4]))
+    except ValueError:
+        return None
+
+
+def _version(text: str) -> Version | None:
+    """Return the first dotted version in a text such as "mylock 1.2rc1", or else its trailing number."""
+    found = re.search(r"(\d+(?:\.\d+)+)[\w.+-]*", text) or re.search(r"(?<!\S)v?(\d+)$", text)
+    if found is None:
+        return None
+    try:
+        return Version(found[0])
+    except InvalidVersion:
+        return Version(found[1])

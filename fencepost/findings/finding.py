@@ -1,28 +1,28 @@
-"""One finding: when it was seen, how often, and whether it is news.
+"""One finding: when and how often it was seen, and its state.
 
-A *night* is one suite. In each, a finding counts the runs of the scenarios that ever showed it, and in how many it
-showed. From that follows when it may count as resolved: when so many clean runs came that it would have shown up with
-95% probability, were it still as frequent as it was.
+For each suite run, a finding counts the runs of the scenarios that ever showed it, and how many of them showed it. It
+is resolved after so many clean runs that, at its earlier rate, it would have occurred with a probability of 95%.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 from typing import Any
 
+from cluster.plurals import counted
 from fencepost.findings.signature import Signature
 from fencepost.report.story import Step
 
-#: How sure one has to be that a bug is gone.
+#: The confidence needed to call a finding resolved.
 CONFIDENCE = 0.95
 
 
 class State(StrEnum):
     NEW = "new"
     ONGOING = "ongoing"
-    #: Not in the last night, which had too few runs to say that it is gone.
+    #: Absent from the last suite run, but with too few clean runs to be resolved.
     NOT_SEEN = "not seen"
     RESOLVED = "resolved"
     ACCEPTED = "accepted"
@@ -30,24 +30,33 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Night:
-    """`version` is the system's."""
+    """A finding's counts in one suite run. `version` and `revision` are the subject's; `suite` names the journal."""
 
     time: str
     runs: int
     seen: int
     version: str = ""
+    revision: str = ""
+    server: str = ""
+    suite: str = ""
+
+    @property
+    def label(self) -> str:
+        return f"{self.version} ({self.revision})" if self.revision else self.version
 
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """Of a run that shows it: what a reader has to take in."""
+    """The size of an example. `operations` counts those that its explanation cites."""
 
     nodes: int
     faults: int
     operations: int
 
     def words(self) -> str:
-        return f"{self.nodes} nodes, {self.faults} faults, {self.operations} operations"
+        return (
+            f"{counted(self.nodes, 'node')}, {counted(self.faults, 'fault')}, {counted(self.operations, 'operation')}"
+        )
 
     @property
     def weight(self) -> tuple[int, int, int]:
@@ -56,7 +65,7 @@ class Size:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """`steps` and `meaning` tell what the smallest run showed; `run` is that run's folder in its store."""
+    """`steps` and `meaning` explain the best example so far; `run` is that example's directory in its store."""
 
     signature: Signature
     headline: str
@@ -66,10 +75,16 @@ class Finding:
     steps: tuple[Step, ...] = ()
     meaning: tuple[str, ...] = ()
     run: str | None = None
+    #: Whether the example's explanation names a call that may have caused the violation.
+    has_cause: bool = False
+    #: Whether the `--on-new` command has yet to succeed for it.
+    unannounced: bool = False
+    #: The ID that it got before signatures included the library.
+    legacy_id: str | None = None
 
     @property
     def id(self) -> str:
-        return self.signature.id
+        return self.legacy_id or self.signature.id
 
     @property
     def first(self) -> Night:
@@ -81,13 +96,13 @@ class Finding:
 
     @property
     def rate(self) -> float:
-        """In how many of its scenarios' runs it showed, while it did; a little less, since few runs say little."""
+        """The share of runs that showed it until it was last seen, estimated low because samples are small."""
         until = self.nights[: self.nights.index(self.last_seen) + 1]
         return sum(night.seen for night in until) / (sum(night.runs for night in until) + 1)
 
     @property
     def clean(self) -> int:
-        """Runs without it since it was last seen."""
+        """The number of runs since it was last seen."""
         return sum(night.runs for night in self.nights[self.nights.index(self.last_seen) + 1 :])
 
     @property
@@ -96,11 +111,11 @@ class Finding:
 
     @property
     def state(self) -> State:
-        """As of its last night; whoever accepts it says so elsewhere (`fencepost.findings.accepted`)."""
+        """The state after the last suite run, without regard to `fencepost.findings.accepted`."""
         if not self.nights[-1].seen:
             return State.RESOLVED if self.gone else State.NOT_SEEN
         before = replace(self, nights=self.nights[:-1]) if any(night.seen for night in self.nights[:-1]) else None
-        # One that comes back after it was gone is news again.
+        # A regression of a resolved finding is new.
         return State.NEW if before is None or before.gone else State.ONGOING
 
     def to_dict(self) -> dict[str, Any]:
@@ -108,10 +123,16 @@ class Finding:
 
     @staticmethod
     def parse(document: Mapping[str, Any]) -> Finding:
-        """Raises KeyError, TypeError for what is no finding."""
+        """Raises KeyError or TypeError if the document is not a finding."""
         signature = document["signature"]
         return Finding(
-            Signature(signature["claim"], signature["kind"], tuple(signature["faults"]), signature["system"]),
+            Signature(
+                signature["claim"],
+                signature["kind"],
+                tuple(signature["faults"]),
+                signature["system"],
+                signature.get("library", ""),
+            ),
             document["headline"],
             tuple(document["scenarios"]),
             tuple(Night(**night) for night in document["nights"]),
@@ -119,9 +140,7 @@ class Finding:
             tuple(Step(**step) for step in document.get("steps", ())),
             tuple(document.get("meaning", ())),
             document.get("run"),
+            document.get("has_cause", False),
+            document.get("unannounced", False),
+            document.get("legacy_id"),
         )
-
-
-def night(time: str, seen_in: Sequence[bool], version: str) -> Night:
-    """From whether each run of its scenarios showed it."""
-    return Night(time, len(seen_in), sum(seen_in), version)

@@ -1,167 +1,220 @@
-"""Findings on disk, a folder each, which can be committed: `fencepost suite FOLDER` then keeps each bug dead.
+"""Findings on disk. Each directory is a self-contained bug report, and a regression test for `fencepost suite`.
 
-findings/7c1e02ab/finding.json    signature, nights, rates
-                  finding.md      headline, steps, commands
-                  picture.svg     the drawing
-                  repro.yaml      the smallest run so far that showed it
-                  history.jsonl   its operations in question
+findings/f7c1e02a/finding.json    signature, counts per suite run, state
+                  finding.md      the same for readers
+                  picture.svg     a diagram of the best example so far
+                  history.jsonl   the part of its history that shows the violation
+                  repro.yaml, issue.md, versions.json, requirements.txt, code/    copied from its run
 """
 
 from __future__ import annotations
 
 import contextlib
 import shutil
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
+import tempfile
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-import msgspec
-
 from checker.history import NEMESIS, Event, HistoryError, read
+from fencepost import scenario as scenarios
 from fencepost.files import document, write_json, write_text
-from fencepost.findings.finding import Finding, Night, Size
+from fencepost.findings import excerpt
+from fencepost.findings.finding import Finding, Night, Size, State
 from fencepost.findings.signature import Signature
 from fencepost.report import picture, story
 from fencepost.run_folder import RunFolder
+from fencepost.runs import issue
+from fencepost.runs.caveats import below_floor
 from fencepost.runs.entry import Entry
+from fencepost.runs.issue import escaped
 from fencepost.runs.outcome import Status
 from fencepost.scenario.reader import clock_error_of
 
-#: What says something about whether a bug is still there.
+#: Runs with these statuses are evidence of whether a bug still exists.
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
 
+@dataclass
+class Update:
+    """What a suite run means for the findings. It is complete even if the directory could not be written."""
+
+    #: All findings, by ID.
+    known: dict[str, Finding]
+    #: The ID of the finding that each violating entry shows, by the entry's position.
+    shown: dict[int, str] = field(default_factory=dict)
+    #: The IDs of the findings whose scenarios ran.
+    counted: list[str] = field(default_factory=list)
+    problem: str | None = None
+
+    @contextlib.contextmanager
+    def writing(self, folder: Path) -> Iterator[None]:
+        try:
+            yield
+        except OSError as problem:
+            self.problem = f"findings cannot be kept in {folder}: {problem.strerror or problem}"
+
+
 def load(folder: Path) -> list[Finding]:
-    """All that are there, by their names."""
+    """Return the stored findings, sorted by ID."""
     found = []
     for path in sorted(folder.glob("*/finding.json")):
-        with contextlib.suppress(KeyError, TypeError, ValueError):  # somebody else's file of that name
+        with contextlib.suppress(KeyError, TypeError, ValueError):  # an unrelated file with that name
             found.append(Finding.parse(document(path)))
     return found
 
 
-def update(folder: Path, entries: Sequence[Entry], time: str) -> dict[int, Finding]:
-    """Write down what a suite has found, and what it has not found again. The findings that its entries show, by their
-    places. Raises OSError."""
-    known = {finding.id: finding for finding in load(folder)}
-    shown: dict[int, str] = {}
-    signatures = {place: found for place, entry in enumerate(entries) if (found := _signature(entry)) is not None}
-    # Those under the fewest faults first: they cover the others.
-    for place, signature in sorted(signatures.items(), key=lambda item: (len(item[1].faults), item[0])):
-        same = next((one for one in known.values() if one.signature.covers(signature)), None)
-        told, size = _story(entries[place])
-        if same is None:
-            known[signature.id] = same = Finding(signature, told.headline, (), (), size)
-        if not same.scenarios or size.weight < same.smallest.weight:
-            run = entries[place].folder
-            assert run is not None
-            same = replace(
-                same,
-                smallest=size,
-                headline=told.headline,
-                steps=told.steps,
-                meaning=tuple(told.meaning),
-                run=f"{run.parent.name}/{run.name}",
+def save(folder: Path, finding: Finding) -> None:
+    """Raises OSError."""
+    write_json(folder / finding.id / "finding.json", finding.to_dict())
+    write_text(folder / finding.id / "finding.md", page(finding))
+
+
+def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *, announce: bool = False) -> Update:
+    """Record what a suite run found, and what it did not find again.
+
+    A resumed `suite` replaces its earlier counts. `announce` marks new findings for `--on-new`.
+    """
+    runs = {place: RunFolder(entry.folder) for place, entry in enumerate(entries) if entry.folder is not None}
+    libraries = {place: _library(run) for place, run in runs.items()}
+    result = Update({one.id: _migrated(one, folder, entries) for one in load(folder)})
+    signatures = {
+        place: signature
+        for place, run in runs.items()
+        if entries[place].status is Status.VIOLATION
+        and (
+            signature := Signature.of(
+                entries[place].results or {}, str(run.section("system").get("name", "")), libraries[place]
             )
-            _keep(folder / same.id, entries[place], told)
-        names = tuple(sorted({*same.scenarios, entries[place].name}))
-        known[same.id] = replace(same, scenarios=names)
-        shown[place] = same.id
-    for finding in known.values():
-        runs = [
-            place
-            for place, entry in enumerate(entries)
-            if entry.name in finding.scenarios and entry.status in _VERDICTS and not entry.planted
-        ]
-        if runs:
-            seen = sum(shown.get(place) == finding.id for place in runs)
-            night = Night(time, len(runs), seen, _version(entries[runs[0]]))
-            known[finding.id] = changed = replace(finding, nights=(*finding.nights, night))
-            write_json(folder / finding.id / "finding.json", changed.to_dict())
-            write_text(folder / finding.id / "finding.md", page(changed))
-    return {place: known[name] for place, name in shown.items()}
+        )
+    }
+    # Signatures with fewer faults come first, because they cover the others.
+    for place, signature in sorted(signatures.items(), key=lambda item: (len(item[1].faults), item[0])):
+        result.shown[place] = _add(result, folder, signature, entries[place], runs[place])
+    for finding in result.known.values():
+        seen = [place for place, name in result.shown.items() if name == finding.id]
+        same_lock = (place for place in runs if libraries[place] == finding.signature.library and place not in seen)
+        places = [*seen, *(place for place in same_lock if _could_show(entries[place], finding))]
+        if not places:
+            continue
+        subject, server = runs[places[0]].subject(), str(runs[places[0]].section("system").get("version", ""))
+        release, revision = (server, "") if subject is None else (subject.release, subject.revision or "")
+        replaced = [night for night in finding.nights if suite and night.suite == suite]
+        earlier = (night for night in finding.nights if night not in replaced)
+        counts = Night(time, len(places), len(seen), release, revision, server, suite)
+        changed = replace(finding, nights=(*earlier, counts))
+        if not any(night.seen for night in changed.nights):
+            continue  # the run that showed it was deleted before the suite was resumed
+        if announce and changed.state is State.NEW and not any(night.seen for night in replaced):
+            changed = replace(changed, unannounced=True)
+        result.known[finding.id] = changed
+        result.counted.append(finding.id)
+        with result.writing(folder):
+            save(folder, changed)
+    return result
 
 
 def page(finding: Finding) -> str:
-    """`finding.md`: what a reader of the repository needs."""
-    first, last = finding.first, finding.last_seen
-    steps = "\n".join(
-        f"{number}. {step.time / 1e9:.3f} s: **{step.what}**{step.more}" for number, step in enumerate(finding.steps, 1)
+    """Return the text of `finding.md`."""
+    first, last = (
+        f"{night.time} in {escaped(night.label)}" if night.label else night.time
+        for night in (finding.first, finding.last_seen)
     )
-    return f"""# {finding.headline}
+    seen, runs = sum(night.seen for night in finding.nights), sum(night.runs for night in finding.nights)
+    return f"""# {escaped(finding.headline)}
 
 ![What happened](picture.svg)
 
-{steps}
+{issue.steps(finding.steps)}
 
-`{finding.signature.words()}`
+- signature: {escaped(finding.signature.words())}
+- first seen {first}
+- last seen {last}
+- seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}
+- this example: {finding.smallest.words()}
 
-- first seen {first.time}{f" in {first.version}" if first.version else ""}, last {last.time}
-- in {sum(night.seen for night in finding.nights)} of {sum(night.runs for night in finding.nights)} runs of \
-{", ".join(finding.scenarios)}
-- the smallest run that showed it: {finding.smallest.words()}
-
-See it again, twenty times:
+To reproduce it:
 
     fencepost repro {finding.id}/repro.yaml --times 20
 """
 
 
-def _signature(entry: Entry) -> Signature | None:
-    if entry.status is not Status.VIOLATION or entry.results is None or entry.folder is None:
-        return None
-    return Signature.of(entry.results, str(_system(entry).get("name", "")))
+def _could_show(entry: Entry, finding: Finding) -> bool:
+    exercised = entry.status in _VERDICTS and not below_floor(entry.results)
+    return entry.name in finding.scenarios and exercised and not entry.planted
 
 
-def _system(entry: Entry) -> Mapping[str, object]:
-    found = {} if entry.folder is None else RunFolder(entry.folder).recorded().get("system")
-    return found if isinstance(found, Mapping) else {}
+def _library(run: RunFolder) -> str:
+    library, subject = run.section("library"), run.subject()
+    adapter = str(library.get("adapter") or library.get("name") or "")
+    if subject is None or subject.kind in ("file", "server") or not (adapter or subject.kind == "image"):
+        return adapter
+    return f"{subject.name} via {adapter}" if adapter else subject.name
 
 
-def _version(entry: Entry) -> str:
-    return str(_system(entry).get("version", ""))
-
-
-def _story(entry: Entry) -> tuple[story.Story, Size]:
-    assert entry.results is not None
-    assert entry.folder is not None
-    found = story.chosen(entry.results)
-    assert found is not None
+def _migrated(finding: Finding, folder: Path, entries: Sequence[Entry]) -> Finding:
+    """Add the library to a signature that predates that field, from a run of the same adapter. The ID stays."""
+    stored = RunFolder(folder / finding.id)
+    if finding.signature.library or stored.versions.exists():
+        return finding
     try:
-        events: Sequence[Event] = read(RunFolder(entry.folder).history).events
+        adapter = scenarios.read(stored.repro).library
+    except scenarios.ScenarioError:
+        adapter = None
+    for entry in entries:
+        if entry.folder is not None and (library := _library(run := RunFolder(entry.folder))):
+            same = entry.name in finding.scenarios if adapter is None else run.section("library").get("name") == adapter
+            if same:
+                return replace(finding, signature=replace(finding.signature, library=library), legacy_id=finding.id)
+    return finding
+
+
+def _add(result: Update, folder: Path, signature: Signature, entry: Entry, run: RunFolder) -> str:
+    """Add a violating run to its finding, as the example if it is the best so far. Return the finding's ID."""
+    violation = story.chosen(entry.results or {})
+    assert violation is not None
+    try:
+        events: Sequence[Event] = read(run.history).events
     except (HistoryError, OSError):
         events = ()
-    told = story.tell(*found, events, clock_error_of(RunFolder(entry.folder)))
+    told = story.tell(*violation, events, clock_error_of(run))
     nodes = len({event.node for event in events if event.node is not None})
     faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
-    return told, Size(nodes, faults, len(told.cited))
+    size = Size(nodes, faults, len(told.cited))
+    covering = (one for one in result.known.values() if one.signature.covers(signature))
+    finding = next(covering, Finding(signature, told.headline, (), (), size))
+    target = RunFolder(folder / finding.id)
+    # An explanation that names a cause cites one more operation, but is worth more than a shorter one.
+    better = (not told.has_cause, size.weight) < (not finding.has_cause, finding.smallest.weight)
+    with result.writing(folder):
+        if not finding.scenarios or better or not target.versions.exists():
+            finding = replace(
+                finding,
+                smallest=size,
+                headline=told.headline,
+                steps=told.steps,
+                meaning=tuple(told.meaning),
+                run=f"{run.path.parent.name}/{run.path.name}",
+                has_cause=told.has_cause,
+            )
+            _keep(run, events, told, target)
+    result.known[finding.id] = replace(finding, scenarios=tuple(sorted({*finding.scenarios, entry.name})))
+    return finding.id
 
 
-def _keep(folder: Path, entry: Entry, told: story.Story) -> None:
-    """What shows it, from the run that does so with the least."""
-    assert entry.folder is not None
-    folder.mkdir(parents=True, exist_ok=True)
-    run = RunFolder(entry.folder)
-    if run.repro.is_file():
-        shutil.copyfile(run.repro, folder / "repro.yaml")
-    write_text(folder / "picture.svg", picture.svg(told, alone=True))
-    with contextlib.suppress(HistoryError, OSError):
-        events = _in_question(read(run.history).events, told)
-        (folder / "history.jsonl").write_bytes(b"".join(msgspec.json.encode(event) + b"\n" for event in events))
-
-
-def _in_question(events: Sequence[Event], told: story.Story) -> list[Event]:
-    """The operations that the story cites, and what the nemesis did meanwhile."""
-    cited, kept, open_processes = set(told.cited), [], set()
-    for event in events:
-        if event.process == NEMESIS:
-            if event.time <= told.end:
-                kept.append(event)
-        elif event.type == "invoke":
-            if event.index in cited:
-                open_processes.add(event.process)
-                kept.append(event)
-        elif event.process in open_processes:
-            open_processes.discard(event.process)
-            kept.append(event)
-    return [msgspec.structs.replace(event, index=index) for index, event in enumerate(kept)]
+def _keep(run: RunFolder, events: Sequence[Event], told: story.Story, target: RunFolder) -> None:
+    """Replace a finding's example. It is written aside first, so that a full disk leaves the old one whole."""
+    target.path.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as name:
+        draft = RunFolder(Path(name))
+        for file in filter(Path.is_file, (run.repro, run.issue, run.versions, run.requirements)):
+            shutil.copy(file, draft.path)
+        if run.code.is_dir():
+            shutil.copytree(run.code, draft.code)
+        write_text(draft.path / "picture.svg", picture.svg(told, alone=True))
+        if events:
+            excerpt.write(run, events, told, draft)
+        for old in (target.code, target.path / "nodes"):
+            shutil.rmtree(old, ignore_errors=True)
+        for path in list(draft.path.iterdir()):
+            path.replace(target.path / path.name)

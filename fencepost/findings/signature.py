@@ -1,15 +1,14 @@
-"""What tells one bug from another: the claim that it breaks, how, under which kinds of faults, in which system.
+"""What distinguishes one bug from another: claim, kind of violation, fault kinds, system and library.
 
-Times, seeds, versions and numbers of clients are not in it, so the same bug has the same signature on another night.
-Which faults are active when it shows is partly chance; so a violation belongs to a finding that is known when it broke
-the same promise in the same way under those faults and maybe others.
+Times, seeds, versions and client counts are left out, so a bug keeps its signature from run to run. Which faults are
+active when it occurs is partly chance, so a finding also covers the same violation under additional faults.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from fencepost.report import story
@@ -21,31 +20,30 @@ class Signature:
     kind: str
     faults: tuple[str, ...]
     system: str
+    #: The subject's name and its adapter. Empty if the system's own client was used.
+    library: str = ""
 
     @staticmethod
-    def of(results: Mapping[str, Any], system: str) -> Signature | None:
-        """The violation that a run's story is about; None where nothing was violated."""
+    def of(results: Mapping[str, Any], system: str, library: str = "") -> Signature | None:
+        """Return the signature of a run's main violation, or None if it has none."""
         found = story.chosen(results)
         if found is None:
             return None
         claim, finding = found
         faults = sorted({str(fault.get("kind")) for fault in finding.get("faults") or () if fault.get("took_effect")})
-        return Signature(claim, str((finding.get("data") or {}).get("kind") or "violation"), tuple(faults), system)
+        kind = str((finding.get("data") or {}).get("kind") or "violation")
+        return Signature(claim, kind, tuple(faults), system, library)
 
     @property
     def id(self) -> str:
-        """Short, the same everywhere, and no number to YAML."""
-        return (
-            "f" + hashlib.sha256("\n".join((self.claim, self.kind, *self.faults, self.system)).encode()).hexdigest()[:7]
-        )
+        """A short, stable name. The leading letter keeps YAML from reading it as a number."""
+        parts = (self.claim, self.kind, *self.faults, self.system, *filter(None, [self.library]))
+        return "f" + hashlib.sha256("\n".join(parts).encode()).hexdigest()[:7]
 
     def covers(self, other: Signature) -> bool:
-        """Whether a violation with the signature `other` is this finding once more."""
-        same = (self.claim, self.kind, self.system) == (other.claim, other.kind, other.system)
-        return same and set(self.faults) <= set(other.faults)
+        """Return whether a violation with the signature `other` is another occurrence of this finding."""
+        return replace(other, faults=self.faults) == self and set(self.faults) <= set(other.faults)
 
     def words(self) -> str:
-        return " · ".join([self.claim, self.kind, " + ".join(self.faults) or "no fault", self.system])
-
-    def to_dict(self) -> dict[str, Any]:
-        return asdict(self)
+        tested = f"{self.library} on {self.system}" if self.library else self.system
+        return " · ".join([self.claim, self.kind, " + ".join(self.faults) or "no fault", tested])

@@ -59,6 +59,7 @@ def request(
         raise UserError(f"--claims names none; there are {', '.join(checker.CLAIMS)}")
     if recordings.is_recording(path):
         return of_recording(recordings.recorded([path], clock_error), claims)
+    path = RunFolder.context_of(path).path
     recorded = RunFolder(path).history
     if path.is_dir() and not recorded.exists():
         raise UserError(f"{path}: a folder without {recorded.name}; a history or the folder of a run is needed")

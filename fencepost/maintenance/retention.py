@@ -16,12 +16,12 @@ from fencepost.store.index import Run
 def superfluous(runs: Sequence[Run], keep: int, age: timedelta, now: datetime) -> list[Run]:
     """Of runs, the last one first: those older than `age` that are not among the `keep` newest of their scenario and
     version, broke nothing, and came to their end."""
-    seen: Counter[tuple[str, str | None]] = Counter()
+    seen: Counter[tuple[str, str | None, str | None]] = Counter()
     found = []
     for run in runs:
-        seen[run.scenario, run.version] += 1
+        seen[run.scenario, run.version, run.server] += 1
         ended, old = run.exit_code is not None, _began(run) < now - age
-        if ended and old and not run.violated and seen[run.scenario, run.version] > keep:
+        if ended and old and not run.violated and seen[run.scenario, run.version, run.server] > keep:
             found.append(run)
     return found
 

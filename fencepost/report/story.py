@@ -98,6 +98,8 @@ class Story:
     #: Positions of the operations in question.
     cited: Sequence[int] = ()
     requests: Diagram | None = None
+    #: Whether a step names a call that may have caused the violation.
+    has_cause: bool = False
 
 
 @dataclass(slots=True)
@@ -222,6 +224,7 @@ def tell(
         MEANING_WITHOUT_LEASE if endless and claim == "mutual-exclusion" else MEANINGS.get(claim, ()),
         sorted(cited),
         diagram(finding, events, wire),
+        has_cause=cause is not None,
     )
 
 

@@ -125,7 +125,7 @@ def cut_short(folder: RunFolder) -> str | None:
         return None  # what was missing was only the check
     if not isinstance(run, dict):
         harness = Harness.parse(str(folder.recorded().get("harness")))
-        if harness is None:
+        if harness is None or (folder.path / "finding.json").exists():
             return None
         return "the run goes on" if harness.alive() else "its harness was killed, or could not write its results"
     if isinstance(run.get("failure"), str):

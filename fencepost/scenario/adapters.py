@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -153,6 +154,15 @@ def find(name: str, scenario: Path | None) -> Adapter:
         if moved is None or adapter.find(name.partition(":")[0], folders).root != SHIPPED.resolve():
             raise
         return replace(adapter.find(moved, [SHIPPED]), name=name)
+
+
+def moved(scenario: Scenario, target: Path) -> Scenario:
+    """Return the scenario with an adapter name that still resolves when it is written to `target`."""
+    found, folder = of(scenario), target.resolve().parent
+    if found is None or found.root == SHIPPED.resolve():
+        return scenario
+    prefix = "" if found.root == folder else f"{os.path.relpath(found.root, folder)}/"
+    return replace(scenario, library=prefix + found.name.rpartition("/")[2])
 
 
 def _with_stored_wheels(found: Adapter) -> Adapter:

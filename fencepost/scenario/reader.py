@@ -144,7 +144,7 @@ def read(path: Path) -> Scenario:
 def clock_error_of(run: RunFolder) -> float:
     """What a run's scenario assumes of clocks; nothing where nobody knows."""
     try:
-        return read(run.scenario).clock_error
+        return read(run.scenario if run.scenario.exists() else run.repro).clock_error
     except ScenarioError:
         return 0.0
 

@@ -35,6 +35,8 @@ def dump(scenario: Scenario) -> str:
         plain["version"] = {**library, "server": scenario.server_version}
     elif scenario.version is not None:
         plain["version"] = scenario.version
+    if scenario.python is not None:
+        plain["python"] = scenario.python
     if scenario.mutant is not None:
         plain["mutant"] = scenario.mutant
     plain["place"] = scenario.place

@@ -124,6 +124,8 @@ class Shrinker:
     #: The run that was begun with.
     first: Simulated | None = None
     best: Simulated | None = None
+    #: Every run that was the best one, in order.
+    accepted: list[Simulated] = field(default_factory=list)
     tried: int = 0
     _deadline: float = field(init=False)
     _seeds: int = SEEDS[0]
@@ -149,6 +151,7 @@ class Shrinker:
             raise NothingToShrinkError(f"{unharmed(self.claim)} in {scenario.name}, seed {scenario.seed}")
         self.claim = min(wanted, key=self.rank)
         self.first, self.best = first, self._told(first)
+        self.accepted = [self.best]
         self._take("faults made explicit", iter([replace(self.best.scenario, nemesis=first.resolved)]))
         rounds = SEEDS if self.repeats is None else SEEDS[:1]
         for self._seeds in rounds:
@@ -181,6 +184,7 @@ class Shrinker:
                 self.tried += tried
                 if run is not None:
                     self.best = self._told(run)
+                    self.accepted.append(self.best)
                     self.observe(Step(run.scenario, what, self.tried))
                     return True
                 self._refused.add(candidate)

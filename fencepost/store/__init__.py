@@ -1,1 +1,1 @@
-"""The store: a folder for each run, and the index of them."""
+"""The directory that holds runs, and its index."""

@@ -1,4 +1,4 @@
-"""The folder of runs: `store/<scenario>/<time>/`, and `store/latest`, which points to the run that began last."""
+"""The store's layout: `store/<scenario>/<time>/`, and `store/latest`, which points to the run that began last."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from fencepost.run_folder import RunFolder
 
 LOG_FORMAT = "%(asctime)s.%(msecs)03d %(levelname)-7s %(name)s: %(message)s"
 
-#: How runs' folders are named: by when they began (UTC).
+#: Run directories are named after their start time (UTC).
 STAMP = "%Y-%m-%dT%H-%M-%SZ"
 
-#: File systems take 255.
+#: File systems allow 255.
 NAME_BYTES_MAX = 240
 
 logger = logging.getLogger(__name__)
@@ -48,7 +48,7 @@ def create(store: Path, scenario: str, now: datetime | None = None, *, link: boo
 
 
 def folder_name(scenario: str) -> str:
-    """A scenario's name as one component of a path: letters and digits of any script stay, all else becomes a dash."""
+    """Return a scenario's name as a path component. Letters and digits of any script stay; the rest become dashes."""
     plain = unicodedata.normalize("NFC", scenario)
     try:
         os.fsencode(plain)
@@ -73,7 +73,7 @@ def _fresh(parent: Path, stamp: str) -> Path:
 
 
 def _point(link: Path, target: Path) -> None:
-    """Replace the link in one step, so that no reader finds it missing. Its loss costs no run."""
+    """Replace the link atomically, so that no reader finds it missing. A failure is only logged."""
     relative = os.path.relpath(target, link.parent)
     temporary = link.with_name(f".latest-{os.getpid()}-{target.name}")
     try:
@@ -86,7 +86,7 @@ def _point(link: Path, target: Path) -> None:
 
 
 class _LogFile(logging.FileHandler):
-    """One that says once, in a line, that it cannot be written: a full disk makes every line of a run fail."""
+    """A log file that reports a write error once, because on a full disk every record fails."""
 
     _said = False
 
@@ -113,5 +113,5 @@ def logging_to(path: Path, level: int = logging.DEBUG) -> Iterator[None]:
     finally:
         root.removeHandler(handler)
         root.setLevel(before)
-        with contextlib.suppress(OSError):  # what the disk had no room for
+        with contextlib.suppress(OSError):  # flushing fails on a full disk
             handler.close()

@@ -1,8 +1,7 @@
-"""`store/index.sqlite`: what became of each run, so that listing thousands needs not read all of their files.
+"""`store/index.sqlite`: a cache of each run's result, so that listing thousands of runs is fast.
 
-The folders are the truth, the index is made from them: a run is read again when its `results.json` has changed, and
-forgotten with its folder. An index that is missing, damaged or of another version is made anew; where it can't be, the
-list is made without one.
+The directories are the source of truth. A run is read again when its `results.json` changes, and dropped with its
+directory. An index that is missing, damaged or of another version is rebuilt, in memory if the store is read-only.
 """
 
 from __future__ import annotations
@@ -16,20 +15,23 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
+from cluster.subject import Subject
 from fencepost.files import document
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
 
 NAME = "index.sqlite"
 _RESULTS, _SCENARIO = RunFolder(Path()).results.name, RunFolder(Path()).scenario.name
-#: Raised whenever the columns change.
-VERSION = 4
+#: Incremented whenever the columns change.
+VERSION = 5
 
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One run. `folder` is relative to the store, `time` when it began (UTC). What a run that has no results would say
-    in them is None: it is going on, or its harness was killed."""
+    """One run. `folder` is relative to the store and `time` is its start (UTC).
+
+    The result fields are None while the run is in progress, or if its harness was killed.
+    """
 
     folder: str
     time: str
@@ -38,30 +40,42 @@ class Run:
     place: str | None
     verdict: str | None
     exit_code: int | None
-    #: Of the system, and whether the run ended as its scenario expects.
+    #: The subject's name and version.
     version: str | None = None
+    #: Whether the run ended as its scenario expects.
     expected: bool | None = None
-    #: How long the system took to serve again after the faults, and how long it might have.
+    #: How long the system took to serve again after the faults, and the limit for that.
     recovery_s: float | None = None
     recovery_s_max: float | None = None
+    revision: str | None = None
+    commit_id: str | None = None
+    server: str | None = None
+
+    @property
+    def label(self) -> str | None:
+        """The exact build that ran, with the server if that is not the subject."""
+        if self.version is None:
+            return None
+        build = f"{self.version} ({self.revision})" if self.revision else self.version
+        return build if self.server is None or self.server in self.version else f"{build} on {self.server}"
 
     @property
     def violated(self) -> bool:
-        """Whether it broke a claim that it should have kept."""
+        """Whether it violated a claim unexpectedly."""
         return self.verdict == "invalid" and self.expected is not True
 
 
 _NAMES = [field.name for field in fields(Run)]
 _COLUMNS = ", ".join(_NAMES)
-#: SQLite has no truth values.
+#: SQLite has no booleans.
 _EXPECTED = _NAMES.index("expected")
 
 
 def runs(store: Path, *, keep: bool = True) -> list[Run]:
-    """The runs of a store, the last one first. Without `keep` nothing is written there."""
+    """Return a store's runs, newest first. Without `keep`, nothing is written to the store."""
     try:
         found = _listed(store, store / NAME if keep else None)
-    except sqlite3.OperationalError:  # the store is not ours to write to, or somebody else writes
+    except sqlite3.OperationalError:  # the store is read-only, or another process is writing
         found = _listed(store, None)
     except sqlite3.DatabaseError:  # damaged, or another version's
         with contextlib.suppress(OSError):
@@ -107,8 +121,7 @@ def _update(connection: sqlite3.Connection, store: Path) -> None:
 
 
 def _folders(store: Path, known: Container[str]) -> Iterator[tuple[str, int]]:
-    """The runs' folders, and when the results of each were written; 0 where there are none. Those that are known get
-    one look each: there may be thousands."""
+    """Yield each run directory with the modification time of its results, or 0. Known runs cost one stat call."""
     for scenario in _subfolders(str(store)):
         for run in _subfolders(scenario.path):
             folder = f"{scenario.name}/{run.name}"
@@ -121,7 +134,6 @@ def _folders(store: Path, known: Container[str]) -> Iterator[tuple[str, int]]:
 
 
 def _subfolders(path: str) -> Iterator[os.DirEntry[str]]:
-    """None where there is no such folder."""
     with contextlib.suppress(OSError), os.scandir(path) as entries:
         yield from (entry for entry in entries if entry.is_dir())
 
@@ -132,6 +144,11 @@ def _read(store: Path, name: str) -> Run:
     run = results.get("run")
     run = run if isinstance(run, dict) else {}
     recorded = folder.recorded()
+    server = _of(system if isinstance(system := recorded.get("system"), dict) else {}, "version", str)
+    subject = Subject.parse(recorded.get("subject")) or (_legacy_subject(folder) if "library" in recorded else None)
+    names = (
+        {} if subject is None else {"release": subject.release, "revision": subject.revision, "commit": subject.commit}
+    )
     return Run(
         folder=name,
         time=folder.path.name,
@@ -140,15 +157,29 @@ def _read(store: Path, name: str) -> Run:
         place=_of(recorded, "place", str),
         verdict=_of(results, "verdict", str),
         exit_code=_of(run, "exit_code", int),
-        version=_of(system if isinstance(system := recorded.get("system"), dict) else {}, "version", str),
+        version=_of(names, "release", str) or server,
+        revision=_of(names, "revision", str),
+        commit_id=_of(names, "commit", str),
+        server=server,
         expected=_of(run, "expected", bool),
         recovery_s=_recovery(results, "seconds"),
         recovery_s_max=_recovery(results, "seconds_max"),
     )
 
 
+def _legacy_subject(folder: RunFolder) -> Subject | None:
+    """Identify the library of a run that predates subjects. Its repro.yaml has the version of its first package."""
+    library = folder.section("library")
+    try:
+        version = read(folder.repro).version
+    except ScenarioError:
+        return None
+    names = [name for name, installed in (_of(library, "packages", dict) or {}).items() if installed == version]
+    return Subject("package", names[0] if len(names) == 1 else str(library.get("name")), version)
+
+
 def _recovery(results: Mapping[str, Any], number: str) -> float | None:
-    """A number of that claim. Its seconds are 0 where the system never served again, which is no quick recovery."""
+    """Return a number of the `recovery` claim. Zero seconds means that the system never recovered, and gives None."""
     found: Any = results
     for name in ("claims", "recovery", "numbers", number):
         found = found.get(name) if isinstance(found, dict) else None
@@ -156,7 +187,7 @@ def _recovery(results: Mapping[str, Any], number: str) -> float | None:
 
 
 def _planned_seed(folder: RunFolder) -> int | None:
-    """Of a run without results."""
+    """Return the seed of a run that has no results."""
     try:
         return read(folder.scenario).seed
     except ScenarioError:
@@ -164,7 +195,7 @@ def _planned_seed(folder: RunFolder) -> int | None:
 
 
 def _of(fields: Mapping[str, Any], name: str, kind: type[Any]) -> Any:
-    """A field of a file that anybody may have written: None unless it is what it should be, and fits into the index."""
+    """Return a field of an untrusted file, or None if it has the wrong type or does not fit into the index."""
     value = fields.get(name)
     if not isinstance(value, kind) or (isinstance(value, int) and not 0 <= value < 2**63):
         return None

@@ -6,13 +6,15 @@ none is named at once, as no version may have any.
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import asdict, dataclass
 from enum import StrEnum
 from math import comb, sqrt
 from typing import Any
 
+from fencepost.exits import Exit
 from fencepost.store.index import Run
 
 #: What chance may be the reason for.
@@ -85,17 +87,27 @@ def compare(before: Iterable[Run], after: Iterable[Run]) -> list[Row]:
     return sorted(rows, key=lambda row: (order.index(row.change), row.scenario))
 
 
-def of(runs: Sequence[Run], version: str) -> list[Run]:
-    """Those of a version: the very one, or else all whose version has these words in it."""
-    exact = [run for run in runs if run.version == version]
-    return exact or [run for run in runs if run.version is not None and version in run.version]
+def of(runs: Sequence[Run], wanted: str) -> list[Run]:
+    """Select runs by the subject's version, a prefix of it, its commit, or else any part of the label."""
+    text = re.escape(re.sub(r"^v(?=\d)", "", wanted))
+    tests: tuple[Callable[[Run], object], ...] = (
+        lambda run: wanted == run.label or re.search(rf"(^| )v?{text}$", run.version or ""),
+        lambda run: re.search(rf"(?<![\d.]){text}(?!\d)", run.version or ""),
+        lambda run: len(wanted) >= 4 and (run.commit_id or "").startswith(wanted),
+        lambda run: re.search(rf"(?<![\d.]){text}(?!\d)", run.label or ""),
+    )
+    return next((found for test in tests if (found := [*filter(test, runs)])), [])
+
+
+def labels(runs: Iterable[Run]) -> list[str]:
+    return sorted({run.label for run in runs if run.label})
 
 
 def rates(runs: Iterable[Run]) -> dict[str, Rate]:
     """By scenario. Runs without a verdict say nothing."""
     counts: defaultdict[str, list[int]] = defaultdict(lambda: [0, 0])
     for run in runs:
-        if run.verdict in ("valid", "invalid"):
+        if run.verdict in ("valid", "invalid") and run.exit_code != Exit.COVERAGE:
             counts[run.scenario][0] += run.violated
             counts[run.scenario][1] += 1
     return {name: Rate(*count) for name, count in counts.items()}

@@ -49,6 +49,9 @@ class Journal:
         self.seed = seed
         self.budget_s = budget_s
         self.done = done
+        #: Identifies the suite run, also after it is resumed.
+        self.name = "" if path is None else "/".join(path.parent.parts[-2:])
+        self.interrupted = False
 
     @staticmethod
     def begin(folder: Path, name: str, seed: int, budget_s: float | None = None) -> Journal:
@@ -93,7 +96,9 @@ class Journal:
         self._write({"number": job.number, "place": job.place, "at_s": at_s, **known})
 
     def end(self, exit_code: int) -> None:
-        self._write({"end": exit_code})
+        """Mark the suite run as complete. An interrupted one stays open for `resume`."""
+        if not self.interrupted:
+            self._write({"end": exit_code})
 
     def _write(self, line: Mapping[str, Any]) -> None:
         if self.path is None:

@@ -46,9 +46,11 @@ def _case(suite: str, entry: Entry) -> TestCase:
     # Jenkins takes what is before the last dot for a package.
     classname = f"{_word(suite)}.{_word(entry.file.stem if entry.file.stem != 'repro' else entry.file.parent.name)}"
     case = TestCase(plain(name), classname=plain(classname), time=round(entry.seconds, 3))
-    element = None if entry.known is not None else _ELEMENTS.get(entry.status)
+    # A known violation is reported the way pytest reports an expected failure.
+    element = Skipped if entry.known is not None else _ELEMENTS.get(entry.status)
     if element is not None:
-        result = element(message=plain(entry.message), type_=str(entry.status))
+        message = entry.message if entry.known is None else f"known violation {entry.known}: {entry.message}"
+        result = element(message=plain(message), type_=str(entry.status))
         result.text = plain(_findings(entry) or entry.message)
         case.result = [result]
     if entry.folder is not None:

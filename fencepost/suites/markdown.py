@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost.findings.finding import State
+from fencepost.runs.issue import escaped
 from fencepost.runs.outcome import Status
-from fencepost.suites.runner import Found
+from fencepost.suites.conclusion import Found
 from fencepost.suites.suite import Summary
 
 _SYMBOLS = {Status.PASSED: "✅", Status.VIOLATION: "❌", Status.NOT_RUN: "⏭️"}
@@ -18,10 +19,14 @@ def page(summary: Summary, found: Found) -> str:
 
 def _lines(summary: Summary, found: Found) -> Iterator[str]:
     new = len(found.new)
-    yield f"## {_text(summary.name)}: {f'{new} new' if new else 'nothing new'}"
+    yield f"## {escaped(summary.name)}: {f'{new} new' if new else 'nothing new'}"
     yield ""
+    if summary.subjects:
+        yield from (f"Tested: {escaped('; '.join(summary.subjects))}", "")
+    if found.problem is not None:
+        yield from (f"> **Warning**: {escaped(found.problem)}", "")
     for reason in summary.distrust:
-        yield f"> **Not trustworthy**: {_text(reason)}"
+        yield f"> **Not trustworthy**: {escaped(reason)}"
         yield ""
     seen = [finding for finding in found.known if found.state(finding) is not State.RESOLVED]
     if seen:
@@ -30,19 +35,13 @@ def _lines(summary: Summary, found: Found) -> Iterator[str]:
         for finding in seen:
             last = finding.nights[-1]
             words = f"{last.seen} of {last.runs} runs"
-            yield f"| `{finding.id}` | {found.state(finding)} | {words} | {_text(finding.headline)} |"
+            yield f"| `{finding.id}` | {found.state(finding)} | {words} | {escaped(finding.headline)} |"
         yield ""
     yield "| scenario | | seconds | |"
     yield "|---|---|---:|---|"
     for entry in summary.entries:
         first = entry.message.partition("\n")[0]
         symbol = _SYMBOLS.get(entry.status, "⚠️")
-        yield f"| {_text(entry.name)} | {symbol} {entry.status} | {entry.seconds:.0f} | {_text(first)} |"
-    if caveats := [f"- {_text(entry.name)}: {_text(line)}" for entry in summary.entries for line in entry.caveats]:
+        yield f"| {escaped(entry.name)} | {symbol} {entry.status} | {entry.seconds:.0f} | {escaped(first)} |"
+    if caveats := [f"- {escaped(entry.name)}: {escaped(line)}" for entry in summary.entries for line in entry.caveats]:
         yield from ("", "### Caveats", "", *dict.fromkeys(caveats))
-
-
-def _text(text: str) -> str:
-    """What Markdown and HTML would obey is text."""
-    escaped = text.replace("&", "&amp;").replace("<", "&lt;").replace("\n", " ")
-    return "".join(f"\\{character}" if character in "\\`*_|[]#" else character for character in escaped)

@@ -9,7 +9,7 @@ from prometheus_client.openmetrics.exposition import generate_latest
 
 from fencepost.findings.finding import State
 from fencepost.runs.outcome import Status
-from fencepost.suites.runner import Found
+from fencepost.suites.conclusion import Found
 from fencepost.suites.suite import Summary
 
 

@@ -2,46 +2,21 @@
 
 from __future__ import annotations
 
-import logging
 import time
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from collections.abc import Callable
 from pathlib import Path
 
 from rich.console import Console
 
 from cluster.plurals import counted
 from fencepost.executors import Engine
-from fencepost.findings import accepted, folder
-from fencepost.findings.finding import Finding, State
 from fencepost.runs import runner
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
-from fencepost.suites import remote, sanity_checks, workers
+from fencepost.suites import remote, workers
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
-from fencepost.suites.suite import Summary, run_entry
-
-logger = logging.getLogger(__name__)
-
-
-@dataclass(frozen=True, slots=True)
-class Found:
-    """What a night says of findings: those that showed, by the place of the entry, and all that it could have shown."""
-
-    shown: dict[int, Finding]
-    known: Sequence[Finding]
-    accepted: frozenset[str]
-
-    def state(self, finding: Finding) -> State:
-        return State.ACCEPTED if finding.id in self.accepted else finding.state
-
-    @property
-    def new(self) -> list[Finding]:
-        """Once each, in the order in which they showed."""
-        found = {finding.id: finding for finding in self.shown.values() if self.state(finding) is State.NEW}
-        return list(found.values())
+from fencepost.suites.suite import run_entry
 
 
 def run(
@@ -61,7 +36,8 @@ def run(
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
         entries.append(entry)
-        if entry.status is not Status.NOT_RUN:
+        cut_short = entry.run.get("interrupted") and entry.status in (Status.UNKNOWN, Status.HARNESS)
+        if entry.status is not Status.NOT_RUN and not cut_short:  # --resume makes the others again
             journal.add(job, spent_s(), entry)
 
     def told(job: Job, entry: Entry) -> None:
@@ -75,6 +51,7 @@ def run(
         interrupted = workers.run(plan, jobs, store, spent_s, told)
     else:
         interrupted = _one_after_another(plan, store, console, spent_s, ended)
+    journal.interrupted = interrupted
     why = "the suite was interrupted before it" if interrupted else "the time was over before it"
     return [*entries, *(Entry(one.file, one.file.stem, Status.NOT_RUN, why) for one in plan.left)]
 
@@ -97,34 +74,3 @@ def _one_after_another(
 
 def _minutes(seconds: float) -> str:
     return f"about {counted(max(round(seconds / 60), 1), 'minute')}"
-
-
-def concluded(
-    name: str, entries: Sequence[Entry], findings: Path, accepted_file: Path | None, *, only_new: bool
-) -> tuple[Summary, Found]:
-    """The suite's summary, and its findings, which are written down. With `only_new` a violation that is known counts
-    for nothing; an accepted one never does. Where they can't be written all are new. Raises ScenarioError."""
-    decided = {} if accepted_file is None else accepted.load(accepted_file)
-    now = datetime.now(UTC)
-    tonight = now.strftime("%Y-%m-%dT%H:%M:%SZ")
-    try:
-        shown = folder.update(findings, entries, tonight)
-    except OSError as problem:
-        logger.warning("%s: findings can't be kept: %s", findings, problem)
-        shown = {}
-    # Of scenarios that are no part of this suite it says nothing.
-    known = [finding for finding in folder.load(findings) if finding.nights[-1].time == tonight]
-    found = Found(shown, known, frozenset(accepted.of(known, decided, now.date())))
-    marked = list(entries)
-    for place, finding in shown.items():
-        state = found.state(finding)
-        if state is State.ACCEPTED or (only_new and state is not State.NEW):
-            marked[place] = replace(entries[place], known=finding.id)
-    return Summary(name, tuple(marked), tuple(sanity_checks.doubts(entries))), found
-
-
-def red(findings: Path) -> set[str]:
-    """Names of the scenarios that showed a finding lately, which is worth more runs than what never does."""
-    return {
-        name for finding in folder.load(findings) if finding.state is not State.RESOLVED for name in finding.scenarios
-    }

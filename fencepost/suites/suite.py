@@ -17,6 +17,7 @@ from typing import Any
 
 from checker.verdict import NEUTRAL, Verdict
 from fencepost.exits import Exit, UserError, worst
+from fencepost.run_folder import RunFolder
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Outcome, Status
 from fencepost.scenario import ScenarioError, shipped, suite_file
@@ -40,6 +41,12 @@ class Summary:
     def exit(self) -> Exit:
         """A violation dominates; then a failed harness, a bad file, a missing verdict, too little coverage."""
         return worst([*(entry.exit for entry in self.entries), *([Exit.UNKNOWN] if self.distrust else [])])
+
+    @property
+    def subjects(self) -> list[str]:
+        """The labels of what the runs tested."""
+        found = (RunFolder(entry.folder).subject() for entry in self.entries if entry.folder is not None)
+        return sorted({subject.label for subject in found if subject is not None})
 
     def count(self, status: Status) -> int:
         return sum(entry.status is status for entry in self.entries)

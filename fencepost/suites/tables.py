@@ -10,7 +10,7 @@ from fencepost.findings.finding import State
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.runs.tables import row
-from fencepost.suites.runner import Found
+from fencepost.suites.conclusion import Found
 from fencepost.suites.suite import Summary
 from fencepost.terminal import harmless
 

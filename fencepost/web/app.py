@@ -1,9 +1,8 @@
 """The pages of `fencepost serve`.
 
-They show what is in one store and nothing else: a run is looked up in the index by its name, so no path that a browser
-sends is ever opened. Text of users is escaped by the templates. Names in a browser can lead to this machine from
-anywhere (DNS rebinding), so only requests for the addresses that it listens at are answered; beyond loopback there is a
-token as well.
+They show one store and nothing else. A run is looked up in the index by name, so no path from a browser is opened. The
+templates escape users' text. To prevent DNS rebinding, only requests for the listening addresses are answered; beyond
+loopback, a token is required as well.
 """
 
 from __future__ import annotations
@@ -36,16 +35,16 @@ from fencepost.web.live import Progress, progress
 from fencepost.web.runs import Runs
 from fencepost.web.trends import recoveries
 
-#: Runs on a page, and nights drawn of a finding.
+#: Runs on a page, and suite runs in a finding's chart.
 RUNS_MAX = 200
 NIGHTS_MAX = 14
-#: Versions side by side.
+#: Columns on the releases page.
 VERSIONS_MAX = 6
 #: Files of a run that can be read in the browser.
 FILES = ("report.html", "repro.yaml", "results.json", "history.jsonl", "harness.log", "scenario.yaml")
 _TOKEN = "fencepost_token"
 
-#: Pages load nothing from elsewhere, and nobody may frame them.
+#: Pages load nothing from elsewhere, and cannot be framed.
 _HEADERS = {
     "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; "
     "connect-src 'self'; img-src 'self' data:; form-action 'self'; frame-ancestors 'none'; base-uri 'none'",
@@ -57,7 +56,7 @@ Endpoint = Callable[[Request], Awaitable[Response]]
 
 
 class Pages:
-    """What answers each address."""
+    """The request handlers."""
 
     def __init__(self, store: Path, findings_folder: Path, token: str | None, decided: Mapping[str, Accepted]) -> None:
         self._decided = decided
@@ -89,7 +88,7 @@ class Pages:
         return [icon, *(Route(path, self._guarded(page)) for path, page in pages.items())]
 
     def _guarded(self, page: Endpoint) -> Endpoint:
-        """With the token, where there is one: once in the address, then in a cookie."""
+        """Require the token, if there is one: in the URL at first, then in a cookie."""
 
         async def answer(request: Request) -> Response:
             if self._token is not None:
@@ -106,6 +105,7 @@ class Pages:
 
     async def findings(self, request: Request) -> Response:
         known = findings.load(self._findings)
+        states = self._states(known)
         wanted = _wanted(request, ("claim", "scenario"))
         choices = {
             "claim": sorted({one.signature.claim for one in known}),
@@ -119,7 +119,7 @@ class Pages:
         return self._page(
             "findings.html",
             "findings",
-            groups={state: [one for one in found if self._state(one) is state] for state in State},
+            groups={state: [one for one in found if states[one.id] is state] for state in State},
             nights=self._nights(known),
             last=journal.last(self._store),
             runs=self._going(),
@@ -132,8 +132,9 @@ class Pages:
         bad = None if one.run is None else self._runs.named(one.run)
         good = next((run for run in self._runs.all() if _was_good(run, one)), None)
         repro = quoted(str(self._findings / one.id / "repro.yaml"))
-        state = self._state(one)
-        reason = self._decided[one.id].reason if state is State.ACCEPTED else None
+        known = findings.load(self._findings)
+        state = self._states(known)[one.id]
+        reason = accepted.matched(known, self._decided)[one.id].reason if state is State.ACCEPTED else None
         return self._page(
             "finding.html", "findings", finding=one, state=state, reason=reason, repro=repro, bad=bad, good=good
         )
@@ -144,14 +145,14 @@ class Pages:
     async def releases(self, request: Request) -> Response:
         by_version: dict[str, list[Run]] = {}
         for run in reversed(self._runs.all()):
-            if run.version:
-                by_version.setdefault(run.version, []).append(run)
+            if run.label:
+                by_version.setdefault(run.label, []).append(run)
         rates = {version: comparison.rates(runs) for version, runs in by_version.items()}
         versions = list(rates)
         before, after = (name if name in rates else None for name in _wanted(request, ("a", "b")).values())
         if len(versions) > 1 and (before is None or after is None):
             after = versions[-1]
-            # The last one that says something of the same scenarios.
+            # The newest earlier version that shares a scenario with it.
             before = next((one for one in versions[-2::-1] if rates[one].keys() & rates[after].keys()), versions[-2])
         rows: Sequence[comparison.Row] = ()
         columns: list[str] = []
@@ -174,8 +175,8 @@ class Pages:
     async def runs(self, request: Request) -> Response:
         runs = self._runs.all()
         wanted = _wanted(request, ("scenario", "verdict", "place", "version"))
-        choices = {name: sorted({str(getattr(run, name)) for run in runs if getattr(run, name)}) for name in wanted}
-        found = [run for run in runs if all(not want or getattr(run, name) == want for name, want in wanted.items())]
+        choices = {name: sorted({value for run in runs if (value := _values(run, name)[0])}) for name in wanted}
+        found = [run for run in runs if all(not want or want in _values(run, name) for name, want in wanted.items())]
         return self._page("runs.html", "runs", runs=found[:RUNS_MAX], count=len(found), wanted=wanted, choices=choices)
 
     async def file(self, request: Request) -> Response:
@@ -186,7 +187,7 @@ class Pages:
         path = self._store / run.folder / name
         if not path.is_file() or path.is_symlink():
             raise HTTPException(404)
-        if name == "report.html":  # it brings its own rules, and runs the script that is in it
+        if name == "report.html":  # it has its own content security policy
             return FileResponse(path, media_type="text/html")
         return FileResponse(path, media_type="text/plain; charset=utf-8")
 
@@ -196,8 +197,9 @@ class Pages:
     def _going(self) -> list[Progress]:
         return [progress(run, RunFolder(self._store / run.folder)) for run in self._runs.going()]
 
-    def _state(self, one: Finding) -> State:
-        return State.ACCEPTED if accepted.of([one], self._decided, datetime.now(UTC).date()) else one.state
+    def _states(self, known: Sequence[Finding]) -> dict[str, State]:
+        tolerated = accepted.of(known, self._decided, datetime.now(UTC).date())
+        return {one.id: State.ACCEPTED if one.id in tolerated else one.state for one in known}
 
     def _finding(self, request: Request) -> Finding:
         name = request.path_params["name"]
@@ -219,22 +221,27 @@ class Pages:
 
 
 def _wanted(request: Request, names: Sequence[str]) -> dict[str, str]:
-    """What is chosen of these; nothing of the others."""
+    """Return these query parameters, empty where they are absent."""
     return {name: request.query_params.get(name, "") for name in names}
 
 
+def _values(run: Run, name: str) -> tuple[str | None, ...]:
+    """Return the values of a filter that select this run. The first one is offered in the menu."""
+    return (run.label, run.version, run.server) if name == "version" else (getattr(run, name),)
+
+
 def _was_good(run: Run, one: Finding) -> bool:
-    """Whether it is a sound run from before the finding was first seen."""
+    """Return whether this is a valid run from before the finding was first seen."""
     return run.verdict == "valid" and run.scenario in one.scenarios and run.time < one.first.time.replace(":", "-")
 
 
 def _when(time: str) -> str:
-    """A moment as a reader writes it, from the name of a run's folder or of a night."""
+    """Format the timestamp of a run directory or a suite run as date, hour and minute."""
     return f"{time[:10]} {time[11:16].replace('-', ':')}".strip()
 
 
 class _Headers:
-    """Adds the rules for browsers to each answer; a report has stricter ones inside."""
+    """Middleware that adds the security headers to each response."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
@@ -255,6 +262,6 @@ def make(
     token: str | None = None,
     decided: Mapping[str, Accepted] | None = None,
 ) -> Starlette:
-    """The application. `hosts`: names under which a browser may ask for it."""
+    """Return the application. `hosts` are the accepted values of the Host header."""
     middleware = [Middleware(TrustedHostMiddleware, allowed_hosts=list(hosts)), Middleware(_Headers)]
     return Starlette(routes=Pages(store, findings_folder, token, decided or {}).routes(), middleware=middleware)

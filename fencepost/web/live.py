@@ -1,4 +1,4 @@
-"""How far a run has come, from the history that it writes."""
+"""The progress of a run, read from its growing history."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
 from fencepost.store.index import Run
 
-#: Of a long history only the end is read, so many bytes: what is going on now.
+#: The number of bytes read from the end of a history.
 TAIL_MAX = 2_000_000
 
 
@@ -24,7 +24,7 @@ class Fault:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """`faults` are those that began in what was read; `rate` is the last seconds' ok operations a second."""
+    """`faults` began within the part that was read. `rate` is successful operations per second over the last 5 s."""
 
     run: Run
     at_s: float
@@ -40,7 +40,7 @@ class Progress:
 
 
 def progress(run: Run, folder: RunFolder) -> Progress:
-    """Of a run that goes on; what can't be read yet is left empty."""
+    """Return a run's progress. Fields that cannot be read yet are empty."""
     events = _tail(folder)
     at_s = events[-1].get("time", 0) / 1e9 if events else 0.0
     faults: dict[str, Fault] = {}
@@ -79,7 +79,7 @@ def _tail(folder: RunFolder) -> list[dict[str, Any]]:
             lines = file.read().split(b"\n")
     except OSError:
         return []
-    # The first may have been cut here, the last is being written.
+    # The seek may have cut the first line, and the last may be incomplete.
     whole = lines[1:-1] if size > TAIL_MAX else lines[:-1]
     return [event for line in whole if line and isinstance(event := _parsed(line), dict) and "time" in event]
 

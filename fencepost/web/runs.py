@@ -1,4 +1,4 @@
-"""The runs of a store, for pages: thousands of folders take longer to list than a page may, so that is done beside."""
+"""A store's list of runs, refreshed in the background because thousands of directories are slow to list."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from fencepost.run_folder import RunFolder
 from fencepost.store import index
 from fencepost.store.index import Run
 
-#: How old a list may be before it is made anew, beside the page that asks.
+#: The age after which a request triggers a refresh.
 FRESH_S = 1.0
 
 
 class Runs:
-    """The last run first."""
+    """The runs of a store, newest first."""
 
     def __init__(self, store: Path) -> None:
         self._store = store
@@ -27,7 +27,7 @@ class Runs:
         self._listing = threading.Lock()
 
     def all(self) -> Sequence[Run]:
-        """What is known; a list that is old is made anew meanwhile, for the next page."""
+        """Return the cached list, and start a refresh if it is stale."""
         if time.monotonic() - self._listed_at > FRESH_S and self._listing.acquire(blocking=False):
             threading.Thread(target=self._list, daemon=True).start()
         return self._runs
@@ -36,7 +36,7 @@ class Runs:
         return self._by_name.get(folder)
 
     def going(self) -> list[Run]:
-        """Those whose harness lives and has no results yet."""
+        """Return the runs that are in progress."""
         found = []
         for run in self.all():
             if run.exit_code is None:

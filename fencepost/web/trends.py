@@ -1,4 +1,4 @@
-"""How long a system took to serve again after its faults, version by version: a line for each scenario.
+"""Recovery time by version, as one chart line per scenario.
 
 A recovery that gets slower with each release is valid until the day on which it crosses its bound.
 """
@@ -37,12 +37,12 @@ class Trend:
         return [*self.points.values()][-1].bound
 
     def height(self, seconds: float) -> float:
-        """As a share of the drawing, which begins at no time at all, so that noise looks like noise."""
+        """Return a fraction of the chart's height. The axis starts at zero, so that noise is not exaggerated."""
         return seconds / (max(self.bound or 0, *(point.seconds for point in self.points.values())) or 1)
 
 
 def recoveries(by_version: Mapping[str, Sequence[Run]]) -> dict[str, Trend]:
-    """By scenario, of those that check `recovery`. Versions and their runs come oldest first."""
+    """Return the trend of each scenario that checks `recovery`. Versions and their runs come oldest first."""
     points: defaultdict[str, dict[str, Point]] = defaultdict(dict)
     for version, runs in by_version.items():
         seconds: defaultdict[str, list[float]] = defaultdict(list)

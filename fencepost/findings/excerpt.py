@@ -1,0 +1,62 @@
+"""The part of a history that a finding keeps.
+
+The cited operations alone are not enough: others decide when a lease began or a hold ended. So the excerpt is a prefix
+of the key's history, and it is used only if checking it gives the same explanation.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+import msgspec
+
+import checker
+from checker.history import NEMESIS, Event, HistoryError
+from fencepost.exits import UserError
+from fencepost.report import story
+from fencepost.report.story import Story
+from fencepost.run_folder import RunFolder
+from fencepost.runs import node_evidence, sources
+from fencepost.runs.stored import StoredRun
+from fencepost.scenario import ScenarioError
+
+
+def write(run: RunFolder, events: Sequence[Event], told: Story, target: RunFolder) -> None:
+    """Store an excerpt that shows the violation, or else the whole history with the nodes' logs. Raises OSError."""
+    with contextlib.suppress(HistoryError, ScenarioError, UserError):
+        stored = StoredRun.of(run)
+        options = replace(stored.options, evidence=None)
+        for part in _candidates(events, told):
+            results = checker.check(checker.History.of(part), stored.scenario.checks, options)
+            if (violation := story.chosen(results.to_dict())) is not None:
+                again = story.tell(*violation, part, options.clock_error)
+                if (again.claim, again.headline, again.steps) == (told.claim, told.headline, told.steps):
+                    target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))
+                    return
+    shutil.copyfile(run.history, target.history)
+    for pattern in (f"*/{node_evidence.APPLIED}", node_evidence.FAILURES, node_evidence.ORIGIN):
+        sources.copy(run.path.glob(f"nodes/{pattern}"), run.path, target.path)
+
+
+def _candidates(events: Sequence[Event], told: Story) -> Iterator[list[Event]]:
+    cited = set(told.cited)
+    keys = {event.key for event in events if event.index in cited}
+    related = [event for event in events if event.process == NEMESIS or event.key in keys]
+    for part in (_begun_by(related, told.end), related):
+        yield [msgspec.structs.replace(event, index=index) for index, event in enumerate(part)]
+
+
+def _begun_by(events: Sequence[Event], end_ns: int) -> Iterator[Event]:
+    """Yield the events up to the first one after `end_ns` at which all earlier calls have completed."""
+    pending: set[int | str] = set()
+    for event in events:
+        yield event
+        if event.type != "invoke":
+            pending.discard(event.process)
+        elif event.time <= end_ns:
+            pending.add(event.process)
+        if event.time > end_ns and not pending:
+            return

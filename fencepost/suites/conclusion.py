@@ -1,0 +1,85 @@
+"""The end of a suite run: update the findings, apply the accepted file, and announce what is new."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+from fencepost.findings import accepted, folder
+from fencepost.findings.accepted import Accepted
+from fencepost.findings.finding import Finding, State
+from fencepost.runs.entry import Entry
+from fencepost.suites import sanity_checks
+from fencepost.suites.suite import Summary
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """The findings of one suite run: those `shown`, by entry position, and all `known` ones whose scenarios ran."""
+
+    shown: dict[int, Finding]
+    known: Sequence[Finding]
+    accepted: frozenset[str]
+    #: Why the findings could not be stored.
+    problem: str | None = None
+
+    def state(self, finding: Finding) -> State:
+        return State.ACCEPTED if finding.id in self.accepted else finding.state
+
+    @property
+    def new(self) -> list[Finding]:
+        found = {finding.id: finding for finding in self.shown.values() if self.state(finding) is State.NEW}
+        return list(found.values())
+
+
+def conclude(
+    name: str,
+    entries: Sequence[Entry],
+    findings: Path,
+    decided: Mapping[str, Accepted],
+    journal: str,
+    *,
+    only_new: bool,
+    announce: bool,
+) -> tuple[Summary, Found]:
+    """Store the findings and summarize the suite. Accepted findings do not fail it, nor with `only_new` known ones."""
+    now = datetime.now(UTC)
+    update = folder.update(findings, entries, now.strftime("%Y-%m-%dT%H:%M:%SZ"), journal, announce=announce)
+    found = Found(
+        {place: update.known[one] for place, one in update.shown.items()},
+        [update.known[one] for one in sorted(update.counted)],
+        frozenset(accepted.of(update.known.values(), decided, now.date())),
+        update.problem,
+    )
+    marked = list(entries)
+    for place, finding in found.shown.items():
+        state = found.state(finding)
+        if state is State.ACCEPTED or (only_new and state is not State.NEW):
+            marked[place] = replace(entries[place], known=finding.id)
+    return Summary(name, tuple(marked), tuple(sanity_checks.doubts(entries))), found
+
+
+def announce(command: str, found: Found, findings: Path) -> Iterator[str]:
+    """Pass each unannounced finding to a shell command as JSON. Yield a warning for each failure."""
+    for finding in found.known:
+        if not finding.unannounced:
+            continue
+        if finding.id not in found.accepted:
+            done = subprocess.run(command, shell=True, input=json.dumps(finding.to_dict()), text=True, check=False)
+            if done.returncode:
+                yield f"--on-new: {command!r} ended with {done.returncode} for {finding.id}; the next suite run retries"
+                continue
+        try:
+            folder.save(findings, replace(finding, unannounced=False))
+        except OSError as problem:
+            yield f"--on-new: {finding.id} will be announced again: {problem.strerror or problem}"
+
+
+def recently_failing(findings: Path) -> set[str]:
+    """Return the names of scenarios with unresolved findings, which get more of a suite's time."""
+    unresolved = (finding for finding in folder.load(findings) if finding.state is not State.RESOLVED)
+    return {name for finding in unresolved for name in finding.scenarios}
