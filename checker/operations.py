@@ -55,6 +55,12 @@ def is_shared(acquire: Operation) -> bool:
     return acquire.value.get(SHARED) is True
 
 
+def thread_of(call: Operation) -> tuple[str, str]:
+    """Return which forked child, and which thread, of its client made the call."""
+    value = call.value
+    return str(value.get("child") or ""), str(value.get("thread") or "")
+
+
 NANOSECONDS_PER_MS = 1_000_000
 
 #: Sums of a time and a lease must stay smaller than OPEN. Nanoseconds since 1970 are, until 2043.
@@ -67,6 +73,10 @@ LOST = "lost"
 
 #: The error of a client whose process ended by itself, some time after it was heard of last.
 ENDED = "the process ended"
+
+#: The errors of a waiter that gave up, and of a call that its caller cancelled.
+GAVE_UP = ("gave up", "gave-up")
+CANCELLED = "cancelled"
 
 #: In the value of an acquire that asks for a lock to read, beside others who do.
 SHARED = "shared"

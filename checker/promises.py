@@ -20,6 +20,9 @@ EVERYTHING: tuple[Event, ...] = get_args(Event)
 #: Of a semaphore; more of them say little about a lock.
 PERMITS_MAX = 1_000
 
+#: The end of a run may have to wait for a whole session timeout.
+SESSION_S_MAX = 600
+
 
 class PromiseError(ValueError):
     """No such promise is known; the message says which are."""
@@ -37,6 +40,7 @@ class Promises:
     `fair`: who asked first is served first.
     `permits`: so many clients may have it at once, of a semaphore.
     `shared`: readers may have it together, and writers alone.
+    `session_timeout_s`: after how many seconds of silence the server ends a session. None: not declared.
     """
 
     tokens: Tokens = "none"
@@ -45,6 +49,7 @@ class Promises:
     fair: bool = False
     permits: int = 1
     shared: bool = False
+    session_timeout_s: float | None = None
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -58,6 +63,11 @@ class Promises:
                 raise PromiseError(f"{name} is {said!r}; true or false is needed")
         if type(self.permits) is not int or not 1 <= self.permits <= PERMITS_MAX:
             raise PromiseError(f"permits is {self.permits!r}; a whole number from 1 to {PERMITS_MAX} is needed")
+        timeout = self.session_timeout_s
+        if timeout is not None and (type(timeout) not in (int, float) or not 0 < timeout <= SESSION_S_MAX):
+            raise PromiseError(f"session_timeout_s is {timeout!r}; expected seconds, above 0 and up to {SESSION_S_MAX}")
+        if timeout is not None and self.lease != "session":
+            raise PromiseError(f"session_timeout_s needs lease 'session', but lease is {self.lease!r}")
         if self.shared and self.permits > 1:
             raise PromiseError("a lock has permits, or readers and writers; found both")
 
@@ -77,7 +87,7 @@ class Promises:
 
     def to_dict(self) -> dict[str, Any]:
         """What `of` takes."""
-        plain = {field.name: getattr(self, field.name) for field in fields(self)}
+        plain = {field.name: value for field in fields(self) if (value := getattr(self, field.name)) is not None}
         return {**plain, "survives": list(self.survives)}
 
 

@@ -7,8 +7,8 @@ and coverage alone, so an unknown one must not stop a check.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Any
 
@@ -54,6 +54,12 @@ class Timeline:
     busy: tuple[tuple[int, int], ...] = ()
     clients: int | None = None
     attempts: tuple[Fault, ...] = ()
+    #: The parameters of each fault, by its id.
+    details: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    #: The number of servers, if it is known.
+    nodes: int | None = None
+    #: The position at which the final phase began.
+    final: int | None = None
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -63,7 +69,8 @@ class Timeline:
         ready: list[Ready] = []
         counters: dict[str, int] | None = None
         busy: list[tuple[int, int]] = []
-        clients: int | None = None
+        clients = nodes = final = None
+        details: dict[str, dict[str, Any]] = {}
         for event in events:
             if event.process != NEMESIS or event.value is None:
                 continue
@@ -85,12 +92,16 @@ class Timeline:
                 while busy and busy[-1][1] >= start:
                     start = min(start, busy.pop()[0])
                 busy.append((start, event.time))
-            elif event.f == "phase" and (told := _whole(value.get("clients")) or 0) > 0:
-                clients = told
+            elif event.f == "phase":
+                clients = max(0, _whole(value.get("clients")) or 0) or clients
+                nodes = _whole(value.get("nodes")) or nodes
+                final = event.index if value.get("name") == "final" else final
             elif event.f == "counters":
                 counters = {name: number for name, number in value.items() if _whole(number) is not None}
             elif isinstance(value.get("fault"), str) and isinstance(value.get("action"), str):
                 faults.setdefault(value["fault"], []).append(event)
+                if isinstance(value.get("detail"), dict):
+                    details.setdefault(value["fault"], {}).update(value["detail"])
         begun = [(fault, _skipped(told)) for told in faults.values() if (fault := _fault(told)) is not None]
         return cls(
             tuple(fault for fault, skipped in begun if not skipped),
@@ -100,6 +111,9 @@ class Timeline:
             tuple(busy),
             clients,
             tuple(fault for fault, skipped in begun if skipped),
+            details,
+            nodes,
+            final,
         )
 
     def with_attempts(self) -> Timeline:

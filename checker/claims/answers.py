@@ -1,24 +1,23 @@
-"""The claim `answers`: what a release or a question is answered is true.
+"""The claim `answers`: the answer to a release, or to the question whether the lock is held, is true.
 
-- `not-held`, or "it is lost", for a grant whose lease can't have been over, and that its client had not given up: it
-  was lost early, or the release worked and says that it did not.
-- `ok` from a release after the lease, while somebody else's grant must be in force: it gave back what was not there.
+Two answers violate it:
 
-An answer is not judged if a fault had touched the service or the client since the grant, or if an earlier release of
-the same grant had an unknown outcome, or another one was under way: it may have worked.
+- `not-held` or "lost" for a grant that had to be in force: it was lost early, or the release worked and denies it.
+- `ok` from a release after the lease, while another client's grant had to be in force.
 
-A release is held to more. What stands still, or loses a reply, takes no lock from anybody that would outlive it. So a
-library that asks again after it has to know its own work; only while it can't reach the service it may guess.
-
-To release a lock that is a session is to let go of that session, which works when it is over already: its client hears
-of that some time after the server has ended it. Whether it still had the lock is a question of its own, see `told`.
+A library may report a lock as lost out of caution, so that answer is exempt after any fault since the grant. A release
+is exempt only if a fault disturbed the call itself, and not if that fault merely held up or lost a message: a library
+that retries must recognise its own work once it reaches the server. No answer is judged after another release that may
+have worked. Releasing a session lock may succeed although the session is over; `told` covers that case.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
+from checker.claims.exemptions import Exemptions
 from checker.claims.fault_windows import Calm
+from checker.claims.impact import CLOCKS, DROPS, HOLD_UPS
 from checker.claims.holders import Holders
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
@@ -30,22 +29,14 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "answers"
 
-#: The server does what it was asked for, and the client does not hear of it, or much later.
-LOST_REPLY = "lose-reply"
-LATE = (LOST_REPLY, "pause", "client-pause", "client-partition")
-
 #: A library that is asked may say "no" a little early: some subtract what the question took, and a margin for clocks.
 EARLY_NS = NANOSECONDS // 10
 
 
-def check(
-    history: History, narrator: Narrator, timeline: Timeline, terms: Terms, *, alone: bool = True, session: bool = False
-) -> ClaimResult:
-    """`alone`: the lock promises that nobody shares it. `session`: it ends with its connection."""
-    calm, safe = Calm(history, timeline), Calm(history, timeline, harmless=LATE)
-    reached = Calm(history, timeline, harmless=(LOST_REPLY,))
+def check(history: History, narrator: Narrator, exemptions: Exemptions, terms: Terms) -> ClaimResult:
+    alone, session = not exemptions.promises.several, exemptions.promises.lease == "session"
     findings: list[Finding] = []
-    violations = judged = 0
+    violations = judged = disturbed = 0
     for operations in history.by_key.values():
         holders = Holders(operations, terms, alone=alone)
         for hold in holders.holds:
@@ -54,10 +45,8 @@ def check(
                 continue
             if session and answer.f == "release" and answer.outcome == "ok":
                 continue
-            excused = safe if answer.f == "release" else calm
-            if excused.broken(grant.invoke.time, answer.completion.time, grant.process):
-                continue
-            if reached.away(answer.completion.time, grant.process):
+            if _disturbed(grant, answer, exemptions):
+                disturbed += 1
                 continue
             if any(_may_have_worked(one, answer) for one in holders.uses(hold)):
                 continue
@@ -69,7 +58,16 @@ def check(
                 data = {"kind": "untrue-answer"}
                 findings.append(narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=grant.key, data=data))
     numbers = {"answers": judged, "violations": violations}
-    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers)
+    exempted = {"fault before the answer": disturbed} if disturbed else {}
+    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged, exempted)
+
+
+def _disturbed(grant: Operation, answer: Operation, exemptions: Exemptions) -> bool:
+    impacts = exemptions.impacts
+    since_grant = Calm(impacts).during(answer, grant.invoke.time)
+    if answer.f != "release" or not since_grant or any(one.kind in CLOCKS for one in since_grant):
+        return bool(since_grant)
+    return bool(Calm(impacts, DROPS | HOLD_UPS).during(answer)) or Calm(impacts, DROPS).away(answer)
 
 
 def _first_answer(own: Sequence[Operation]) -> Operation | None:

@@ -14,7 +14,7 @@ CLIENT = "client-"
 def touched(fault: Fault) -> frozenset[int] | None:
     """The numbers of the only clients that can have felt it; None: anybody can."""
     names = [next((end for end in link if end.startswith(CLIENT)), "") for link in fault.cuts]
-    if fault.kind.startswith(CLIENT):
+    if fault.kind.startswith(CLIENT) or not names:
         names = list(fault.targets)
     if not names or not all(name.startswith(CLIENT) for name in names):
         return None

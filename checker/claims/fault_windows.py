@@ -1,90 +1,63 @@
-"""When nothing was broken: promises about answers and waiting hold only then, and for a moment after."""
+"""When a call ran undisturbed. Promises about answers and waiting times hold only then."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Collection, Sequence
 
-from checker.claims import clients
-from checker.history import History, Operation
-from checker.timeline import NANOSECONDS, Timeline
+from checker.claims.exemptions import SETTLE_NS
+from checker.claims.impact import HOLD_UPS, Impact, Impacts
+from checker.history import Operation
+from checker.timeline import NANOSECONDS
 
-#: After a fault clients connect anew; no call that began earlier is held to what only calm promises.
-SETTLE_NS = 2 * NANOSECONDS
-
-#: Faults that make a client late, and break none of its connections.
-DELAYS = ("client-pause", "delay")
-#: A client that stands still for no longer, as for a collection of garbage, is late by that much and no more.
+#: A client that is paused for no longer, as by garbage collection, may be late by that much and no more.
 MOMENT_NS = 2 * NANOSECONDS
 
-
-class _Felt(NamedTuple):
-    """A fault in nanoseconds, and the numbers of the only clients that can have felt it (None: anybody can)."""
-
-    kind: str
-    begins: int
-    heals: int
-    ends: int
-    touched: frozenset[int] | None
+#: The reason under which claims count the calls that they do not judge.
+DISTURBED = "fault during the call"
 
 
 class Calm:
-    """Asked about spans of time, in nanoseconds, and the client that they matter to. Faults of the kinds `harmless` are
-    none for it."""
+    """Finds the faults of servers, and of its own client, that overlap a call. Ignores the kinds in `harmless`."""
 
-    def __init__(self, history: History, timeline: Timeline, harmless: Collection[str] = ()) -> None:
-        self._clients = timeline.clients or clients.count(history.operations)
-        self._faults: list[_Felt] = []
-        for fault in timeline.with_attempts().faults:
-            if fault.kind not in harmless:
-                end = 1 << 62 if fault.end_s is None else round(fault.end_s * NANOSECONDS)
-                heals = end if fault.healing_s is None else round(fault.healing_s * NANOSECONDS)
-                begins = round(fault.start_s * NANOSECONDS)
-                self._faults.append(_Felt(fault.kind, begins, heals, end, clients.touched(fault)))
+    def __init__(self, impacts: Impacts, harmless: Collection[str] = ()) -> None:
+        self._impacts = impacts
+        self._harmless = harmless
 
     def held_up_ns(self, operation: Operation) -> int | None:
-        """For how long its client stood still, from a while before it on. None: for more than a moment, or something
-        else befell it."""
-        begins = operation.invoke.time
-        end = begins if operation.completion is None else operation.completion.time
-        felt = list(self._felt(begins - SETTLE_NS, end, operation.process))
-        still = sum(one.ends - one.begins for one in felt)
-        return still if still <= MOMENT_NS and all(one.kind == "client-pause" for one in felt) else None
+        """Return how long its client was paused; None above `MOMENT_NS`, or if another fault disturbed the call."""
+        felt = self.during(operation)
+        paused = sum(one.end - one.start for one in felt)
+        return paused if paused <= MOMENT_NS and all(one.kind == "client-pause" for one in felt) else None
 
     def until(self, operation: Operation) -> int:
-        """When the first fault befell this operation, or else it ended; its beginning if it never knew calm."""
-        begins = operation.invoke.time
-        end = begins if operation.completion is None else operation.completion.time
-        felt = self._felt(begins - SETTLE_NS, end, operation.process)
-        return max(begins, min((one.begins for one in felt), default=end))
+        """Return the time (ns) until which the call was undisturbed."""
+        first = min((one.start for one in self.during(operation)), default=_end(operation))
+        return max(operation.invoke.time, first)
 
     def since(self, operation: Operation) -> int | None:
-        """From when on this operation is held to what calm promises: its beginning, or a while after its client was
-        late for the last time. None: never, as something else befell it."""
-        begins = operation.invoke.time
-        end = begins if operation.completion is None else operation.completion.time
-        felt = list(self._felt(begins - SETTLE_NS, end, operation.process))
-        if any(one.touched is None or one.kind not in DELAYS for one in felt):
+        """Return the time (ns) from which the call is judged; None if a fault did more than hold up its client."""
+        felt = self.during(operation)
+        if any(one.clients is None or one.kind not in HOLD_UPS for one in felt):
             return None
-        return max([begins, *(one.ends + SETTLE_NS for one in felt)])
+        return max([operation.invoke.time, *(one.end + SETTLE_NS for one in felt)])
 
-    def broken(self, start: int, end: int, process: int) -> bool:
-        """Whether a fault of the service, or of this client, was active."""
-        return any(True for _ in self._felt(start, end, process))
+    def away(self, operation: Operation) -> bool:
+        """Return whether the call ended before the healing of a fault had begun."""
+        return any(one.heals > _end(operation) for one in self.during(operation))
 
-    def away(self, at: int, process: int) -> bool:
-        """Whether a fault kept this client from the service at that moment: it was there, and nobody healed it yet."""
-        return any(one.heals > at for one in self._felt(at, at, process))
+    def during(self, operation: Operation, since: int | None = None) -> list[Impact]:
+        """Return the faults from `since` (default: `SETTLE_NS` before the call) to the end of the call."""
+        start, end = operation.invoke.time - SETTLE_NS if since is None else since, _end(operation)
+        felt = self._impacts.felt_by(operation)
+        return [one for one in felt if one.start <= end and one.end >= start and one.kind not in self._harmless]
 
-    def _felt(self, start: int, end: int, process: int) -> Iterator[_Felt]:
-        for one in self._faults:
-            touched = one.touched is None or process % self._clients in one.touched
-            if touched and one.begins <= end and one.ends >= start:
-                yield one
+
+def _end(operation: Operation) -> int:
+    return (operation.completion or operation.invoke).time
 
 
 def by_process(operations: Sequence[Operation]) -> dict[int, Operation]:
-    """The first operation of each process."""
+    """Return the first operation of each process."""
     first: dict[int, Operation] = {}
     for one in operations:
         first.setdefault(one.process, one)

@@ -56,7 +56,7 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
         return _unknown("the history has no final phase, in which every key is taken once more", "no-phase")
     findings: list[Finding] = []
     calm, unrest = _calm_from(timeline), _unrest(history, timeline)
-    keys = not_had = 0
+    keys = not_had = leased = 0
     untried: list[str] = []
     for key, operations in history.by_key.items():
         acquires = [operation for operation in operations if operation.f == "acquire" and operation.index > start]
@@ -65,7 +65,9 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
             continue
         keys += 1
         had = any(operation.outcome == "ok" for operation in acquires)
-        if not had and not _may_be_held(operations, acquires[-1], calm, unrest):
+        if not had and _may_be_held(operations, acquires[-1], calm, unrest):
+            leased += 1
+        elif not had:
             not_had += 1
             findings.append(_finding(key, acquires[-1], _culprit(operations, start), narrator))
     if not history.by_key:
@@ -76,7 +78,9 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
         findings.append(Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "untried", "keys": len(untried)}))
     findings.sort(key=lambda finding: finding.verdict is not Verdict.INVALID)  # before some are left out
     verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])
-    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), {"keys": keys, "not_had": not_had})
+    exempted = {"key still held at the end": leased} if leased else {}
+    numbers = {"keys": keys, "not_had": not_had}
+    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, keys - leased, exempted)
 
 
 def _unknown(message: str, kind: str) -> ClaimResult:

@@ -6,7 +6,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 
 from checker.history import Operation
-from checker.lock.grants import Terms, by_time, uses
+from checker.lock.grants import Terms, by_time, is_stray, uses
 from checker.lock.holds import Hold
 
 
@@ -25,7 +25,9 @@ class Holders:
         return self._operations[hold.grant]
 
     def uses(self, hold: Hold) -> Sequence[Operation]:
-        return self._uses[self.grant(hold).index]
+        grant = self.grant(hold)
+        own = self._uses[grant.index]
+        return [one for one in own if not is_stray(one, grant, own)]
 
     def after(self, hold: Hold, during: Operation) -> Operation | None:
         """The grant of another client that came later, and was in force during the whole operation."""

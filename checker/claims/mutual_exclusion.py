@@ -11,9 +11,12 @@ assumption (its `breaks` names "clock_error") says nothing about the service: it
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any, NamedTuple
 
+from checker.claims.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.explain import pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
@@ -24,12 +27,9 @@ from checker.operations import is_shared
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Fault, Finding, Verdict
 
-__all__ = ["CLAIM", "CLOCK_ERROR", "PROOFS", "check"]
+__all__ = ["CLAIM", "CLOCK_ERROR", "PROOFS", "broken_assumption", "check"]
 
 CLAIM = "mutual-exclusion"
-
-#: The assumption that the claim rests on, as faults name it.
-CLOCK_ERROR = "clock_error"
 
 
 def check(
@@ -42,26 +42,25 @@ def check(
     return tally.result(*measured(history, terms))
 
 
-def excused(history: History, terms: Terms, *, ordered: bool) -> tuple[str, ...]:
-    """Of a history that is valid by `terms`, a warning if it is so only because locks need not outlive some faults. The
-    lock has kept its promise then, and its users have still worked at once."""
-    strict = Terms(terms.clock_error, terms.endless)
-    if terms == strict:
-        return ()
-    met = [
-        (clash.second.shown[0], key)
-        for key, operations in history.by_key.items()
-        if not isinstance(found := clashes(operations, strict, ordered=ordered), Undecided)
-        for clash in found
-    ]
-    if not met:
-        return ()
-    time, key = min(met)
-    return (
-        f"{len(met):,} time{'s' * (len(met) > 1)} a client got a lock that another had not given up, first {key!r} at"
-        f" {time / NANOSECONDS:.3f} s. That is no violation: the lock does not promise to outlive what went wrong"
-        " before. The claim 'protects' judges the harm",
-    )
+def with_exemptions(
+    history: History,
+    exemptions: Exemptions,
+    decide: Callable[[Terms], ClaimResult],
+    overlaps: Callable[[Sequence[Operation], Terms], list[Clash] | Undecided],
+) -> ClaimResult:
+    """Return the result of `decide`, with the `overlaps` that a fault exempts counted by reason."""
+    result = exemptions.judge(decide)
+    if exemptions.terms == exemptions.strict:
+        return result
+    exempted: Counter[str] = Counter()
+    for operations in history.by_key.values():
+        found = overlaps(operations, exemptions.strict)
+        for clash in () if isinstance(found, Undecided) else found:
+            grants = [operations[one.grant] for one in (clash.first, *clash.beside, *clash.waited_for, clash.second) if one.grant >= 0]
+            reasons = (exemptions.reason(grant, clash.second.shown[0]) for grant in grants)
+            if reason := next(filter(None, reasons), None):
+                exempted[reason] += 1
+    return replace(result, judged=(result.judged or 0) - exempted.total(), exempted=dict(exempted))
 
 
 def measured(history: History, terms: Terms) -> tuple[int, int]:
@@ -129,15 +128,7 @@ class Tally:
             data = {"kind": "no-lease", "grants": unmeasured}
             findings = [*findings, Finding(self._claim, Verdict.UNKNOWN, headline, data=data)]
         numbers = {"grants": grants, "violations": self._violations, "assumption_broken": self._excused}
-        return ClaimResult(verdict, tuple(findings), numbers)
-
-
-def broken_assumption(timeline: Timeline, start: int, end: int) -> Fault | None:
-    """A fault between two positions that can have made a lease end early."""
-    for fault in timeline.active(start, end):
-        if CLOCK_ERROR in fault.breaks and not (fault.slows and (fault.healing is None or end < fault.healing)):
-            return fault
-    return None
+        return ClaimResult(verdict, tuple(findings), numbers, judged=grants - unmeasured)
 
 
 class _Cited(NamedTuple):

@@ -1,14 +1,18 @@
-"""The claim `permits`: no more clients have a semaphore at once than it has permits.
+"""The claim `permits`: no more clients hold a semaphore at once than it has permits.
 
-From when until when each has one is what `mutual-exclusion` goes by, and so are its excuses. `checker.lock.any_order`
-decides, exactly, whether there can have been a permit for each of them.
+Hold intervals and exemptions are those of `mutual-exclusion`. `checker.lock.any_order` decides, exactly, whether there
+can have been a permit for each holder.
 """
 
 from __future__ import annotations
 
-from checker.claims.mutual_exclusion import Tally, measured
+from collections.abc import Sequence
+
+from checker.claims.exemptions import Exemptions
+from checker.lock.holds import Clash, Undecided
+from checker.claims.mutual_exclusion import Tally, measured, with_exemptions
 from checker.explain.narrator import Narrator
-from checker.history import History
+from checker.history import History, Operation
 from checker.lock.any_order import in_any_order
 from checker.lock.grants import Terms, by_time
 from checker.lock.sharing_policies import Permits, SharingPolicy
@@ -18,15 +22,20 @@ from checker.verdict import ClaimResult
 CLAIM = "permits"
 
 
-def check(history: History, narrator: Narrator, timeline: Timeline, terms: Terms, permits: int) -> ClaimResult:
-    return judge(CLAIM, history, narrator, timeline, terms, Permits(permits))
+def check(history: History, narrator: Narrator, exemptions: Exemptions) -> ClaimResult:
+    return judge(CLAIM, history, narrator, exemptions, Permits(exemptions.promises.permits))
 
 
-def judge(
-    claim: str, history: History, narrator: Narrator, timeline: Timeline, terms: Terms, room: SharingPolicy
-) -> ClaimResult:
-    """Whether there was room for all grants of each key."""
-    tally = Tally(narrator, timeline, terms, claim)
-    for key, operations in history.by_key.items():
-        tally.add(key, operations, in_any_order(by_time(operations, terms), room))
-    return tally.result(*measured(history, terms))
+def judge(claim: str, history: History, narrator: Narrator, exemptions: Exemptions, room: Room) -> ClaimResult:
+    """Decide whether there was room for all grants of each key."""
+
+    def overlaps(operations: Sequence[Operation], terms: Terms) -> list[Clash] | Undecided:
+        return in_any_order(by_time(operations, terms), room)
+
+    def decide(terms: Terms) -> ClaimResult:
+        tally = Tally(narrator, exemptions.timeline, terms, claim)
+        for key, operations in history.by_key.items():
+            tally.add(key, operations, overlaps(operations, terms))
+        return tally.result(*measured(history, terms))
+
+    return with_exemptions(history, exemptions, decide, overlaps)

@@ -43,9 +43,10 @@ def check(history: History, narrator: Narrator, terms: Terms, *, outlive: bool) 
     if not writes:
         message = "nobody wrote to an unguarded resource, so nothing shows whether the lock protects one"
         finding = Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "no-writes"})
-        return ClaimResult(Verdict.UNKNOWN, (finding,), {"writes": 0})
+        return ClaimResult(Verdict.UNKNOWN, (finding,), {"writes": 0}, judged=0)
     numbers = {"writes": writes, "lost_updates": lost, "by_holders_past_their_lease": excused}
-    return ClaimResult(Verdict.INVALID if lost else Verdict.VALID, tuple(findings), numbers)
+    exempted = {"holder outlived its lease": excused} if excused else {}
+    return ClaimResult(Verdict.INVALID if lost else Verdict.VALID, tuple(findings), numbers, writes - excused, exempted)
 
 
 Write = tuple[Operation, Hold]

@@ -1,7 +1,8 @@
-"""The claim `read-write`: who has a lock to write has it alone, and who has it to read shares it with readers only."""
+"""The claim `read-write`: a writer holds the lock alone, and a reader shares it only with readers."""
 
 from __future__ import annotations
 
+from checker.claims.exemptions import Exemptions
 from checker.claims.permits import judge
 from checker.explain.narrator import Narrator
 from checker.history import History
@@ -13,5 +14,5 @@ from checker.verdict import ClaimResult
 CLAIM = "read-write"
 
 
-def check(history: History, narrator: Narrator, timeline: Timeline, terms: Terms) -> ClaimResult:
-    return judge(CLAIM, history, narrator, timeline, terms, ReadersAndWriters())
+def check(history: History, narrator: Narrator, exemptions: Exemptions) -> ClaimResult:
+    return judge(CLAIM, history, narrator, exemptions, ReadersAndWriters())

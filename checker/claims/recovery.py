@@ -1,8 +1,8 @@
-"""The claim `recovery`: after the faults were healed, the cluster serves again within a bound; and, where that is
-bounded too, it has not changed its leader more often than its faults gave reason for.
+"""The claim `recovery`: after healing, the cluster serves again within a bound, and has not changed its leader more
+often than allowed. `checker.claims.reacquire` adds that clients can acquire every key.
 
-It rests on the event "ready", which the runner writes once a probe of every node was answered, or gave up. A history
-without one, of a run that was cut short for example, leaves the claim unknown.
+The runner writes the event "ready" once every node has answered a probe, or it has given up. Without that event, as in
+an interrupted run, the claim is `unknown`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ def check(timeline: Timeline, *, seconds_max: float, leader_changes_max: int | N
     too_many = [] if changes <= leader_changes_max else [_restless(changes, leader_changes_max)]
     verdict = Verdict.INVALID if too_many else result.verdict
     numbers = {**result.numbers, "leader_changes": changes, "leader_changes_max": leader_changes_max}
-    return ClaimResult(verdict, (*too_many, *result.findings), numbers)
+    return ClaimResult(verdict, (*too_many, *result.findings), numbers, result.judged)
 
 
 def _restless(changes: int, changes_max: int) -> Finding:
@@ -50,4 +50,4 @@ def _served(timeline: Timeline, seconds_max: float) -> ClaimResult:
         findings.append(Finding(CLAIM, Verdict.INVALID, message, data=data))
     slowest = max((ready.seconds for ready in timeline.ready if ready.seconds is not None), default=0.0)
     verdict = Verdict.INVALID if findings else Verdict.VALID
-    return ClaimResult(verdict, tuple(findings), {"seconds": slowest, "seconds_max": seconds_max})
+    return ClaimResult(verdict, tuple(findings), {"seconds": slowest, "seconds_max": seconds_max}, len(timeline.ready))

@@ -1,14 +1,14 @@
-"""The claim `timely`: who asks for a lock and says how long it will wait has an answer by then.
+"""The claim `timely`: an acquire with a time limit is answered within that limit.
 
-An acquire that takes longer than its `wait_ms`, by more than the slack that a busy machine needs, violates it; and so
-does one that raises in the middle of its wait. Who lets through how a library refuses raises at once, or at the end.
-A call is judged until a fault touches it, and the first call of a process, which may have to connect, not at all. A
-client that stood still for a moment, or whose machine was too busy, may be later by that time.
+An acquire violates it by exceeding its `wait_ms` by more than `SLACK_S`, or by raising in the middle of its wait. (A
+library that refuses by raising does so at once or at the end.) A call is judged until a fault disturbs it. The first
+call of a process may have to connect, and is not judged. Short client pauses and CPU starvation extend the limit.
 """
 
 from __future__ import annotations
 
-from checker.claims.fault_windows import Calm, by_process
+from checker.claims.exemptions import Exemptions
+from checker.claims.fault_windows import DISTURBED, Calm, by_process
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History
 from checker.timeline import NANOSECONDS, Timeline
@@ -27,11 +27,11 @@ RAISED = "raised "
 MIDDLE_S = 2.0
 
 
-def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResult:
-    calm = Calm(history, timeline)
+def check(history: History, narrator: Narrator, exemptions: Exemptions) -> ClaimResult:
+    calm, timeline = Calm(exemptions.impacts), exemptions.timeline
     first = by_process(history.operations)
     findings: list[Finding] = []
-    violations = judged = 0
+    violations = judged = disturbed = 0
     longest_s = 0.0
     for one in history.operations:
         wait_ms = one.value.get("wait_ms")
@@ -43,6 +43,7 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
         excused_ns = calm.held_up_ns(one)
         if excused_ns is None:
             if (until := calm.until(one)) == began:
+                disturbed += 1
                 continue
             excused_ns = end - until
         excused_s = (excused_ns + timeline.busy_ns(began, end)) / NANOSECONDS
@@ -51,8 +52,8 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
         late_s = took_s - wait_ms / 1000
         longest_s = max(longest_s, late_s - excused_s)
         raised = (one.error or "").startswith(RAISED) and took_s >= MIDDLE_S and late_s <= -MIDDLE_S
-        # Whatever befell the client may have cost it its session.
-        raised = raised and not excused_s and not calm.broken(began, end, one.process)
+        # Any fault may have cost the client its session.
+        raised = raised and not excused_s and not calm.during(one, began)
         if late_s - excused_s <= SLACK_S and not raised:
             continue
         violations += 1
@@ -63,4 +64,5 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
             roles = [(one, f"was answered {late_s:.3f} s late" if late_s > 0 else f"ended {-late_s:.3f} s early")]
             findings.append(narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=one.key, data=data))
     numbers = {"acquires": judged, "violations": violations, "latest_s": round(longest_s, 3)}
-    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers)
+    exempted = {DISTURBED: disturbed} if disturbed else {}
+    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged, exempted)

@@ -19,12 +19,13 @@ CLAIM = "told"
 
 def check(history: History, narrator: Narrator, terms: Terms) -> ClaimResult:
     findings: list[Finding] = []
-    violations = asked = 0
+    violations = asked = denied = 0
     for operations in history.by_key.values():
         holders = Holders(operations, terms)
         for hold in holders.holds:
             for question in holders.uses(hold):
                 if not _yes(question):
+                    denied += question.f != "release" and (question.outcome == "ok" or question.error == "not-held")
                     continue
                 asked += 1
                 other = holders.after(hold, question)
@@ -32,7 +33,7 @@ def check(history: History, narrator: Narrator, terms: Terms) -> ClaimResult:
                 if other is not None and len(findings) < FINDINGS_MAX:
                     findings.append(_finding(question, holders.grant(hold), other, narrator))
     numbers = {"answers": asked, "violations": violations}
-    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers)
+    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged=asked + denied)
 
 
 def _yes(question: Operation) -> bool:

@@ -103,6 +103,10 @@ class _Value(msgspec.Struct, gc=False):
     token: int | None = _MISSING
     lease_ms: int | float | None = None
     guarded: Any = None
+    # Columns know neither lock objects nor threads. Such a line fails to decode, and the plain checker takes over.
+    grant: None = None
+    thread: None = None
+    child: None = None
 
 
 _NO_VALUE = _Value()

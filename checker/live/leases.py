@@ -66,15 +66,19 @@ class Leases:
     def began(self, invoke: Event) -> None:
         """Of an acquire, a release or a renewal."""
         assert isinstance(invoke.process, int)
-        # Who asks for a key does not believe that it holds it.
-        token = self._granted.pop(invoke.process, None) if invoke.f == "acquire" else (invoke.value or {}).get("token")
+        # A second acquire replaces the holder's grant if it is granted, so the grant is in doubt until the answer.
+        token = self._granted.get(invoke.process) if invoke.f == "acquire" else (invoke.value or {}).get("token")
         if token is not None:
             operation = operation_of(invoke.process, invoke, None)
             move = _Move(operation.index, operation.end, operation.f != "renew", self._lease_end(operation))
             self._moves.setdefault(token, {})[operation.index] = move
 
     def ended(self, operation: Operation) -> None:
-        """Of a release or a renewal."""
+        """Take note of a completed acquire, release or renewal."""
+        if operation.f == "acquire":
+            if operation.outcome == "fail" and operation.process in self._granted:
+                self._moves.get(self._granted[operation.process], {}).pop(operation.index, None)
+            return
         of_token = self._moves.get(operation.token or 0)
         if of_token is None or operation.index not in of_token:
             return

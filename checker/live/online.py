@@ -109,7 +109,7 @@ class Monitor:
             return "linearizable"
         if f in _PROOFS:
             leases = self._leases_of(operation.key)
-            if f in ("release", "renew"):
+            if f != "inspect":
                 leases.ended(operation)
             shows = ok and operation.token is not None
             if shows and leases.violated(operation, event.time) and self._clocks_hold:

@@ -23,6 +23,8 @@ from checker.verifier.document import Promises, Proof, Rejected
 UNORDERED_MAX = 7
 WAYS_MAX = 100_000
 
+UNPROVABLE = "histories with nested acquires or client threads have no proof of it"
+
 
 class Held(NamedTuple):
     """What is known of one grant, in numbers of the clock. `lease` is None where nothing was promised."""
@@ -41,8 +43,26 @@ class Held(NamedTuple):
         return min(latest, self.lease.granted_by(left))
 
 
+def provable(history: History) -> bool:
+    """Return whether every call comes from a client's main thread and no acquire is nested in another."""
+    held: dict[tuple[str, int], set[int | None]] = {}
+    for one in history.operations:
+        if one.value.get("thread") or one.value.get("child"):
+            return False
+        tokens = held.setdefault((one.key, one.process), set())
+        if one.f == "release" and _gave_up(one):
+            tokens.discard(one.token)
+        elif one.f == "acquire" and one.outcome == "ok" and one.completion is not None:
+            if one.token in tokens or (tokens and "grant" in (one.completion.value or {})):
+                return False
+            tokens.add(one.token)
+    return True
+
+
 def verify(history: History, promises: Promises, proof: Proof) -> None:
     """Raises Rejected unless the verdict is proved."""
+    if not provable(history):
+        raise Rejected(UNPROVABLE)
     clock = Clock(history.events)
     if proof.verdict == "valid":
         for name, operations in history.by_key.items():
@@ -154,7 +174,7 @@ def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -
     next_asked: dict[int, int] = {}
     again: dict[int, int] = {}
     for one in reversed(operations):
-        if one.f == "acquire":
+        if one.f == "acquire" and one.outcome == "ok":
             again[one.index] = next_asked.get(one.process, OPEN)
             next_asked[one.process] = one.index
     owners: dict[int | None, list[Operation]] = {}
@@ -173,6 +193,13 @@ def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -
             yield one, Held(one.token, one.index if one.f == "acquire" else -1, one.end, -1, None)
             continue
         own = moves.get(one.index, [])
+        # Another process's failed release gives nothing up while the holder goes on using the grant.
+        used = max((move.index for move in own if move.process == one.process), default=-1)
+        own = [
+            move
+            for move in own
+            if (move.f, move.outcome) != ("release", "fail") or move.process == one.process or move.index > used
+        ]
         ends = [again[one.index], *(move.index for move in own if move.f == "release" and _gave_up(move))]
         ends += [move.end for move in own if move.f == "renew" and move.error == "not-held"]
         yield one, Held(one.token, one.index, one.end, min(ends), Lease(one, own, clock, clock_error))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from checker.claims.available import GAVE_UP
+from checker.operations import GAVE_UP
 from fencepost.report.calls import Call, Ending
 from fencepost.report.lanes import Grant
 from fencepost.report.phrases import asked_and_answered, lasting

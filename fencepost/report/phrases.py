@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from checker.claims.available import GAVE_UP
+from checker.operations import GAVE_UP
 from fencepost.report.calls import Call, Ending
 
 #: What a fault does to its targets, after their names.

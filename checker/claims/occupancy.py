@@ -1,0 +1,84 @@
+"""When a key may have been held: the upper bound on each grant, which the liveness claims need.
+
+- A grant lasts from the invoke of its acquire until its release is answered. Otherwise it lasts for its lifetime, plus
+  a grace period, after the last call about it. A lock that its client keeps alive lasts until that client lets it go.
+- An acquire of unknown outcome may have been granted until it ended or its wait was over, and lasts one lifetime from
+  then. If the lock never expires, it gets only the grace period: no client could ever release it.
+- A waiter that gave up holds nothing. A cancelled one must not leave a lock behind in its live session.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from checker.claims.exemptions import Exemptions, lifetime_ns
+from checker.claims.impact import FOREVER
+from checker.lock.grants import is_stray, uses
+from checker.operations import CANCELLED, GAVE_UP, LOST, NANOSECONDS_PER_MS, Operation
+from checker.timeline import NANOSECONDS
+
+#: How long a service may take to notice an expiry, unless the scenario states a bound.
+GRACE_NS = NANOSECONDS
+
+
+class Span(NamedTuple):
+    """The time (ns) in which the acquire `by` may have held its key. `kept`: its client never let go of it."""
+
+    start: int
+    end: int
+    by: Operation
+    kept: bool = False
+
+
+def refused(acquire: Operation) -> bool:
+    """Return whether the answer says that another client held the lock."""
+    return acquire.error in (("held", "timeout") if acquire.outcome == "fail" else GAVE_UP)
+
+
+def wait_end(acquire: Operation) -> int:
+    """Return the time (ns) until which the caller was willing to wait."""
+    wait_ms: float = acquire.value.get("wait_ms", 0)
+    return acquire.invoke.time + round(wait_ms * NANOSECONDS_PER_MS)
+
+
+def possible(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
+    """Yield the span of each acquire of one key that may have been granted, in the order of invokes."""
+    grace_ns = GRACE_NS if late_s_max is None else round(late_s_max * NANOSECONDS)
+    promises, used = exemptions.promises, uses(operations)
+    latest = 0
+    for one in operations:
+        if one.f != "acquire" or one.outcome == "fail" or refused(one):
+            continue
+        if one.outcome == "ok":
+            span = _granted(one, used[one.index], exemptions, grace_ns)
+        elif one.completion is None:
+            span = Span(one.invoke.time, FOREVER, one, kept=True)
+        else:
+            endless = promises.lease == "never" or (promises.lease == "session" and one.error == CANCELLED)
+            life = 0 if endless else lifetime_ns(promises, one.lease_ns)
+            turn = max(one.completion.time, min(latest, wait_end(one)) if life else 0)
+            span = Span(one.invoke.time, exemptions.expires_by(one, turn, life + grace_ns), one)
+        latest = max(latest, span.end)
+        yield span
+
+
+def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions, grace_ns: int) -> Span:
+    promises, start = exemptions.promises, grant.invoke.time
+    last = grant
+    for one in own:
+        if is_stray(one, grant, own):
+            continue
+        if one.f == "release" and one.completion is not None and (one.outcome == "ok" or one.error == "not-held"):
+            return Span(start, one.completion.time, grant)
+        told = one.f == LOST and one.outcome == "ok" and promises.lease in ("renewed", "session")
+        if one.f in ("release", "renew") or told:
+            last = one
+    kept = last.f not in ("release", LOST)
+    if last.completion is None or (kept and promises.lease != "ends"):
+        return Span(start, FOREVER, grant, kept=True)
+    lease_ns = None if grant.lease_ns is None else max(one.lease_ns or 0 for one in (grant, *own))
+    life = lifetime_ns(promises, lease_ns) + grace_ns
+    calls = [one for one in own if one.f == "renew" and one.outcome == "info"]
+    end = max(exemptions.expires_by(one, last.completion.time, life) for one in (last, *calls))
+    return Span(start, end, grant, kept)

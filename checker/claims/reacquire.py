@@ -1,0 +1,213 @@
+"""Checks that clients can use the lock again once the faults are healed. Part of `available` and of `recovery`.
+
+1. Calls must not keep failing on a healthy service for longer than the recovery bound. Some libraries refuse by
+   raising, so an acquire counts only while no known grant can be in force, and a release only while its grant is.
+2. In the final phase, each client that asks for a key must get it once every earlier grant must be over.
+
+A history that ends with failures, too early to tell, is `unknown`. An acquire or release that never worked at all is
+more likely a mistake in the adapter, and is left to the coverage floor.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.claims.fault_windows import Calm
+from checker.claims.holders import Holders
+from checker.claims.impact import FOREVER, nanoseconds
+from checker.claims.occupancy import GRACE_NS, Span, possible, refused
+from checker.explain.narrator import FINDINGS_MAX, Narrator
+from checker.history import History, Operation
+from checker.operations import CANCELLED
+from checker.options import Options
+from checker.promises import Promises
+from checker.timeline import NANOSECONDS
+from checker.verdict import ClaimResult, Finding, Verdict
+
+#: How long a free key may be refused: waiters poll, and a busy service answers late.
+FREE_NS = 3 * NANOSECONDS
+#: Fewer failures can be stale connections, each of which fails once.
+FAILURES_MIN = 3
+#: Outcomes that the workload or the testbed caused.
+_STAGED = ("killed", "died", "request-lost", "reply-lost", "unable", "its process is gone", CANCELLED)
+
+
+def patience_ns(promises: Promises, lease_ns: int) -> int:
+    """Return how long a client must keep asking after healing to show that a key is stuck."""
+    life = 0 if promises.lease == "never" else lifetime_ns(promises, lease_ns)
+    return SETTLE_NS + life + GRACE_NS + FREE_NS + NANOSECONDS
+
+
+def add(
+    result: ClaimResult, claim: str, history: History, narrator: Narrator, exemptions: Exemptions, options: Options
+) -> ClaimResult:
+    """Return `result` with the findings of both rules. A key that it already has a finding for gets no other."""
+    worked = {one.f for one in history.operations if one.outcome == "ok"}
+    if "acquire" not in worked:
+        return result
+    reported = {finding.key for finding in result.findings}
+    exempted = Counter(result.exempted)
+    findings = []
+    for name, operations in history.by_key.items():
+        if name not in reported:
+            key = _Key(claim, operations, narrator, exemptions, options)
+            found = [*key.failing(worked), *key.unrecovered(exempted)]
+            findings += sorted(found, key=_violations_first)[:1]
+    if "release" not in worked and any((one.error or "").startswith("raised ") for one in history.operations if one.f == "release"):
+        findings = []
+    verdict = Verdict.worst([result.verdict, *(one.verdict for one in findings)]) if findings else result.verdict
+    findings = sorted([*result.findings, *findings], key=_violations_first)[:FINDINGS_MAX]
+    return replace(result, verdict=verdict, findings=tuple(findings), exempted=dict(exempted))
+
+
+class _Key:
+    def __init__(
+        self, claim: str, operations: Sequence[Operation], narrator: Narrator, exemptions: Exemptions, options: Options
+    ) -> None:
+        self._claim = claim
+        self._operations = operations
+        self._narrator = narrator
+        self._exemptions = exemptions
+        self._calm = Calm(exemptions.impacts)
+        self._bound_ns = nanoseconds(options.recovery_s_max)
+        self._spans = list(possible(operations, exemptions, options.late_s_max))
+        self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]
+
+    def failing(self, worked: set[str]) -> Iterator[Finding]:
+        """Apply rule 1, to each client and to all of them together."""
+        for calls in (self._acquires, self._releases() if "release" in worked else []):
+            for series in (calls, *self._by_client(calls)):
+                streak: list[Operation] = []
+                for one in series:
+                    if not _failed(one):
+                        yield from self._streak(streak, ended=True)
+                        streak = []
+                    elif not self._calm.during(one):
+                        streak.append(one)
+                yield from self._streak(streak, ended=False)
+
+    def _releases(self) -> list[Operation]:
+        """Return the first release of each grant, if it worked or the grant had to be in force."""
+        if not any(one.f == "release" and _failed(one) for one in self._operations):
+            return []
+        terms = self._exemptions.terms
+        holders = Holders(self._operations, terms)
+        found = []
+        for hold in holders.holds:
+            release = next((one for one in holders.uses(hold) if one.f == "release"), None)
+            until, _ = hold._replace(given_up=terms.ends(holders.grant(hold))).over(hold.asked)
+            if release is not None and _counts(release) and (release.outcome == "ok" or _end(release) < until):
+                found.append(release)
+        return found
+
+    def _streak(self, calls: Sequence[Operation], *, ended: bool) -> Iterator[Finding]:
+        if len(calls) < FAILURES_MIN or (ended and _end(calls[-1]) - calls[0].invoke.time < self._bound_ns):
+            return
+        # Each fault may break the client's connection again, so the bound starts again after it.
+        quiet: list[list[Operation]] = []
+        for one in calls:
+            if not quiet or self._calm.during(one, quiet[-1][-1].invoke.time):
+                quiet.append([])
+            quiet[-1].append(one)
+        for part in quiet:
+            known = [span for span in self._spans if span.by.outcome == "ok" and span.end >= part[0].invoke.time]
+            certain = [one for one in part if one.f == "release" or self._blocker(known, one) is None]
+            if len(certain) < FAILURES_MIN or len(self._by_client(certain)) == len(certain):
+                continue
+            first, last = part[0], certain[-1]
+            headline = f"every {last.f} failed {_period(first, last)} although no fault was active: {last.error}"
+            roles = [(first, "the first failure"), (last, f"the last of {len(part):,} failures")]
+            if _end(last) - first.invoke.time >= self._bound_ns:
+                yield self._finding(Verdict.INVALID, "keeps-failing", headline, roles)
+            elif not ended and not self._retested(last):
+                headline += f"; the history ends before the {self._bound_ns / NANOSECONDS:g} s allowed for recovery"
+                yield self._finding(Verdict.UNKNOWN, "unrecovered", headline, roles)
+
+    def _retested(self, failure: Operation) -> bool:
+        """Return whether a final phase followed, in which the same call worked."""
+        final = self._exemptions.timeline.final
+        if final is None or failure.index > final:
+            return False
+        return any(one.index > final and one.f == failure.f and one.outcome == "ok" for one in self._operations)
+
+    def unrecovered(self, exempted: Counter[str]) -> Iterator[Finding]:
+        """Apply rule 2, and count the keys that a client may rightly still hold."""
+        final = self._exemptions.timeline.final
+        for calls in self._by_client([one for one in self._acquires if final is not None and one.index > final]):
+            granted = max((one.index for one in calls if one.outcome == "ok"), default=-1)
+            attempts = [one for one in calls if one.index > granted]
+            if not attempts:
+                continue
+            first, last = attempts[0], attempts[-1]
+            # Only the first failure may leave a grant behind, or a client could exempt itself for ever.
+            own = {one.index for one in (*attempts[1:], last)}
+            spans = [span for span in self._spans if span.by.index not in own and span.start <= _end(last)]
+            holder = self._last_holder(spans)
+            healed = [one.end + SETTLE_NS for one in self._calm.during(last, first.invoke.time - SETTLE_NS)]
+            free = max(first.invoke.time, 0 if holder is None else holder.end, *healed)
+            repeated = sum(refused(one) and one.invoke.time >= free for one in attempts) > 1
+            busy = 0 if repeated else self._exemptions.timeline.busy_ns(free, _end(last))
+            headline = f"no acquire succeeded after healing, {_period(first, last)}"
+            roles = [*([] if holder is None else [(holder.by, last_holder_role(holder.by))]), (last, "the last attempt")]
+            if refused(last) and _end(last) - free - busy >= FREE_NS:
+                yield self._finding(Verdict.INVALID, "stuck", f"{headline}, although no client held the lock", roles)
+            elif holder is None or holder.end + FREE_NS < _end(last):
+                yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
+            elif (holder.kept and holder.end == FOREVER) or _outlasts(holder.by, first):
+                exempted["key still held at the end"] += 1
+            elif holder.end == FOREVER:
+                headline += ": the lock never expires, and its holder died or could not release it"
+                yield self._finding(Verdict.UNKNOWN, "held-forever", headline, roles)
+            else:
+                yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles)
+
+    def _last_holder(self, spans: Sequence[Span]) -> Span | None:
+        """Return the span at whose end there is room for another holder."""
+        permits = self._exemptions.promises.permits
+        return sorted(spans, key=lambda span: span.end)[-permits] if len(spans) >= permits else None
+
+    def _blocker(self, spans: Sequence[Span], call: Operation) -> Span | None:
+        return self._last_holder([one for one in spans if one.start <= _end(call) and one.end >= call.invoke.time])
+
+    def _by_client(self, calls: Sequence[Operation]) -> list[list[Operation]]:
+        found: dict[int, list[Operation]] = {}
+        for one in calls:
+            found.setdefault(self._exemptions.impacts.client(one), []).append(one)
+        return list(found.values())
+
+    def _finding(self, verdict: Verdict, kind: str, headline: str, roles: list[tuple[Operation, str]]) -> Finding:
+        key = roles[-1][0].key
+        return self._narrator.finding(self._claim, verdict, f"key {key!r}: {headline}", roles, key=key, data={"kind": kind})
+
+
+def last_holder_role(acquire: Operation) -> str:
+    """Return how a finding describes the last acquire that can have held a key."""
+    return "the last holder" if acquire.outcome == "ok" else "may have taken the lock without its client being told"
+
+
+def _outlasts(holder: Operation, attempt: Operation) -> bool:
+    """Return whether the lease was so long that the final phase did not mean to wait for it."""
+    return bool(holder.value.get("lease_ms", 0) > attempt.value.get("wait_ms", 0) > 0)
+
+
+def _counts(call: Operation) -> bool:
+    return call.completion is not None and call.error not in _STAGED and "abandon_ms" not in call.value
+
+
+def _failed(call: Operation) -> bool:
+    return call.outcome != "ok" and call.error != "not-held" and not refused(call)
+
+
+def _end(call: Operation) -> int:
+    return (call.completion or call.invoke).time
+
+
+def _period(first: Operation, last: Operation) -> str:
+    return f"from {first.invoke.time / NANOSECONDS:.3f} s to {_end(last) / NANOSECONDS:.3f} s"
+
+
+def _violations_first(finding: Finding) -> bool:
+    return finding.verdict is not Verdict.INVALID
