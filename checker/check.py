@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from enum import StrEnum
+from functools import partial
 
 import msgspec
 
 from checker import claims, incidents
-from checker.claims import coverage, floor
-from checker.claims.exemptions import terms_of
+from checker.claims import coverage, floor, reacquire
+from checker.claims.exemptions import Exemptions
 from checker.explain.narrator import Narrator
 from checker.history import Event, History, Operation, paused_collector, read
-from checker.lock.grants import Terms
 from checker.options import Options, OptionsError
 from checker.promises import BY_TOKENS, EVERYTHING, Promises, missing, seen_in
 from checker.settle import Settled, settle
@@ -33,10 +33,24 @@ class _Case(msgspec.Struct, frozen=True):
     options: Options
     promises: Promises
     found: Mapping[str, int]
+    exemptions: Exemptions
+    wanted: list[str]
 
-    @property
-    def terms(self) -> Terms:
-        return terms_of(self.promises, self.options.clock_error, self.timeline, self.history.operations)
+
+def _mutual_exclusion(case: _Case) -> ClaimResult:
+    claim, history, ordered = claims.mutual_exclusion, case.settled.history, case.promises.tokens != "none"
+    decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered)
+    return claim.with_exemptions(history, case.exemptions, decide, partial(claim.clashes, ordered=ordered))
+
+
+def _recovery(case: _Case) -> ClaimResult:
+    options = case.options
+    result = claims.recovery.check(
+        case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
+    )
+    if "available" in case.wanted or "ghosts" in case.wanted:
+        return result  # they judge the final phase, and one defect should violate one claim
+    return reacquire.add(result, "recovery", case.history, case.narrator, case.exemptions, options, only_final=True)
 
 
 _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
@@ -46,13 +60,9 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
         tokens_span_keys=case.options.tokens_span_keys,
         tokens_dense=case.options.tokens_dense,
     ),
-    "mutual-exclusion": lambda case: claims.mutual_exclusion.check(
-        case.settled.history, case.narrator, case.timeline, case.terms, ordered=case.promises.tokens != "none"
-    ),
-    "permits": lambda case: claims.permits.check(
-        case.settled.history, case.narrator, case.timeline, case.terms, case.promises.permits
-    ),
-    "read-write": lambda case: claims.read_write.check(case.settled.history, case.narrator, case.timeline, case.terms),
+    "mutual-exclusion": _mutual_exclusion,
+    "permits": lambda case: claims.permits.check(case.settled.history, case.narrator, case.exemptions),
+    "read-write": lambda case: claims.read_write.check(case.settled.history, case.narrator, case.exemptions),
     "fencing": lambda case: claims.fencing.check(
         case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys
     ),
@@ -73,11 +83,7 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
         clock_error=case.options.clock_error,
         late_s_max=case.options.late_s_max,
     ),
-    "recovery": lambda case: claims.recovery.check(
-        case.timeline,
-        seconds_max=case.options.recovery_s_max,
-        leader_changes_max=case.options.leader_changes_max,
-    ),
+    "recovery": _recovery,
     "progress": lambda case: claims.progress.check(
         case.history, case.narrator, case.timeline, seconds_max=case.options.progress_s_max
     ),
@@ -85,21 +91,14 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
         case.history, case.narrator, case.timeline, margin_s=case.options.overtaking_s_min
     ),
     "beliefs": lambda case: claims.beliefs.check(case.history, case.narrator),
-    "available": lambda case: claims.available.check(
-        case.history, case.narrator, case.timeline, case.promises, late_s_max=case.options.late_s_max
+    "available": lambda case: claims.available.check(case.history, case.narrator, case.exemptions, case.options),
+    "told": lambda case: case.exemptions.judge(partial(claims.told.check, case.history, case.narrator)),
+    "answers": lambda case: case.exemptions.judge(
+        partial(claims.answers.check, case.history, case.narrator, case.exemptions)
     ),
-    "told": lambda case: claims.told.check(case.history, case.narrator, case.terms),
-    "answers": lambda case: claims.answers.check(
-        case.history,
-        case.narrator,
-        case.timeline,
-        case.terms,
-        alone=not case.promises.several,
-        session=case.promises.lease == "session",
-    ),
-    "timely": lambda case: claims.timely.check(case.history, case.narrator, case.timeline),
+    "timely": lambda case: claims.timely.check(case.history, case.narrator, case.exemptions),
     "protects": lambda case: claims.protects.check(
-        case.history, case.narrator, case.terms, outlive=case.options.outlive
+        case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive
     ),
     COVERAGE: lambda case: coverage.check(
         case.found,
@@ -137,12 +136,14 @@ def check(
         if not isinstance(history, History):
             history = History.of(history)
         timeline = Timeline.of(history.events)
+        timeline = replace(timeline, nodes=timeline.nodes or options.nodes)
         found = coverage.measure(history, timeline)
         if floor.applies(options):
             found |= floor.measure(history.by_key.values(), history.events, timeline, options)
         settled = _settled(history, options)
         promises = options.promises or seen_in(history.operations)
-        case = _Case(history, settled, timeline, Narrator(timeline), options, promises, found)
+        exemptions = Exemptions(promises, options.clock_error, timeline, history.operations, abandons=options.outlive)
+        case = _Case(history, settled, timeline, Narrator(timeline), options, promises, found, exemptions, wanted)
         bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]
         results = {}
         for claim in wanted:
@@ -155,7 +156,7 @@ def check(
         if settles(options) and "linearizable" in results:
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
-        warnings = (*history.warnings, *_excused(case, results.get("mutual-exclusion")))
+        warnings = (*history.warnings, *_exempted_overlaps(results))
         if options.plan is not None:
             warnings += (*incidents.skipped(history.events), *incidents.exceptions(history.operations))
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
@@ -165,10 +166,15 @@ def check(
     return _remarked(Results(results, outcomes, found, round(seconds, 6), warnings), options)
 
 
-def _excused(case: _Case, exclusion: ClaimResult | None) -> tuple[str, ...]:
-    if exclusion is None or exclusion.verdict is not Verdict.VALID:
-        return ()
-    return claims.mutual_exclusion.excused(case.settled.history, case.terms, ordered=case.promises.tokens != "none")
+def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
+    """Yield a warning if the lock kept its promises and its users still worked at the same time."""
+    for claim in ("mutual-exclusion", "permits", "read-write"):
+        exempted = results[claim].exempted if claim in results else {}
+        if count := sum(exempted.values()):
+            yield (
+                f"{count:,} time{'s' * (count > 1)} a client got a lock that another had not given up. The lock does not"
+                f" promise to survive the cause ({', '.join(exempted)}); the claim 'protects' judges the harm"
+            )
 
 
 def _not_promised(claim: str, reason: str) -> ClaimResult:

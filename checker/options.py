@@ -60,6 +60,8 @@ class Options:
     promises: Promises | None = None
     outlive: bool = False
     plan: Plan | None = None
+    #: The number of servers, for histories that do not state it. It tells a minority from a quorum.
+    nodes: int | None = None
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

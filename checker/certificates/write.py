@@ -19,7 +19,7 @@ from checker.options import Options
 from checker.promises import seen_in
 from checker.settle import settle
 from checker.verdict import ClaimResult, Results, Verdict
-from checker.verifier import Certificate, Promises, Proof, Settled, Split, Witness
+from checker.verifier import Certificate, Promises, Proof, Settled, Split, Witness, holders
 from checker.verifier.cycles import Step
 
 
@@ -108,6 +108,8 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
         raise NoProofError("the history has nothing that it is about")
     if claim == mutual_exclusion.CLAIM and not _has_tokens(case):
         raise NoProofError("only locks with tokens, whose leases end by themselves, have proofs of it")
+    if claim == mutual_exclusion.CLAIM and not holders.provable(case.judged):
+        raise NoProof(holders.UNPROVABLE)
     if result.verdict is Verdict.VALID:
         return Proof("valid", witnesses=_WITNESSES[claim](case) if claim in _WITNESSES else {})
     finding = next(finding for finding in result.findings if finding.verdict is Verdict.INVALID)

@@ -17,14 +17,14 @@ from collections.abc import Sequence
 
 from checker.claims.exemptions import Exemptions
 from checker.claims.fault_windows import Calm
-from checker.claims.impact import CLOCKS, DROPS, HOLD_UPS
 from checker.claims.holders import Holders
+from checker.claims.impact import CLOCKS, DROPS, HOLD_UPS
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
 from checker.lock.grants import Terms
 from checker.lock.holds import NEVER, Hold
 from checker.operations import LOST
-from checker.timeline import NANOSECONDS, Timeline
+from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "answers"

@@ -25,12 +25,9 @@ from checker.claims.fault_windows import DISTURBED, Calm
 from checker.claims.impact import FOREVER
 from checker.claims.occupancy import Span, possible, refused, wait_end
 from checker.claims.reacquire import FREE_NS
-from checker.options import Options
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
-from checker.lock.grants import uses
-from checker.operations import LOST
-from checker.promises import Promises
+from checker.options import Options
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -81,7 +78,9 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions, options:
             findings.append(_finding(asked, free, last, narrator, permits))
     numbers = {"in_vain": unserved, "violations": violations}
     verdict = Verdict.INVALID if violations else Verdict.VALID
-    result = ClaimResult(verdict, tuple(findings), numbers, served + unserved, {DISTURBED: disturbed} if disturbed else {})
+    result = ClaimResult(
+        verdict, tuple(findings), numbers, served + unserved, {DISTURBED: disturbed} if disturbed else {}
+    )
     return reacquire.add(result, CLAIM, history, narrator, exemptions, options)
 
 

@@ -205,7 +205,9 @@ class Exemptions:
             yield from (Threat(start, end, "failover", sure=True) for start, end in self.elections)
 
     def _may_fail_over(self, outage: Impact) -> bool:
-        return not self.timeline.leaders or any(start <= outage.end and outage.start <= end for start, end in self.elections)
+        return not self.timeline.leaders or any(
+            start <= outage.end and outage.start <= end for start, end in self.elections
+        )
 
     def _contact_losses(self, grant: Operation) -> Iterator[Threat]:
         """Yield what can have kept this client from keeping its lease or session alive."""
@@ -224,7 +226,10 @@ class Exemptions:
                 yield Threat(one.start, one.end, "closed connection", "restart" not in promises.survives, doubt)
         for start, end in _silences(reached, margin):
             sure = end - start >= margin / RENEWED_WITH_LEFT and any(
-                one.lag == FOREVER and (one.clients is not None or self.impacts.servers == 1) and start <= one.start <= end for one in reached
+                one.lag == FOREVER
+                and (one.clients is not None or self.impacts.servers == 1)
+                and start <= one.start <= end
+                for one in reached
             )
             yield Threat(start + margin, end, "holder paused or cut off", sure)
         shortest = min(margin, DETECTION_NS) if assumed else margin
@@ -307,7 +312,12 @@ class _Key:
             refused = one.error in ("held", *GAVE_UP) or (one.outcome == "fail" and one.error == "timeout")
             if one.outcome == "info" and not refused:
                 return
-            if refused and one.process != grant.process and busy_until < one.invoke.time and _completed(one) < following:
+            if (
+                refused
+                and one.process != grant.process
+                and busy_until < one.invoke.time
+                and _completed(one) < following
+            ):
                 yield one
             busy_until = max(busy_until, _completed(one))
 

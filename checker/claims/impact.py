@@ -131,7 +131,9 @@ class Impacts:
             return True
         concurrent = [other for other in impacts if other.outage and other.start <= one.end and other.end >= one.start]
         return any(
-            self._no_majority_without({node for other in concurrent if other.start <= at <= other.end for node in other.nodes})
+            self._no_majority_without(
+                {node for other in concurrent if other.start <= at <= other.end for node in other.nodes}
+            )
             for at in {max(one.start, other.start) for other in concurrent}
         )
 

@@ -9,14 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.claims.exemptions import Exemptions
-from checker.lock.holds import Clash, Undecided
 from checker.claims.mutual_exclusion import Tally, measured, with_exemptions
 from checker.explain.narrator import Narrator
 from checker.history import History, Operation
 from checker.lock.any_order import in_any_order
 from checker.lock.grants import Terms, by_time
-from checker.lock.sharing_policies import Permits, SharingPolicy
-from checker.timeline import Timeline
+from checker.lock.holds import Clash, Undecided
+from checker.lock.sharing_policies import Permits
 from checker.verdict import ClaimResult
 
 CLAIM = "permits"

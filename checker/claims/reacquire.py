@@ -42,21 +42,35 @@ def patience_ns(promises: Promises, lease_ns: int) -> int:
 
 
 def add(
-    result: ClaimResult, claim: str, history: History, narrator: Narrator, exemptions: Exemptions, options: Options
+    result: ClaimResult,
+    claim: str,
+    history: History,
+    narrator: Narrator,
+    exemptions: Exemptions,
+    options: Options,
+    *,
+    only_final: bool = False,
 ) -> ClaimResult:
-    """Return `result` with the findings of both rules. A key that it already has a finding for gets no other."""
+    """Return `result` with the findings of both rules. A key that it already has a finding for gets no other.
+
+    `only_final`: look only at the keys on which an acquire of the final phase did not succeed.
+    """
     worked = {one.f for one in history.operations if one.outcome == "ok"}
     if "acquire" not in worked:
         return result
     reported = {finding.key for finding in result.findings}
     exempted = Counter(result.exempted)
+    since = FOREVER if exemptions.timeline.final is None else exemptions.timeline.final
     findings = []
     for name, operations in history.by_key.items():
-        if name not in reported:
+        unserved = (one for one in operations if one.index > since and one.f == "acquire" and one.outcome != "ok")
+        if name not in reported and (not only_final or any(unserved)):
             key = _Key(claim, operations, narrator, exemptions, options)
             found = [*key.failing(worked), *key.unrecovered(exempted)]
             findings += sorted(found, key=_violations_first)[:1]
-    if "release" not in worked and any((one.error or "").startswith("raised ") for one in history.operations if one.f == "release"):
+    if "release" not in worked and any(
+        (one.error or "").startswith("raised ") for one in history.operations if one.f == "release"
+    ):
         findings = []
     verdict = Verdict.worst([result.verdict, *(one.verdict for one in findings)]) if findings else result.verdict
     findings = sorted([*result.findings, *findings], key=_violations_first)[:FINDINGS_MAX]
@@ -151,7 +165,10 @@ class _Key:
             repeated = sum(refused(one) and one.invoke.time >= free for one in attempts) > 1
             busy = 0 if repeated else self._exemptions.timeline.busy_ns(free, _end(last))
             headline = f"no acquire succeeded after healing, {_period(first, last)}"
-            roles = [*([] if holder is None else [(holder.by, last_holder_role(holder.by))]), (last, "the last attempt")]
+            roles = [
+                *([] if holder is None else [(holder.by, last_holder_role(holder.by))]),
+                (last, "the last attempt"),
+            ]
             if refused(last) and _end(last) - free - busy >= FREE_NS:
                 yield self._finding(Verdict.INVALID, "stuck", f"{headline}, although no client held the lock", roles)
             elif holder is None or holder.end + FREE_NS < _end(last):
@@ -162,7 +179,9 @@ class _Key:
                 headline += ": the lock never expires, and its holder died or could not release it"
                 yield self._finding(Verdict.UNKNOWN, "held-forever", headline, roles)
             else:
-                yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles)
+                yield self._finding(
+                    Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles
+                )
 
     def _last_holder(self, spans: Sequence[Span]) -> Span | None:
         """Return the span at whose end there is room for another holder."""
@@ -180,7 +199,9 @@ class _Key:
 
     def _finding(self, verdict: Verdict, kind: str, headline: str, roles: list[tuple[Operation, str]]) -> Finding:
         key = roles[-1][0].key
-        return self._narrator.finding(self._claim, verdict, f"key {key!r}: {headline}", roles, key=key, data={"kind": kind})
+        return self._narrator.finding(
+            self._claim, verdict, f"key {key!r}: {headline}", roles, key=key, data={"kind": kind}
+        )
 
 
 def last_holder_role(acquire: Operation) -> str:

@@ -6,9 +6,7 @@ from checker.claims.exemptions import Exemptions
 from checker.claims.permits import judge
 from checker.explain.narrator import Narrator
 from checker.history import History
-from checker.lock.grants import Terms
 from checker.lock.sharing_policies import ReadersAndWriters
-from checker.timeline import Timeline
 from checker.verdict import ClaimResult
 
 CLAIM = "read-write"

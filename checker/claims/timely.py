@@ -11,7 +11,7 @@ from checker.claims.exemptions import Exemptions
 from checker.claims.fault_windows import DISTURBED, Calm, by_process
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History
-from checker.timeline import NANOSECONDS, Timeline
+from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "timely"

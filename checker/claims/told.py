@@ -33,7 +33,9 @@ def check(history: History, narrator: Narrator, terms: Terms) -> ClaimResult:
                 if other is not None and len(findings) < FINDINGS_MAX:
                     findings.append(_finding(question, holders.grant(hold), other, narrator))
     numbers = {"answers": asked, "violations": violations}
-    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged=asked + denied)
+    return ClaimResult(
+        Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged=asked + denied
+    )
 
 
 def _yes(question: Operation) -> bool:

@@ -52,6 +52,10 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
     """Check all claims in `wanted`; they must be among those that columns can decide. Keys are decided by `jobs`
     processes."""
     timeline = Timeline.of(columns.others)
+    if recovery.CLAIM in wanted and timeline.final is not None:
+        unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
+        if unserved.any():
+            raise UnsupportedHistoryError("an acquire of the final phase did not succeed")
     narrator = Narrator(timeline)
     found = coverage.measured(
         operations=int((columns.outcome != INFO).sum()),

@@ -49,6 +49,7 @@ def options(scenario: Scenario, tokens_span_keys: bool, evidence: checker.Eviden
         evidence=evidence,
         settle=scenario.settle,
         promises=adapters.promises(scenario),
+        nodes=scenario.nodes,
         outlive=scenario.workload.overrun > 0,
         plan=checker.Plan(
             clients=scenario.workload.clients,

@@ -136,7 +136,9 @@ def _grants(events: Sequence[Event]) -> dict[Any, _Grant]:
         kind, end = ("info", NEVER) if done is None or done.type == "info" else (done.type, done.index)
         refused = kind == "fail" and done is not None and done.error == "not-held"
         holder = next(other.process for other, _ in calls if other.index == grant.asked)
-        later = [other for other, _ in calls if other.index > invoke.index and _name(other, None) == _name(invoke, None)]
+        later = [
+            other for other, _ in calls if other.index > invoke.index and _name(other, None) == _name(invoke, None)
+        ]
         stray = invoke.process != holder and any(other.process == holder for other in later)
         if invoke.f == "release" and refused and stray:
             continue
@@ -148,7 +150,11 @@ def _grants(events: Sequence[Event]) -> dict[Any, _Grant]:
             grant.renewals.append((invoke.index, end, _lease(invoke), kind == "ok"))
     for invoke, done in calls:
         if invoke.f == "acquire" and done is not None and done.type == "ok":
-            again = [other.index for other, answer in calls if (other.f, other.process) == ("acquire", invoke.process) and answer and answer.type == "ok"]
+            again = [
+                other.index
+                for other, answer in calls
+                if (other.f, other.process) == ("acquire", invoke.process) and answer and answer.type == "ok"
+            ]
             grant = found[_name(invoke, done)]
             grant.given_up = min([grant.given_up, *(index for index in again if index > invoke.index)])
     return found

@@ -15,7 +15,9 @@ CLAIMS = ("mutual-exclusion", "permits", "available", "told", "answers", "timely
 
 
 def sizes(quick, full):
-    return pytest.mark.parametrize("histories", [quick, pytest.param(full, marks=[pytest.mark.slow, pytest.mark.timeout(1800)])])
+    return pytest.mark.parametrize(
+        "histories", [quick, pytest.param(full, marks=[pytest.mark.slow, pytest.mark.timeout(1800)])]
+    )
 
 
 def check(run, events=None):
@@ -31,7 +33,9 @@ def test_a_correct_lock_is_never_invalid_and_rarely_unknown(histories):
         verdicts[results.verdict] += 1
         exempted.update(results.claims["mutual-exclusion"].exempted)
     assert verdicts[Verdict.UNKNOWN] < 0.02 * histories
-    assert {"server restart", "failover", "loss of a server", "closed connection", "holder paused or cut off"} <= set(exempted)
+    assert {"server restart", "failover", "loss of a server", "closed connection", "holder paused or cut off"} <= set(
+        exempted
+    )
 
 
 @sizes(320, 8000)
@@ -58,7 +62,11 @@ def unrelated_faults(run, finding, rng):
     start_s = rng.uniform(0, finding.operations[-1].completed_s)
     for client in {0, 1, 2} - {one.process % 3 for one in finding.operations}:
         yield rng.choice(("client-pause", "drop-reply")), [f"client-{client}"], {}, start_s, end_s
-    if len(run.nodes) == 5 and len(run.survives) == 3 and not any(one.node == "n5" or (one.value or {}).get("node") == "n5" for one in run.events):
+    if (
+        len(run.nodes) == 5
+        and len(run.survives) == 3
+        and not any(one.node == "n5" or (one.value or {}).get("node") == "n5" for one in run.events)
+    ):
         yield rng.choice(("pause", "kill")), ["n5"], {}, start_s, end_s
 
 
