@@ -172,8 +172,8 @@ def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
         exempted = results[claim].exempted if claim in results else {}
         if count := sum(exempted.values()):
             yield (
-                f"{count:,} time{'s' * (count > 1)} a client got a lock that another had not given up. The lock does not"
-                f" promise to survive the cause ({', '.join(exempted)}); the claim 'protects' judges the harm"
+                f"{count:,} time{'s' * (count > 1)} a client got a lock that another had not given up. The lock does"
+                f" not promise to survive the cause ({', '.join(exempted)}); the claim 'protects' judges the harm"
             )
 
 

@@ -109,7 +109,7 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     if claim == mutual_exclusion.CLAIM and not _has_tokens(case):
         raise NoProofError("only locks with tokens, whose leases end by themselves, have proofs of it")
     if claim == mutual_exclusion.CLAIM and not holders.provable(case.judged):
-        raise NoProof(holders.UNPROVABLE)
+        raise NoProofError(holders.UNPROVABLE)
     if result.verdict is Verdict.VALID:
         return Proof("valid", witnesses=_WITNESSES[claim](case) if claim in _WITNESSES else {})
     finding = next(finding for finding in result.findings if finding.verdict is Verdict.INVALID)

@@ -44,6 +44,7 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions, terms: T
             if answer is None or answer.completion is None:
                 continue
             if session and answer.f == "release" and answer.outcome == "ok":
+                judged += terms.ends(grant) > (answer.invoke.time, answer.index)
                 continue
             if _disturbed(grant, answer, exemptions):
                 disturbed += 1

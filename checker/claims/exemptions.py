@@ -323,7 +323,7 @@ class _Key:
 
 
 def _silences(impacts: Iterable[Impact], needed: int, busy: Iterable[tuple[int, int]] = ()) -> list[tuple[int, int]]:
-    """Return the spans in which a client was out of contact for `needed` ns. Interruptions in quick succession add up."""
+    """Return the spans in which a client was out of contact for `needed` ns. Close interruptions add up."""
     spans = [
         (one.start, max(one.end, one.delivered if one.kind == "delay" else 0))
         for one in impacts

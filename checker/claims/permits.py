@@ -15,7 +15,7 @@ from checker.history import History, Operation
 from checker.lock.any_order import in_any_order
 from checker.lock.grants import Terms, by_time
 from checker.lock.holds import Clash, Undecided
-from checker.lock.sharing_policies import Permits
+from checker.lock.sharing_policies import Permits, SharingPolicy
 from checker.verdict import ClaimResult
 
 CLAIM = "permits"
@@ -25,11 +25,13 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions) -> Claim
     return judge(CLAIM, history, narrator, exemptions, Permits(exemptions.promises.permits))
 
 
-def judge(claim: str, history: History, narrator: Narrator, exemptions: Exemptions, room: Room) -> ClaimResult:
+def judge(
+    claim: str, history: History, narrator: Narrator, exemptions: Exemptions, policy: SharingPolicy
+) -> ClaimResult:
     """Decide whether there was room for all grants of each key."""
 
     def overlaps(operations: Sequence[Operation], terms: Terms) -> list[Clash] | Undecided:
-        return in_any_order(by_time(operations, terms), room)
+        return in_any_order(by_time(operations, terms), policy)
 
     def decide(terms: Terms) -> ClaimResult:
         tally = Tally(narrator, exemptions.timeline, terms, claim)

@@ -71,7 +71,7 @@ def add(
     if "release" not in worked and any(
         (one.error or "").startswith("raised ") for one in history.operations if one.f == "release"
     ):
-        findings = []
+        findings = [replace(one, verdict=Verdict.UNKNOWN) for one in findings]
     verdict = Verdict.worst([result.verdict, *(one.verdict for one in findings)]) if findings else result.verdict
     findings = sorted([*result.findings, *findings], key=_violations_first)[:FINDINGS_MAX]
     return replace(result, verdict=verdict, findings=tuple(findings), exempted=dict(exempted))

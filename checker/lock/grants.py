@@ -211,7 +211,7 @@ def _hold(grant: Operation, place: int, own: Sequence[Operation], terms: Terms) 
 
 
 def is_stray(call: Operation, grant: Operation, own: Sequence[Operation]) -> bool:
-    """Return whether the call is a failed release by another thread than the holder. `own`: all calls about the grant."""
+    """Return whether the call is a failed release by another thread than the holder. `own`: the grant's calls."""
     if call.f != "release" or call.outcome == "ok":
         return False
     if thread_of(call) != thread_of(grant):

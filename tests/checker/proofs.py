@@ -35,6 +35,7 @@ OPERATIONS_MAX = 8
 #: Why there may be no proof.
 UNPROVED = (
     "the verdict is unknown",
+    "histories with nested acquires",
     "the history has nothing that it is about",
     "whether tokens can have left no gaps over all keys",
     "no lock at all fits key",

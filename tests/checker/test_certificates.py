@@ -156,7 +156,9 @@ KINDS: dict[str, Kind] = {
         scripted(HUNG_UP.format(before=CHANGE, after="") + LAST.format(end="fail timeout")), claim="ghosts"
     ),
     "ghosts, forgotten with its leader, valid": Kind(
-        scripted(HUNG_UP.format(before="", after=CHANGE) + LAST.format(end="fail timeout")), "valid", claim="ghosts"
+        scripted(HUNG_UP.format(before="", after=CHANGE) + LAST.format(end="fail timeout\n9 acquire b\n9 ok 9")),
+        "valid",
+        claim="ghosts",
     ),
     "ghosts": Kind(scripted(LAST.format(end="fail timeout")), claim="ghosts"),
     "mutual exclusion, valid": Kind(scripted(OVERLAP.format(at=3)), "valid", claim="mutual-exclusion"),

@@ -21,4 +21,4 @@ workload:
     - {at: 11s, client: 1, do: release, key: k1, grant: other}
     - {at: 11s, client: 0, do: release, key: k1, grant: held}
 checks: [mutual-exclusion, told]
-expect: {invalid: [told]}
+expect: {invalid: [mutual-exclusion, told]}

@@ -108,7 +108,7 @@ def test_a_permit_that_nobody_has_can_be_had():
     """A client that asks alone, while one of two permits is taken."""
     refused = "1 acquire a lease_ms=60000\n1 ok\n@ 20\n2 acquire a wait_ms=0\n2 fail held\n@ 40\n3 acquire a\n3 ok"
     found = judged(refused, "available", permits=2)
-    assert found.findings[0].message.startswith("key 'a': fewer than 2 can have held it")
+    assert found.findings[0].message.startswith("key 'a': one of its 2 permits was free")
     assert judged(refused, "available").verdict == "valid"
     taken = "4 acquire a lease_ms=60000\n4 ok\n" + refused
     assert judged(taken, "available", permits=2).verdict == "valid"

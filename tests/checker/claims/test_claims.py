@@ -453,7 +453,7 @@ class TestGhosts:
     def test_of_a_key_that_somebody_may_still_hold_nothing_is_said(self, outcome: str) -> None:
         held = f"1 acquire a lease_ms=60000\n{outcome}\n"
         result = judge(f"{held}{self.FINAL}3 acquire a\n3 fail timeout", "ghosts")
-        assert (result.verdict, result.findings) == (Verdict.VALID, ())
+        assert (result.verdict, result.findings) == (Verdict.NOT_JUDGED, ())
 
     def test_a_history_without_a_final_phase_or_without_keys_proves_nothing(self) -> None:
         assert judge(self.MAIN, "ghosts").verdict is Verdict.UNKNOWN

@@ -143,7 +143,7 @@ def test_a_key_that_nobody_can_have_in_the_end_is_a_ghost(type: str, error: str 
     assert script.check("ghosts").verdict is verdict
 
 
-@pytest.mark.parametrize(("abandon", "verdict"), [(5, Verdict.VALID), (0, Verdict.INVALID)])
+@pytest.mark.parametrize(("abandon", "verdict"), [(5, Verdict.NOT_JUDGED), (0, Verdict.INVALID)])
 def test_a_lease_that_may_still_run_is_no_ghost_unless_its_client_never_heard_of_it(
     abandon: int, verdict: Verdict
 ) -> None:
@@ -154,7 +154,7 @@ def test_a_lease_that_may_still_run_is_no_ghost_unless_its_client_never_heard_of
     assert script.check("ghosts").verdict is verdict
 
 
-@pytest.mark.parametrize(("asked", "verdict"), [(100, Verdict.VALID), (300, Verdict.INVALID)])
+@pytest.mark.parametrize(("asked", "verdict"), [(100, Verdict.NOT_JUDGED), (300, Verdict.INVALID)])
 def test_a_leader_that_died_may_have_been_the_only_one_to_know_that_a_client_hung_up(
     asked: int, verdict: Verdict
 ) -> None:

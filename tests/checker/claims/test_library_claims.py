@@ -116,10 +116,10 @@ def test_who_has_lost_a_lock_is_not_told_that_it_is_held(text: str, verdict: Ver
     ("text", "verdict"),
     [
         (HELD + "1 release a\n1 fail not-held", Verdict.INVALID),
-        (HELD + "1 release a\n1 info\n1 release a\n1 fail not-held", Verdict.VALID),  # the first one may have worked
-        ("1 acquire a\n1 ok 1\n1 release a 1\n2 release a 1\n2 ok\n1 fail not-held", Verdict.VALID),  # another one did
+        (HELD + "1 release a\n1 info\n1 release a\n1 fail not-held", Verdict.NOT_JUDGED),  # the first may work
+        ("1 acquire a\n1 ok 1\n1 release a 1\n2 release a 1\n2 ok\n1 fail not-held", Verdict.NOT_JUDGED),
         (HELD + "@ 2.5\n1 release a\n1 fail not-held", Verdict.VALID),
-        (HELD + fault("client-pause", "client-1") + "1 release a\n1 fail not-held", Verdict.VALID),
+        (HELD + fault("client-pause", "client-1") + "1 release a\n1 fail not-held", Verdict.NOT_JUDGED),
         (LOST + "1 release a\n1 ok", Verdict.INVALID),
         (LOST + "1 release a\n1 fail not-held", Verdict.VALID),
         (HELD + "1 release a\n1 ok", Verdict.VALID),
@@ -134,8 +134,8 @@ def test_a_lost_reply_takes_no_lock_from_anybody() -> None:
     denied = lost + "1 release a\n1 fail not-held"
     assert judge("answers", denied) is Verdict.INVALID
     assert judge("answers", denied, promises=Promises(lease="session")) is Verdict.VALID, "its connection broke"
-    assert judge("answers", lost + "1 lost a\n1 ok") is Verdict.VALID, "who only asks may be told to be careful"
-    assert judge("answers", HELD + fault("pause", "n1") + "1 release a\n1 fail not-held") is Verdict.VALID
+    assert judge("answers", lost + "1 lost a\n1 ok") is Verdict.NOT_JUDGED, "who only asks may be told to be careful"
+    assert judge("answers", HELD + fault("pause", "n1") + "1 release a\n1 fail not-held") is Verdict.NOT_JUDGED
 
 
 def test_what_stood_still_takes_no_lock_from_anybody() -> None:
@@ -143,13 +143,15 @@ def test_what_stood_still_takes_no_lock_from_anybody() -> None:
     assert judge("answers", paused + "1 fail not-held") is Verdict.INVALID
     assert judge("answers", paused + "1 fail not-held", promises=Promises(lease="session")) is Verdict.VALID
     assert judge("answers", paused + "@ 2.5\n1 fail not-held") is Verdict.VALID, "its lease was over"
-    assert judge("answers", paused.replace("pause", "kill") + "1 fail not-held") is Verdict.VALID
+    assert judge("answers", paused.replace("pause", "kill") + "1 fail not-held") is Verdict.NOT_JUDGED
 
 
 @pytest.mark.parametrize(("took_s", "verdict"), [(2, Verdict.VALID), (16, Verdict.INVALID)])
 def test_a_time_limit_is_kept(took_s: int, verdict: Verdict) -> None:
     assert judge("timely", f"1 inspect a\n1 ok null\n1 acquire a wait_ms=3000\n@ {took_s}\n1 ok") is verdict
-    assert judge("timely", f"1 acquire a wait_ms=3000\n@ {took_s}\n1 ok") is Verdict.VALID, "the first call connects"
+    assert judge("timely", f"1 acquire a wait_ms=3000\n@ {took_s}\n1 ok") is Verdict.NOT_JUDGED, (
+        "the first call connects"
+    )
 
 
 def test_who_waits_is_not_left_with_an_exception() -> None:
@@ -185,7 +187,7 @@ def test_a_fault_excuses_nobody_who_was_late_before_it(at_s: int, verdict: Verdi
 
 def test_a_session_can_be_let_go_before_its_client_has_heard_of_its_end() -> None:
     text = HELD + fault("client-pause", "client-1") + "@ 3\n2 acquire a\n2 ok\n@ 4\n" + HEALED + "1 release a\n1 ok"
-    assert judge("answers", text, promises=Promises(lease="session")) is Verdict.VALID
+    assert judge("answers", text, promises=Promises(lease="session")) is Verdict.NOT_JUDGED
     assert judge("answers", text, promises=Promises(lease="renewed")) is Verdict.INVALID
 
 
@@ -222,7 +224,7 @@ BUSY = 'nemesis busy {"ms": 4000}\n'
 )
 def test_no_library_is_blamed_for_a_busy_machine(claim: str, lease: str, text: str) -> None:
     promises = Promises(lease=lease)  # type: ignore[arg-type]
-    assert judge(claim, text.format(BUSY), promises=promises) is Verdict.VALID
+    assert judge(claim, text.format(BUSY), promises=promises) is (Verdict.VALID if lease == "ends" else Verdict.UNKNOWN)
     assert judge(claim, text.format("") + "\n@ 30\n" + BUSY, promises=promises) is Verdict.INVALID
 
 
@@ -247,7 +249,8 @@ def test_two_clients_that_meet_after_a_fault_are_told_of_where_that_is_no_violat
     after = fault("kill", "n1") + "2 acquire a\n2 ok\n"
     met = checker.check(script.events(HELD + after), ["mutual-exclusion"], options)
     assert met.verdict is Verdict.VALID
-    assert met.warnings[0].startswith("1 time a client got a lock that another had not given up, first 'a' at")
+    assert met.warnings[0].startswith("1 time a client got a lock that another had not given up")
+    assert met.claims["mutual-exclusion"].exempted == {"closed connection": 1}
     apart = checker.check(script.events(HELD + "1 release a\n1 ok\n" + after), ["mutual-exclusion"], options)
     assert apart.warnings == ()
 

@@ -37,7 +37,7 @@ def test_checker_and_verifier_know_when_a_node_had_the_time(between: str, verdic
     final = '@ 20\nnemesis phase {"name": "final"}\n2 acquire a wait_ms=5000\n@ 25\n2 fail timeout'
     told = events(f"1 acquire a lease_ms=3600000\n1 info\n{between}\n{final}")
     told[1] = replace(told[1], value={"token": None})
-    assert checker.check(told, ["ghosts"]).verdict == verdict
+    assert checker.check(told, ["ghosts"]).claims["ghosts"].verdict == ("not judged" if verdict == "valid" else verdict)
 
     def verify(said: str) -> None:
         ghosts.verify(History.of(told), None, Proof(verdict=said, operations=[told[-2].index]))  # type: ignore[arg-type]
