@@ -13,6 +13,9 @@ from checker.operations import Operation
 #: Prefix of the error that a history records for an exception of the library under test.
 RAISED = "raised "
 
+#: End of the reason for skipping a transfer whose goal is met. Scripts use such transfers to choose the leader.
+ALREADY_LEADS = "is already the leader"
+
 #: How many kinds of exception a summary names, and how many characters of each.
 EXCEPTIONS_MAX = 5
 ERROR_LENGTH_MAX = 200

@@ -124,8 +124,10 @@ def _missing_faults(
         return
     effective = _effective_kinds(timeline)
     waived = {kind for name, kinds in FAULT_KINDS.items() if minimums.get(name) == 0 for kind in kinds}
+    skips = incidents.skipped_faults(events)
+    waived |= {kind for _, kind, reason in skips if plan.scripted and reason.endswith(incidents.ALREADY_LEADS)}
     for kind in plan.faults:
         if kind in effective or kind in waived or (kind == ANY_FAULT and effective):
             continue
-        reasons = (reason for _, skipped, reason in incidents.skipped_faults(events) if kind in (skipped, ANY_FAULT))
+        reasons = (reason for _, skipped, reason in skips if kind in (skipped, ANY_FAULT))
         yield f"no {kind} fault took effect: {next(reasons, 'the run ended before one was injected')}"

@@ -83,7 +83,7 @@ def fuzz(
 
     Each seed runs a variant of the scenario: sizes, leases and faults are drawn from it. What violates a claim is at
     once run again into a folder of its own, with the YAML that `repro` and `shrink` take. The exit code is that of the
-    worst run; too little coverage is no matter here. Ctrl-C ends it with what there is: violations, or no verdict.
+    worst run; 3 if no run reached the coverage floor. Ctrl-C ends it with what there is: violations, or no verdict.
 
     Clients of a library run in real time, some scenarios side by side; of such a scenario only the library and its
     server stay, and work and faults are drawn.
@@ -146,6 +146,7 @@ def fuzz(
             )
     except executors.EngineError as problem:
         raise UserError(str(problem)) from None
+    _show_gaps(tally, console)
     watch.line(tally)
     if corpus is not None and mutant is None:
         # A search that ends early, or at a bug that the corpus shows, must not cost the corpus its runs.
@@ -173,11 +174,17 @@ def _libraries(search: Search, jobs: int | None, console: Console, folder: Path,
         console.print(line, markup=False, highlight=False, soft_wrap=True)
 
     tally = search.run(jobs or workers.WAITING_PER_CORE * (os.cpu_count() or 1), folder, told)
+    _show_gaps(tally, console)
     if as_json:
         print_json({**tally.to_dict(), "folders": folders})
     else:
         print(search.words())
     return tally.exit
+
+
+def _show_gaps(tally: Tally, console: Console) -> None:
+    for line in tally.gaps.lines():
+        console.print(line, style="yellow", markup=False, highlight=False, soft_wrap=True)
 
 
 class _Watch:

@@ -113,7 +113,7 @@ def shrink(
     finally:
         if shrinker.pool is not None:
             executors.abandon(shrinker.pool)
-    small = best.scenario
+    small = best.scenario if best.results is None else best.scenario.as_regression_test(best.results)
     write_file(target, partial(write_text, text=scenarios.dump(small)))
     finding = simpler.finding(best)
     assert finding is not None

@@ -188,6 +188,9 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
                 raise
             return replace(outcome, failure=NOT_ANALYSED)
         outcome = replace(outcome, results=results)
+        if results.violated and results.below_floor:
+            with _harmless("repro.yaml could not be updated"):
+                write_text(folder.repro, scenarios.dump(repro.as_regression_test(results)))
         progress.enter("drawing")
         try:
             with _harmless("issue.md could not be written"):

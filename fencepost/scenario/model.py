@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from checker.verdict import ASSUMPTION_BROKEN, NEUTRAL, ClaimResult, Results, Verdict
+from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
 from cluster.node.address import split_address
 from cluster.places import node_names
 from cluster.places.simulation_options import USUAL, SimulationOptions
@@ -125,6 +125,16 @@ class Scenario:
     def waived_coverage(self) -> dict[str, int]:
         """Return the minimums of 0, which lower the coverage floor and so apply to derived scenarios too."""
         return {name: minimum for name, minimum in self.coverage.items() if minimum == 0}
+
+    def as_regression_test(self, results: Results) -> Scenario:
+        """Return the scenario without the contention and faults of the floor that a violating run did not need.
+
+        Otherwise it could not pass once the bug is fixed, and `--bisect` would skip every good commit.
+        """
+        findings = results.claims[COVERAGE].findings if results.violated and results.below_floor else ()
+        missed = {one.data["demand"]: one.data["found"] for one in findings if one.data.get("kind") == BELOW_FLOOR}
+        lowered = {name: missed[name] for name in ("contended", "fault_kinds") if name in missed}
+        return replace(self, coverage={**self.coverage, **lowered})
 
     def node_names(self) -> tuple[str, ...]:
         return node_names(self.nodes)

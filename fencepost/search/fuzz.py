@@ -16,16 +16,17 @@ import time
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Executor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import msgspec
 
-from checker.verdict import Results, Verdict
+from checker.verdict import COVERAGE, Results, Verdict
 from cluster.plurals import counted
 from fencepost.dispatch import Dispatcher
 from fencepost.executors import WorkerCrashError, abandon
 from fencepost.exits import Exit
 from fencepost.scenario import Scenario
+from fencepost.search.gaps import Gaps, RunGaps
 from fencepost.search.simulation import simulate
 from fencepost.search.variants import changed, variant
 
@@ -78,6 +79,7 @@ class Ran:
     plan: Scenario | None = None
     #: What it cost, in steps of a core.
     effort: int = 1
+    gaps: RunGaps | None = None
 
     @property
     def finding(self) -> bool:
@@ -146,6 +148,7 @@ class Tally:
     grown: list[tuple[int, int]] = field(default_factory=list)
     found: list[Ran] = field(default_factory=list)
     failed: list[Ran] = field(default_factory=list)
+    gaps: Gaps = field(default_factory=Gaps)
 
     def add(self, ran: Ran, *, twice: bool) -> None:
         self.runs += 1
@@ -154,13 +157,15 @@ class Tally:
         self.coverage.update({name: ran.coverage.get(name, 0) for name in COUNTED})
         self.verdicts[ran.verdict] += 1
         self.claims.update(ran.violated)
+        if ran.gaps is not None:
+            self.gaps.add(ran.gaps)
         if ran.failure is not None:
             self.failed.append(ran)
         elif ran.violated and ran.expected:
             self.as_expected += 1
         elif ran.violated:
             self.found.append(ran)
-        elif ran.verdict == Verdict.UNKNOWN and not ran.expected:
+        elif ran.verdict == Verdict.UNKNOWN and not ran.expected and not (ran.gaps and ran.gaps.idle):
             self.undecided += 1
         self.edges |= ran.edges
         if not self.grown or len(self.edges) > 1.1 * self.grown[-1][1]:
@@ -172,6 +177,8 @@ class Tally:
             return Exit.VIOLATED
         if self.failed:
             return Exit.HARNESS
+        if self.gaps.below_floor() and not (self.interrupted or self.as_expected):
+            return Exit.COVERAGE
         return Exit.UNKNOWN if self.undecided or self.interrupted or not self.runs else Exit.VALID
 
     def words(self) -> str:
@@ -204,6 +211,8 @@ class Tally:
             "as_expected": self.as_expected,
             "found": [{"scenario": one.scenario, "seed": one.seed, "claims": list(one.violated)} for one in self.found],
             "failed": [{"scenario": one.scenario, "seed": one.seed, "failure": one.failure} for one in self.failed],
+            "below_floor": self.gaps.below_floor(),
+            "caveats": self.gaps.caveats(),
             "exit_code": int(self.exit),
         }
 
@@ -229,10 +238,12 @@ def work(job: Job) -> Ran:
             failure = "two runs of this seed gave two histories: the simulation is not deterministic"
     if run.results is None or failure is not None:
         return Ran(scenario.name, job.seed, (), "failed", run.simulated_s, {}, failure=failure, plan=scenario)
+    # The floor applies to the search as a whole, not to each variant.
+    results = replace(run.results, claims={name: one for name, one in run.results.claims.items() if name != COVERAGE})
     return Ran(
-        scenario.name, job.seed, run.violated, str(run.results.verdict), run.simulated_s, dict(run.results.coverage),
-        first_message(run.results), expected=as_expected(scenario, run.results), edges=run.edges, plan=scenario,
-        effort=run.effort,
+        scenario.name, job.seed, run.violated, str(results.verdict), run.simulated_s, dict(run.results.coverage),
+        first_message(run.results), expected=as_expected(scenario, results), edges=run.edges, plan=scenario,
+        effort=run.effort, gaps=RunGaps.of(scenario.system, run.results.to_dict()),
     )  # fmt: skip
 
 

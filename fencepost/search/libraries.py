@@ -21,13 +21,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from checker.claims import resource
-from checker.verdict import Verdict
+from checker.verdict import COVERAGE, Verdict
 from cluster.plurals import counted
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.search.fuzz import Ran, Tally
+from fencepost.search.gaps import RunGaps
 from fencepost.suites import workers
 from fencepost.suites.planning import Job
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, KILL, LOSE_REPLY, PAUSE
@@ -115,7 +116,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         workload=workload,
         nemesis=tuple(faults),
         checks=tuple(claim for claim in usual if claim != resource.CLAIM),  # to which workers don't write
-        coverage={},
+        coverage=scenario.waived_coverage(),
         expect=Expectation(),
     )
 
@@ -172,13 +173,14 @@ class Search:
         """What came of it, in a line."""
         tally = self.tally
         failed = f", {len(tally.failed)} failed" if tally.failed else ""
+        failed += f", {tally.undecided} without a verdict" if tally.undecided else ""
         return f"{counted(tally.runs, 'run')} in {tally.seconds:.0f} s: {len(tally.found)} with a violation{failed}"
 
 
 def _ran(job: Job, entry: Entry) -> Ran:
     claims = (entry.results or {}).get("claims", {})
     violated = tuple(name for name, claim in claims.items() if claim["verdict"] == Verdict.INVALID)
-    # Too little coverage is no matter here, and neither is a claim that had nothing to judge.
-    verdict = str(Verdict.INVALID if violated else Verdict.VALID)
+    verdict = str(Verdict.worst(Verdict(claim["verdict"]) for name, claim in claims.items() if name != COVERAGE))
+    gaps = RunGaps.of(entry.name, entry.results) if claims else None
     failure = entry.message if entry.status in (Status.HARNESS, Status.BAD_FILE, Status.NOT_RUN) else None
-    return Ran(entry.name, job.place, violated, verdict, 0.0, {}, entry.message, failure)
+    return Ran(entry.name, job.place, violated, verdict, 0.0, {}, entry.message, failure, gaps=gaps)

@@ -11,6 +11,7 @@ import random
 from collections.abc import Sequence
 from dataclasses import replace
 
+from checker.incidents import ALREADY_LEADS
 from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import MovesLeadership
@@ -57,6 +58,8 @@ class Transfers:
             chosen = [node for node in choose(target, self._nodes, able, leader.node, draws) if node in able]
         except NoTargetError as nobody:
             raise Skipped(str(nobody)) from nobody
+        if not chosen and tuple(target) == (leader.node,):
+            raise Skipped(f"{leader.node} {ALREADY_LEADS}")
         if not chosen:
             raise Skipped(f"{leader.node} leads, and none of {', '.join(target)} could do so")
         return leader, chosen[0]

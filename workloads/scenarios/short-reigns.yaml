@@ -13,5 +13,6 @@ nemesis:
   - {fault: disk-slow, target: [n1, n2], slow: 450ms, at: 6640ms, every: 10500ms, for: 1480ms}
   - {fault: crash-loop, target: all, down: 20ms, up: 1480ms, at: 600ms, every: 10500ms, for: 7510ms}
 checks: [linearizable, fencing, recovery]
-coverage: {leader_changes: 1, stops: 1}
+# The subject is the replicated log, which `agreement` judges, so the few requests need not compete.
+coverage: {contended: 0, leader_changes: 1, stops: 1}
 expect: valid

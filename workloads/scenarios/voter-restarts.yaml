@@ -15,5 +15,6 @@ nemesis:
   - {fault: crash-loop, target: [n3], down: 20ms..40ms, up: 5s, at: 2150ms, every: 4500ms, for: 700ms, when: {log: role=leader}}
   - {fault: kill, target: leader, at: 2150ms, every: 4500ms, for: 800ms, when: {log: role=leader}}
 checks: [linearizable, fencing, recovery]
-coverage: {leader_changes: 1, stops: 1}
+# The subject is elections, which `agreement` judges. Leaders rarely last long enough to serve a client.
+coverage: {grants: 0, contended: 0, leader_changes: 1, stops: 1}
 expect: valid

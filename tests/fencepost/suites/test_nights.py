@@ -57,8 +57,11 @@ def test_a_suite_whose_faults_were_all_skipped_is_not_trustworthy(night):
     skipped = CALM.replace("lease:", "reads: 100%, lease:")
     nemesis = "nemesis: [{fault: client-pause, target: holder, at: 500ms, for: 500ms}]\n"
     code, summary, said = night(skipped=skipped + nemesis)
-    assert (code, summary["counts"]["passed"]) == (Exit.UNKNOWN, 1)
-    assert summary["distrust"] == ["no fault took effect in 1 run that planned some"]
+    assert (code, summary["counts"]["coverage"]) == (Exit.UNKNOWN, 1)
+    assert summary["distrust"] == [
+        "skipped: no lock was granted: the workload never called acquire",
+        "no fault took effect in 1 run that planned some",
+    ]
     assert "not trustworthy: no fault took effect" in said
 
 
