@@ -21,10 +21,8 @@ test: needs
 test-all: needs
 	$(BIN)/python -m pytest
 
-# The compiler may be among what was missing when the project was installed.
 needs: .venv/development
 	@tests/install-needs
-	@$(BIN)/python -c 'import fencepost.watching._calls' 2>/dev/null || $(INSTALL)
 
 lint: .venv/development
 	$(BIN)/ruff check .
@@ -47,7 +45,7 @@ lowest: .venv/development
 	tests/lowest-versions $(PYTHONS)
 
 clean:
-	rm -rf .venv build store *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis fencepost/watching/*.so
+	rm -rf .venv build store *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis
 
 # Debian keeps the venv module in a package of its own; as root it is installed, else named.
 .venv/bin/python:
@@ -59,7 +57,7 @@ clean:
 	$(PYTHON) -m venv .venv
 
 # The locks are installed as they are, and the project itself without a second resolution.
-.venv/runtime: .venv/bin/python requirements.lock pyproject.toml fencepost/watching/_calls.c
+.venv/runtime: .venv/bin/python requirements.lock pyproject.toml
 	@echo "installing into .venv: $$(grep -c '^[a-z].*==' requirements.lock) packages, which takes a minute"
 	$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
 	$(INSTALL)

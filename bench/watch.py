@@ -1,11 +1,9 @@
-"""What `fencepost.watch` adds to a call of a lock, by itself and beside redis-py's lock on a Redis of this machine.
+"""The time that `fencepost.watch` adds to a lock, alone and with redis-py's lock on a local Redis.
 
 python -m bench.watch
 
-Two ways to use a lock take turns, in an order that is drawn for each pair, so whatever else the machine does meets both
-alike. Told is the median of the pairs' differences, with its 95% interval. The plain lock against itself is the
-control, and has to come out near 0. A median of single cycles leaves out what few of them pay for, such as a new page
-of the file; so there are turns of 50 cycles as well, each of which fills more than a page.
+Watched and plain cycles alternate in random order, so other load affects both alike. The figure is the median
+difference with its 95% interval. The control compares the plain lock with itself and should be near 0.
 """
 
 from __future__ import annotations
@@ -21,7 +19,6 @@ from collections.abc import Callable
 from pathlib import Path
 from statistics import median
 from typing import Any
-from unittest import mock
 
 #: How often either lock is acquired and released for a line of the table.
 CYCLES = 10_000
@@ -60,14 +57,10 @@ def measure(port: int) -> None:
     import redis
 
     import fencepost
-    from fencepost.watching import lock as watching
-    from fencepost.watching import recorder
 
     def watch(lock: Any) -> Any:
         return fencepost.watch(lock, key="bench", lease_s=10)
 
-    if not recorder.COMPILED:
-        print("installed without a compiler: so are all figures")
     _, more = _compared(_called(Nothing()), _called(watch(Nothing())), 200)
     print(f"a call of a lock that does nothing takes {median(more) / 2:.1f} us more")
     client = redis.Redis("127.0.0.1", port)
@@ -75,17 +68,12 @@ def measure(port: int) -> None:
         time.sleep(0.05)
     lock = client.lock("bench", timeout=10)
     watched = watch(lock)
-    with mock.patch.object(recorder, "COMPILED", False), mock.patch.object(watching, "_kinds", {}):
-        in_python = watch(lock)
     print(f"{'a lock of redis-py, acquired and released':<42}{'plain':>8}{'more':>9}{'share':>7}  95% interval")
     for name, one, other, cycles in (
         ("control: plain again", _called(lock), _called(lock), 1),
         ("watched", _called(lock), _called(watched), 1),
         ("watched, by `with`", _entered(lambda: lock), _entered(lambda: watched), 1),
-        ("watched anew for each `with`", _entered(lambda: lock), _entered(lambda: watch(lock)), 1),
-        ("watched, installed without a compiler", _called(lock), _called(in_python), 1),
-        ("control, in turns of 50", _called(lock), _called(lock), 50),
-        ("watched, in turns of 50", _called(lock), _called(watched), 50),
+        ("watched again for each `with`", _entered(lambda: lock), _entered(lambda: watch(lock)), 1),
     ):
         plain, more = _compared(one, other, cycles)
         # How many differences lie below the true median is binomial, whatever their distribution.

@@ -26,10 +26,13 @@ def __getattr__(name: str) -> object:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     import importlib
 
-    from fencepost.own_packages import own_packages
+    if name == "watch":  # it needs none of our other packages, and must leave the program's imports alone
+        found = importlib.import_module(_HOMES[name]).watch
+    else:
+        from fencepost.own_packages import own_packages
 
-    with own_packages():
-        found = getattr(importlib.import_module(_HOMES[name]), name)
+        with own_packages():
+            found = getattr(importlib.import_module(_HOMES[name]), name)
     globals()[name] = found
     return found
 

@@ -1,13 +1,13 @@
-"""What programs wrote down about their own locks, each process or host by itself, put together and judged."""
+"""Reads and checks what programs recorded about their own locks: `fencepost.watch` files and ordinary logs."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-#: The files of `fencepost.watch` in a folder; they may have been compressed since.
+#: The files of `fencepost.watch`, possibly compressed.
 PATTERN = "watch-*.rec*"
-_OF_FORMAT_1 = "watch-*.jsonl*"
+_FORMAT_1_PATTERN = "watch-*.jsonl*"
 
 
 def files(folder: Path) -> list[Path]:
-    return sorted({*folder.glob(PATTERN), *folder.glob(_OF_FORMAT_1)})
+    return sorted({*folder.glob(PATTERN), *folder.glob(_FORMAT_1_PATTERN)})

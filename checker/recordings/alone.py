@@ -1,84 +1,70 @@
-"""The claim `alone`: whoever worked under a lock was alone with it.
+"""The claim `alone`: no two clients worked under one lock at the same time.
 
-A client works from the answer of its acquire until it gives the lock back. Two that do so at once are what a lock is
-there to prevent, whoever is to blame: a lock that lets a second one in, or a holder that went on after its lease. The
-finding says which, where the lease is known.
+A client works from the return of its acquire until it calls release. An overlap is a violation whether the lock
+admitted a second client or a holder outlived its lease; where the lease is known, the finding says which.
 
-Times of one host are exact. Those of two hosts may be `apart_ns` from each other: then only those had the lock at once
-of whom each had it while the other did for more than that, before and after. Without a word on how far clocks are
-apart, two hosts give doubts and no violation.
+Times of one host are exact. Clocks of two hosts may differ by `apart_ns`, and an overlap must survive a shift by that
+much in either direction. Without that bound, an overlap between hosts makes the claim `unknown`. So does a grant made
+while an unreleased one may still have been in use.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
+from itertools import islice, pairwise
 from typing import NamedTuple
 
 from checker.explain.narrator import FINDINGS_MAX, Narrator
-from checker.history import Operation
-from checker.lock.grants import Terms, by_time
 from checker.recordings.calls import Recording
-from checker.recordings.joined import Joined
+from checker.recordings.joined import Joined, Work
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "alone"
 
-#: What comparing the clocks of two hosts adds by itself.
+#: The error of sampling two hosts' clocks.
 MARGIN_NS = 1_000_000
-
-
-class Work(NamedTuple):
-    """What one client did under one grant, in nanoseconds of the history."""
-
-    start: int
-    end: int
-    grant: Operation
-    clock: str
 
 
 class Pair(NamedTuple):
     first: Work
     second: Work
-    #: Within these, the clocks of their hosts agree; None: nobody knows.
+    #: The largest difference between their clocks, if known.
     apart_ns: int | None
 
     @property
+    def overlap_ns(self) -> int:
+        """The smallest shift of one clock that would separate the two."""
+        return min(self.first.end - self.second.start, self.second.end - self.first.start)
+
+    @property
     def sure(self) -> bool:
-        if self.apart_ns is None:
-            return False
-        return min(self.first.end - self.second.start, self.second.end - self.first.start) > self.apart_ns
-
-
-def work(joined: Joined, recording: Recording) -> dict[str, list[Work]]:
-    """By key, in the order of their starts."""
-    found = {}
-    for key, operations in joined.history.by_key.items():
-        done = []
-        for hold in by_time(operations, Terms(endless=True)):
-            grant = operations[hold.grant]
-            clock = recording.writers[joined.writers[grant.process]].clock
-            # Of whom nobody knows how long it worked, it is sure that it did when it was told.
-            if hold.given_up[0] >= hold.shown[0]:
-                done.append(Work(hold.shown[0], hold.given_up[0], grant, clock))
-        found[key] = sorted(done, key=lambda one: one.start)
-    return found
+        return self.apart_ns is not None and self.overlap_ns > self.apart_ns
 
 
 def pairs(done: Sequence[Work], recording: Recording, apart_ns: int | None) -> Iterator[Pair]:
-    """Of each that began while others of the key were at work, the surest pair."""
+    """Yield the most certain overlap of each grant that was made while other clients were working."""
     active: list[Work] = []
     for one in done:
         active = [other for other in active if other.end > one.start]
         met = [
             Pair(other, one, _apart(other, one, recording, apart_ns))
             for other in active
-            if other.grant.process != one.grant.process
+            if other.grant.process != one.grant.process and one.end > other.start
         ]
         if met:
             yield max(met, key=lambda pair: pair.sure)
         active.append(one)
+
+
+def _unreleased(done: Sequence[Work], recording: Recording, apart_ns: int | None, error: float) -> Iterator[Pair]:
+    """Yield each unreleased grant that may still have been in use when the next client was granted the lock."""
+    for first, second in pairwise(done):
+        if first.possible_end is not None and first.end <= second.start:
+            apart = _apart(first, second, recording, apart_ns)
+            if first.possible_end - (first.grant.lease_ns or 0) * error > second.start + (apart or 0):
+                yield Pair(first, second, apart)
 
 
 def _apart(first: Work, second: Work, recording: Recording, apart_ns: int | None) -> int | None:
@@ -92,71 +78,88 @@ def _apart(first: Work, second: Work, recording: Recording, apart_ns: int | None
 def check(
     joined: Joined, recording: Recording, narrator: Narrator, apart_ns: int | None, clock_error: float = 0.0
 ) -> ClaimResult:
-    done = work(joined, recording)
     findings: list[Finding] = []
-    violations = doubts = within = 0
-    told: set[int] = set()
-    for key, of_key in done.items():
+    unreleased: list[Pair] = []
+    violations = between_hosts = within = 0
+    reported: set[int] = set()
+    for key, of_key in joined.work.items():
+        unreleased += _unreleased(of_key, recording, apart_ns, clock_error)
         for pair in pairs(of_key, recording, apart_ns):
-            if not pair.sure and pair.apart_ns is not None:
-                within += 1
-                continue
             violations += pair.sure
-            doubts += not pair.sure
-            # Whom one holder met in a row is one story.
-            if pair.sure and pair.first.grant.index not in told and len(told) < FINDINGS_MAX:
-                told.add(pair.first.grant.index)
+            between_hosts += pair.apart_ns is None
+            within += not pair.sure and pair.apart_ns is not None
+            if pair.sure and pair.first.grant.index not in reported and len(reported) < FINDINGS_MAX:
+                reported.add(pair.first.grant.index)
                 findings.append(_finding(key, pair, joined, narrator, clock_error))
-    grants = sum(map(len, done.values()))
-    numbers = {"grants": grants, "violations": violations, "between_hosts": doubts, "within_clock_error": within}
-    verdict = Verdict.INVALID if violations else Verdict.UNKNOWN if doubts or not grants else Verdict.VALID
-    if not grants:
-        message = "nobody is known to have worked under a lock"
-        findings.append(Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "no-grants"}))
-    return ClaimResult(verdict, tuple(findings), numbers)
+    grants = sum(map(len, joined.work.values()))
+    if not violations:
+        findings += islice(_doubts(joined, recording, unreleased), FINDINGS_MAX)
+    numbers = {"grants": grants, "violations": violations, "between_hosts": between_hosts, "within_clock_error": within}
+    verdict = Verdict.INVALID if violations else Verdict.UNKNOWN if findings or between_hosts else Verdict.VALID
+    exempted = {"within the clock error": within} if within else {}
+    return ClaimResult(verdict, tuple(findings), numbers, judged=grants, exempted=exempted)
+
+
+def _doubts(joined: Joined, recording: Recording, unreleased: Sequence[Pair]) -> Iterator[Finding]:
+    if not joined.work:
+        yield Finding(CLAIM, Verdict.UNKNOWN, "no grant was recorded", data={"kind": "no-grants"})
+    if recording.incomplete is not None:
+        yield Finding(CLAIM, Verdict.UNKNOWN, recording.incomplete, data={"kind": "incomplete"})
+    for doubt in recording.doubts:
+        yield Finding(CLAIM, Verdict.UNKNOWN, doubt, data={"kind": "not-followed"})
+    for first, second, _ in unreleased:
+        message = (
+            f"key {first.grant.key!r}: {_who(first)} has no recorded release and was last seen holding the lock at"
+            f" {_moment(first.end, joined):%Y-%m-%d %H:%M:%S} UTC. It may still have been working when {_who(second)}"
+            f" acquired the lock {(second.start - first.end) / NANOSECONDS:.3f} s later"
+        )
+        yield Finding(CLAIM, Verdict.UNKNOWN, message, first.grant.key, data={"kind": "never-released"})
 
 
 def _finding(key: str, pair: Pair, joined: Joined, narrator: Narrator, clock_error: float) -> Finding:
     first, second = pair.first, pair.second
-    both_s = (min(first.end, second.end) - second.start) / NANOSECONDS
-    lasted = f" for {both_s:.{3 if both_s >= 0.001 else 6}f} s" if both_s else ""
+    both_s = max(0, min(first.end, second.end) - second.start) / NANOSECONDS
+    lasted = f" for {both_s:.{3 if both_s >= 0.001 else 6}f} s" if both_s >= 1e-6 else ""
     headline = (
-        f"key {key!r}: two had the lock at once{lasted}: {_who(first)} from"
-        f" {_day(first.start, joined):%Y-%m-%d} {_clock(first, joined)} UTC, and {_who(second)} from"
-        f" {_clock(second, joined)}"
+        f"key {key!r}: two clients held the lock at once{lasted}: {_who(first)} from"
+        f" {_moment(first.start, joined):%Y-%m-%d} {_span(first, joined)} UTC, and {_who(second)} from"
+        f" {_span(second, joined)}"
     )
-    roles = [(first.grant, _whose(pair, clock_error)), (second.grant, "got the lock meanwhile")]
+    roles = [(first.grant, _cause(pair, clock_error)), (second.grant, "acquired the lock meanwhile")]
     holders = [
-        {"who": _who(one), "from": _day(one.start, joined).isoformat(), "until": _day(one.end, joined).isoformat()}
+        {"who": _who(one), "from": start.isoformat(), "until": end.isoformat()}
         for one in (first, second)
+        for start, end in [_bounds(one, joined)]
     ]
     data = {"kind": "two-at-work", "both_s": both_s, "holders": holders}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=key, data=data)
 
 
-def _whose(pair: Pair, clock_error: float) -> str:
-    """Whose fault it is, as far as times tell."""
+def _cause(pair: Pair, clock_error: float) -> str:
+    """Describe the first grant, blaming the lock or its holder where the times allow."""
     lease_ns, asked = pair.first.grant.lease_ns, pair.first.grant.invoke.time
     if lease_ns is None:
-        return "got the lock, and had not given it back"
+        return "acquired the lock and had not released it"
     length = f"{lease_ns / NANOSECONDS:g} s"
     if asked + lease_ns * (1 - clock_error) > pair.second.start + (pair.apart_ns or 0):
-        return f"got the lock, whose lease of {length} cannot have been over: the lock let a second one in"
+        return f"acquired the lock, and its lease of {length} cannot have expired: the lock admitted a second client"
     over_s = (pair.first.end - asked - lease_ns) / NANOSECONDS
     if over_s > 0:
-        return f"got the lock, and went on for up to {over_s:.3f} s after its lease of {length}"
-    return f"got the lock, with a lease of {length}"
+        return f"acquired the lock and kept working for up to {over_s:.3f} s after its lease of {length}"
+    return f"acquired the lock with a lease of {length}"
 
 
 def _who(one: Work) -> str:
     return one.grant.node or f"process {one.grant.process}"
 
 
-def _day(time: int, joined: Joined) -> datetime:
-    return datetime.fromtimestamp((time + joined.origin) / NANOSECONDS, UTC)
+def _moment(time: int, joined: Joined) -> datetime:
+    return datetime(1970, 1, 1, tzinfo=UTC) + timedelta(microseconds=(time + joined.origin) // 1000)
 
 
-def _clock(one: Work, joined: Joined) -> str:
-    """From when to when, to the millisecond."""
-    start, end = (f"{_day(time, joined):%H:%M:%S.%f}"[:-3] for time in (one.start, one.end))
-    return f"{start} to {end}"
+def _bounds(one: Work, joined: Joined) -> tuple[datetime, datetime]:
+    return _moment(min(one.start, one.end), joined), _moment(one.end, joined)
+
+
+def _span(one: Work, joined: Joined) -> str:
+    return " to ".join(f"{moment:%H:%M:%S.%f}"[:-3] for moment in _bounds(one, joined))

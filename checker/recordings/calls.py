@@ -1,4 +1,4 @@
-"""What a recording is made of, whoever wrote it: calls on locks, each in the time of its writer's clock."""
+"""The common form of recordings and logs: calls on locks, each timed by its writer's clock."""
 
 from __future__ import annotations
 
@@ -11,12 +11,11 @@ import msgspec
 Outcome = Literal["ok", "fail", "info"]
 
 
-class Call(msgspec.Struct, frozen=True, gc=False):
-    """An `acquire` or a `release`, from `began` to `ended` in nanoseconds; None: no answer was recorded.
+class Call(msgspec.Struct, gc=False):
+    """An `acquire` or a `release`, from `began` to `ended` in nanoseconds; `ended` is None if it never returned.
 
-    `writer` is who wrote it down, and `by` tells its threads and tasks apart. `grant` is the acquire's own name, or,
-    of a release, that of the acquire whose lock it gives back; None where nobody says. `lease_s` is None where the lock
-    has no lease that is known.
+    `writer` is the process and `by` its thread or task. `grant` names an acquire; in a release it names the acquire
+    that it ends. `lease_s` is None unless both the length and the start of the lease are known.
     """
 
     writer: int
@@ -29,21 +28,25 @@ class Call(msgspec.Struct, frozen=True, gc=False):
     error: str | None = None
     grant: str | None = None
     lease_s: float | None = None
+    #: Of a grant: the last time at which its holder showed that it was working.
+    last_seen: int | None = None
+    #: Of a grant without a release: the time by which it was over, if that is known.
+    over: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Writer:
-    """A process, in words; the clock that it has; and when it wrote for the last time."""
+    """A process: its description, its clock, the time of its last call, and the time of its exit if recorded."""
 
     words: str
     clock: str
     last: int
+    exited: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """The clock of a host. `to_wall` nanoseconds are added for the time of day, by which hosts are compared; `unsure`
-    is by how much that changed meanwhile."""
+    """A host's clock. Adding `to_wall` nanoseconds gives wall-clock time; that offset varied by `unsure`."""
 
     host: str
     to_wall: int = 0
@@ -52,16 +55,19 @@ class Clock:
 
 @dataclass(frozen=True, slots=True)
 class Recording:
-    """`calls` are in any order. `late_ns`: lines may have been written so long after what they tell."""
+    """`calls` are in any order."""
 
     writers: Sequence[Writer]
     calls: Sequence[Call]
     clocks: Mapping[str, Clock]
-    warnings: tuple[str, ...] = field(default=())
-    #: Why some of what happened is missing in it, if that is known.
+    warnings: tuple[str, ...] = ()
+    #: Why calls are missing, if some are known to be.
     incomplete: str | None = None
+    #: What the reader could not follow. Any doubt rules out the verdict `valid`.
+    doubts: tuple[str, ...] = ()
+    #: Of logs: the number of lines that each rule matched.
+    matched: Mapping[str, int] = field(default_factory=dict)
 
-    def only(self, clock: str) -> Recording:
-        """What the processes of one clock wrote."""
-        calls = [call for call in self.calls if self.writers[call.writer].clock == clock]
-        return Recording(self.writers, calls, {clock: self.clocks[clock]}, (), self.incomplete)
+    def to_wall(self, writer: int) -> int:
+        """Return the nanoseconds to add to a writer's times for wall-clock time."""
+        return self.clocks[self.writers[writer].clock].to_wall

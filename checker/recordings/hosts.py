@@ -1,27 +1,27 @@
-"""Whether clocks that differ would explain why two hosts seem to have had a lock at once.
+"""Finds the smallest clock offset that would explain the overlaps between two hosts.
 
-If the clock of one host is ahead by some time, all its work was that much earlier. So the question is for which such
-time no two of them met. Each pair that does meet rules out all times up to the one at which it no longer would, so the
-smallest answer is found by going from pair to pair, once upwards and once downwards.
+Each overlapping pair rules out all offsets up to the one that separates it. The search therefore jumps from pair to
+pair, once upwards and once downwards.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from checker.recordings.alone import CLAIM, Pair, Work, pairs
+from checker.recordings.alone import CLAIM, Pair, pairs
 from checker.recordings.calls import Recording
+from checker.recordings.joined import Work
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding, Verdict
 
-#: Pieces of work that are looked at before it is left open by how much the clocks would have to differ.
+#: The number of holds to compare before giving up.
 STEPS_MAX = 3_000_000
-#: Clocks that are further apart have no common time at all.
+#: Larger offsets are not plausible.
 SHIFT_NS_MAX = 86_400 * NANOSECONDS
 
 
 def doubt(done: Mapping[str, Sequence[Work]], recording: Recording) -> Finding | None:
-    """What there is to say when nobody has said how far clocks may be apart, and hosts met."""
+    """Return the finding for overlaps between hosts when no clock error was given, or None if there are none."""
     met = [pair for of_key in done.values() for pair in pairs(of_key, recording, None) if pair.apart_ns is None]
     if not met:
         return None
@@ -30,8 +30,8 @@ def doubt(done: Mapping[str, Sequence[Work]], recording: Recording) -> Finding |
         first, second = sorted((pair.first.clock, pair.second.clock))
         by_hosts.setdefault((first, second), []).append(pair)
     lines = [
-        f"{len(met)} times two hosts had a lock at once, if their clocks agree; nobody has said how far they may be"
-        " apart, such as --clock-error 100ms"
+        f"overlaps between hosts, if their clocks agree: {len(met):,}. State how far the clocks may differ, such as"
+        " --clock-error 100ms"
     ]
     shifts = {}
     for (one, other), of_hosts in by_hosts.items():
@@ -39,13 +39,13 @@ def doubt(done: Mapping[str, Sequence[Work]], recording: Recording) -> Finding |
         shift = _smallest(done, one, other)
         if shift is None:
             lines.append(
-                f"- {names[0]} and {names[1]}: {len(of_hosts)} times; no difference of their clocks explains it"
+                f"- {names[0]} and {names[1]}: {len(of_hosts):,}; no clock offset was found that explains them"
             )
             continue
         shifts[f"{names[0]}, {names[1]}"] = shift / NANOSECONDS
         ahead, behind = names if shift > 0 else names[::-1]
         lines.append(
-            f"- {ahead} and {behind}: {len(of_hosts)} times; none is left if the clock of {ahead} is"
+            f"- {ahead} and {behind}: {len(of_hosts):,}; none remains if the clock of {ahead} is"
             f" {abs(shift) / NANOSECONDS:.3f} s ahead"
         )
     data = {"kind": "clocks", "ahead_s": shifts}
@@ -58,22 +58,22 @@ def _names(recording: Recording, one: str, other: str) -> tuple[str, str]:
 
 
 def _smallest(done: Mapping[str, Sequence[Work]], one: str, other: str) -> int | None:
-    """By how much the clock of `one` is ahead at the least; None: by nothing that could be found."""
+    """Return the smallest offset of clock `one`, in nanoseconds, that leaves no overlap; None if none was found."""
     keys = [
         ([work for work in of_key if work.clock == one], [work for work in of_key if work.clock == other])
         for of_key in done.values()
     ]
     keys = [pair for pair in keys if pair[0] and pair[1]]
-    found = [shift for way in (1, -1) if (shift := _first_free(keys, way)) is not None]
+    found = [shift for direction in (1, -1) if (shift := _first_free(keys, direction)) is not None]
     return min(found, key=abs, default=None)
 
 
-def _first_free(keys: Sequence[tuple[Sequence[Work], Sequence[Work]]], way: int) -> int | None:
+def _first_free(keys: Sequence[tuple[Sequence[Work], Sequence[Work]]], direction: int) -> int | None:
     shift = steps = 0
     while abs(shift) <= SHIFT_NS_MAX:
         beyond = None
         for own, others in keys:
-            beyond, looked = _meeting(own, others, shift, way)
+            beyond, looked = _meeting(own, others, shift, direction)
             steps += looked
             if beyond is not None:
                 break
@@ -85,8 +85,8 @@ def _first_free(keys: Sequence[tuple[Sequence[Work], Sequence[Work]]], way: int)
     return None
 
 
-def _meeting(own: Sequence[Work], others: Sequence[Work], shift: int, way: int) -> tuple[int | None, int]:
-    """The nearest shift at which the first pair that meets no longer does, and how many were looked at."""
+def _meeting(own: Sequence[Work], others: Sequence[Work], shift: int, direction: int) -> tuple[int | None, int]:
+    """Return the nearest offset that separates the first overlapping pair, and the number of holds compared."""
     at = other_at = 0
     while at < len(own) and other_at < len(others):
         one, other = own[at], others[other_at]
@@ -95,5 +95,5 @@ def _meeting(own: Sequence[Work], others: Sequence[Work], shift: int, way: int) 
         elif other.end <= one.start - shift:
             other_at += 1
         else:
-            return (one.end - other.start if way > 0 else one.start - other.end), at + other_at
+            return (one.end - other.start if direction > 0 else one.start - other.end), at + other_at
     return None, at + other_at

@@ -1,147 +1,168 @@
-"""Puts the calls of all writers into one history.
+"""Merges the calls of all writers into one history, and derives the time that each client worked under each grant.
 
-Processes of one host share a clock, so their times say what came first. Hosts are joined by the time of day, and what
-that leaves open is for claims to respect (`apart_ns`).
+Processes of one host share a clock. Hosts are merged by wall-clock time, and claims allow for the difference.
+A process in the history makes one call at a time, so overlapping calls of one thread become several processes.
 
-A client is a thread or a task that makes one call at a time. Calls that it makes side by side are those of several
-clients. A grant that is never given back, by a program that may have ended, or have let the lock go in another way, is
-held until its lease is over, but no longer than its process wrote. Where no lease is known, nobody can say that it was
-held at all.
+A grant without a release has two ends. Its holder certainly worked until it was last seen, or, with a known lease,
+until the lease or its process's last call, whichever came first. It may have worked until its lease was over, its
+process exited or it was granted the lock again; without any of these, for ever.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
-from typing import Any
+import heapq
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, NamedTuple
 
 from checker.events import Event, HistoryError
-from checker.history import History
-from checker.lock.grants import Terms, by_time, uses
-from checker.operations import LOST, TIME_NS_MAX
+from checker.history import History, Operation
+from checker.operations import LOST, OPEN, TIME_NS_MAX
 from checker.recordings.calls import Call, Recording
+from checker.timeline import NANOSECONDS
 
-#: What a refused acquire says in a history: somebody else has the lock.
+#: The error of a refused acquire.
 HELD = "held"
+
+
+class Work(NamedTuple):
+    """One client's work under one grant, in nanoseconds of the history.
+
+    It had begun by `start` and lasted at least until `end`. With coarse timestamps, `end` can precede `start`.
+    """
+
+    start: int
+    end: int
+    grant: Operation
+    clock: str
+    #: Until when it may have lasted, if no release was recorded.
+    possible_end: int | None
 
 
 @dataclass(frozen=True, slots=True)
 class Joined:
-    """`history` begins at time 0, which is `origin` nanoseconds after 1970. `writers` has that of each client, by its
-    number there. `endless` counts the grants of which nobody knows how long they were held."""
+    """`history` starts at time 0, which is `origin` nanoseconds after 1970. `writers` maps its processes to writers.
+    `work` is by key, in order of start."""
 
     history: History
     origin: int
     writers: Sequence[int]
-    endless: int = 0
+    work: Mapping[str, Sequence[Work]]
 
 
-@dataclass(slots=True)
-class _Found:
-    """An event without its place. Of one time, calls begin before others end: that says the least."""
+class _Draft(NamedTuple):
+    """An event without its index. At equal times invocations sort before completions, which assumes the least."""
 
     time: int
     ends: bool
     process: int
-    type: str
-    f: str
+    type: Any
     call: Call
     value: dict[str, Any] | None
 
-    @property
-    def order(self) -> tuple[int, bool]:
-        return self.time, self.ends
-
 
 def join(recording: Recording, *, abandoned: bool = True) -> Joined:
-    """`abandoned` False lets grants that were never given back last as long as their lease, whatever became of their
-    clients. Raises HistoryError."""
-    if not recording.calls:
-        raise HistoryError("no call of a lock was recorded: there is nothing to check")
+    """Merge a recording. With `abandoned` False, unreleased grants last for their whole lease. Raises HistoryError."""
     calls = recording.calls
+    if not calls:
+        raise HistoryError("no call on a lock was recorded: there is nothing to check")
     acquires = [call for call in calls if call.f == "acquire"]
     if not acquires:
         raise HistoryError("only releases were recorded: there is nothing to check")
-    if not any(call.outcome == "ok" for call in acquires):
-        calls = acquires  # a history without any grant has no place for a release
-    found: list[_Found] = []
+    ends = _ends(recording)
+    drafts: list[_Draft] = []
     writers: list[int] = []
-    grants: dict[str, int] = {}
-    for number, lane in enumerate(_lanes(calls)):
+    numbers: dict[str | None, int] = {None: 0}
+    for process, lane in enumerate(_lanes(calls)):
         writers.append(lane[0].writer)
-        shift = recording.clocks[recording.writers[writers[-1]].clock].to_wall
+        shift = recording.to_wall(writers[-1])
         for call in lane:
-            found += _events(call, number, shift, grants)
-    origin = min(one.time for one in found)
-    if max(one.time for one in found) - origin > TIME_NS_MAX:
-        raise HistoryError("the recordings are of times that lie decades apart")
-    history = _history(found, origin, recording)
-    endless = 0
-    if abandoned:
-        notices, endless = _given_up(history, origin, recording, writers)
-        if notices:
-            history = _history([*found, *notices], origin, recording)
-    return Joined(history, origin, writers, endless)
+            grant = {"grant": numbers.setdefault(call.grant, len(numbers))}
+            drafts += _drafts(call, process, shift, grant)
+            if abandoned and _is_grant(call) and ends[call.grant][1] is not None:
+                notice = Call(call.writer, 0, LOST, call.key, 0, error="never released")
+                drafts.append(_Draft(ends[call.grant][0], True, process, "info", notice, grant))
+    drafts.sort(key=lambda draft: draft[:2])
+    origin = drafts[0].time
+    if drafts[-1].time - origin > TIME_NS_MAX:
+        raise HistoryError("the recorded times are decades apart")
+    history = _history(drafts, origin, recording)
+    work: dict[str, list[Work]] = {}
+    for operation in history.operations:
+        if _is_grant(call := drafts[operation.index].call):
+            end, possible = ends[call.grant]
+            start, clock = drafts[operation.end].time - origin, recording.writers[call.writer].clock
+            possible = None if possible is None else possible - origin
+            work.setdefault(call.key, []).append(Work(start, end - origin, operation, clock, possible))
+    for of_key in work.values():
+        of_key.sort(key=lambda one: one.start)
+    return Joined(history, origin, writers, work)
+
+
+def _is_grant(call: Call) -> bool:
+    return call.f == "acquire" and call.outcome == "ok"
+
+
+def _ends(recording: Recording) -> dict[str | None, tuple[int, int | None]]:
+    """Return each grant's certain end and, if it has no release, its possible end, in wall-clock time."""
+    ends: dict[str | None, tuple[int, int | None]] = {
+        call.grant: (call.began + recording.to_wall(call.writer), None)
+        for call in recording.calls
+        if call.f == "release"
+    }
+    following: dict[tuple[int, int, str], int] = {}
+    for call in sorted(filter(_is_grant, recording.calls), key=lambda call: -call.began):
+        client = call.writer, call.by, call.key
+        if call.grant not in ends:
+            assert call.ended is not None
+            writer, shift = recording.writers[call.writer], recording.to_wall(call.writer)
+            end = call.ended if call.last_seen is None else call.last_seen
+            limits = [following.get(client, OPEN), OPEN if writer.exited is None else writer.exited]
+            over = call.over
+            if call.lease_s is not None:
+                expiry = call.began + round(call.lease_s * NANOSECONDS)
+                end = max(end, min(expiry, writer.last, *limits))
+                over = expiry if over is None else max(over, expiry)
+            ends[call.grant] = end + shift, min(OPEN if over is None else over, *limits) + shift
+        following[client] = call.began
+    return ends
 
 
 def _lanes(calls: Iterable[Call]) -> list[list[Call]]:
-    """The calls of each client, one after the other."""
-    lanes: dict[tuple[int, int], list[list[Call]]] = {}
+    """Split each client's calls into sequences without overlap, using the first sequence that is free."""
+    clients: dict[tuple[int, int], list[Call]] = {}
     for call in sorted(calls, key=lambda call: call.began):
-        own = lanes.setdefault((call.writer, call.by), [])
-        free = next((lane for lane in own if (end := lane[-1].ended) is not None and end < call.began), None)
-        if free is None:
-            own.append([call])
-        else:
-            free.append(call)
-    return [lane for own in lanes.values() for lane in own]
+        clients.setdefault((call.writer, call.by), []).append(call)
+    lanes: list[list[Call]] = []
+    for own in clients.values():
+        busy: list[tuple[int, int]] = []
+        free: list[int] = []
+        for call in own:
+            while busy and busy[0][0] < call.began:
+                heapq.heappush(free, heapq.heappop(busy)[1])
+            if not free:
+                free.append(len(lanes))
+                lanes.append([])
+            lane = heapq.heappop(free)
+            lanes[lane].append(call)
+            heapq.heappush(busy, (OPEN if call.ended is None else call.ended, lane))
+    return lanes
 
 
-def _events(call: Call, number: int, shift: int, grants: dict[str, int]) -> Iterable[_Found]:
-    """`grants` gives each a number."""
-    acquires = call.f == "acquire"
-    grant = None if call.grant is None else grants.setdefault(call.grant, len(grants) + 1)
-    value: dict[str, Any] = {} if grant is None or acquires else {"grant": grant}
-    if acquires and call.lease_s is not None:
-        value["lease_ms"] = call.lease_s * 1000
-    yield _Found(call.began + shift, False, number, "invoke", call.f, call, value)
+def _drafts(call: Call, process: int, shift: int, grant: dict[str, Any]) -> Iterator[_Draft]:
+    lease = {} if call.lease_s is None else {"lease_ms": call.lease_s * 1000}
+    yield _Draft(call.began + shift, False, process, "invoke", call, lease if call.f == "acquire" else grant)
     if call.ended is not None:
-        granted = {"grant": grant} if acquires and call.outcome == "ok" else None
-        yield _Found(call.ended + shift, True, number, call.outcome, call.f, call, granted)
+        # A release that returned False still ends its client's work, which a `fail` in a history would not.
+        outcome = "info" if call.f == "release" and call.outcome == "fail" else call.outcome
+        yield _Draft(call.ended + shift, True, process, outcome, call, grant if _is_grant(call) else None)
 
 
-def _history(found: Iterable[_Found], origin: int, recording: Recording) -> History:
+def _history(drafts: Iterable[_Draft], origin: int, recording: Recording) -> History:
     events = []
-    for index, one in enumerate(sorted(found, key=lambda one: one.order)):
-        error = HELD if one.type == "fail" and one.f == "acquire" else one.call.error if one.ends else None
-        who = recording.writers[one.call.writer].words
-        events.append(
-            Event(index, one.time - origin, one.process, one.type, one.f, one.call.key, one.value, error, who)  # type: ignore[arg-type]
-        )
-    # That a program goes on after an exception is no oddity.
-    whole = History.of(events)
-    return History(whole.events, whole.operations, whole.by_key, recording.warnings)
-
-
-def _given_up(history: History, origin: int, recording: Recording, writers: Sequence[int]) -> tuple[list[_Found], int]:
-    """For each grant that was never given back, when it was over at the latest; and how many have no known lease."""
-    notices = []
-    endless = 0
-    for operations in history.by_key.values():
-        given_back = uses(operations, ("release",))
-        for hold in by_time(operations, Terms(endless=True)):
-            grant = operations[hold.grant]
-            if given_back[grant.index]:
-                continue
-            assert grant.completion is not None
-            number = writers[grant.process]
-            writer = recording.writers[number]
-            end = grant.completion.time
-            if grant.lease_ns is None:
-                endless += 1
-            else:
-                wrote = writer.last + recording.clocks[writer.clock].to_wall - origin
-                end = max(end, min(grant.invoke.time + grant.lease_ns, wrote))
-            call = Call(number, 0, LOST, grant.key, end, error="never given back")
-            notices.append(_Found(end + origin, True, grant.process, "info", LOST, call, grant.completion.value))
-    return notices, endless
+    for index, (time, ends, process, outcome, call, value) in enumerate(drafts):
+        error = HELD if outcome == "fail" else call.error if ends else None
+        who = recording.writers[call.writer].words
+        events.append(Event(index, time - origin, process, outcome, call.f, call.key, value, error, who))
+    # This drops the warning about processes that continue after an exception, which is normal in a program.
+    return replace(History.of(events), warnings=recording.warnings)

@@ -1,33 +1,37 @@
-"""Reads the files of `fencepost.watch`: one for each process, in a folder."""
+"""Reads the files of `fencepost.watch`, one per process."""
 
 from __future__ import annotations
 
+import json
 import re
 import struct
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from statistics import median_low
-from typing import Any
+from typing import TypeVar
 
 import msgspec
 
 from checker.events import HistoryError
 from checker.formats.files import plain
 from checker.recordings.calls import Call, Clock, Outcome, Recording, Writer
-from checker.recordings.nested import outermost
+from checker.recordings.pairing import Use, paired
 
-#: The first has JSON only; the second packs calls and their usual ends.
-FORMATS = (1, 2)
+T = TypeVar("T")
+
+#: Formats 1 and 3 are JSON lines. Format 2 packs calls and their usual outcomes, and pads the file with zeros.
+FORMATS = (1, 2, 3)
 
 _CALL, _END = struct.Struct("<BqqQq"), struct.Struct("<BqqB")
 _FUNCTIONS = {ord("A"): "acquire", ord("R"): "release"}
 _OUTCOMES: dict[int, Outcome] = {ord("O"): "ok", ord("F"): "fail"}
-#: Room that was reserved and not used has zeros.
 _WRITTEN = re.compile(rb"[^\0\n]")
+_STOPPED = re.compile(r"\.stopped-(\w+)")
 
 
 class _Line(msgspec.Struct, frozen=True, gc=False):
-    """Any line: the first one says who writes (`watch` is the format), and others have a call, its end, or the time."""
+    """Any line: the header (`watch` is the format), a clock sample, a call, its outcome, or the process's exit."""
 
     watch: int | None = None
     name: str = ""
@@ -35,19 +39,20 @@ class _Line(msgspec.Struct, frozen=True, gc=False):
     boot: str = ""
     pid: int = 0
     program: str = ""
-    ancestors: tuple[tuple[str, int], ...] = ()
     clock: tuple[int, int] | None = None
     call: int | None = None
     f: str = ""
+    method: str = ""
     at: int = 0
     by: int = 0
-    of: int | str | None = None
+    object: int = 0
     key: str = ""
     lease_s: float | None = None
     end: int | None = None
     outcome: Outcome = msgspec.field(name="as", default="info")
     error: str | None = None
     ended: str | None = None
+    exit: int | None = None
 
 
 _DECODER = msgspec.json.Decoder(_Line)
@@ -55,42 +60,46 @@ _KEY_AND_LEASE = msgspec.json.Decoder(tuple[str, float | None])
 
 
 def read(paths: Sequence[Path]) -> Recording:
-    """Raises HistoryError."""
+    """Read the files as one recording. Raises HistoryError."""
     writers: list[Writer] = []
-    calls: list[Call] = []
-    clocks: dict[str, list[tuple[int, int]]] = {}
+    uses: list[Use] = []
+    samples: dict[str, list[tuple[int, int]]] = {}
     hosts: dict[str, set[str]] = {}
     warnings: list[str] = []
-    ended: list[str] = []
-    for path in paths:
+    stopped = [f"{path.name}: recording stopped with {why[1]}" for path in paths if (why := _STOPPED.search(path.name))]
+    sources: dict[tuple[str, str], Path] = {}
+    for path in dict.fromkeys(paths):
         with plain(path) as file:
             lines, cut = _lines(file, path)
         if not lines:
             continue
-        about = lines[0]
-        if about.watch not in FORMATS:
-            raise HistoryError("not a file of fencepost.watch, or of another release", line=1, path=str(path))
-        found = _calls(lines, len(writers), about)
-        who = f"{about.program or 'process'} pid {about.pid}"
-        last = max((max(call.began, call.ended or 0) for call in found), default=0)
-        writers.append(Writer(who, about.boot, last))
-        calls += found
-        clocks.setdefault(about.boot, []).extend(line.clock for line in lines if line.clock is not None)
-        hosts.setdefault(about.boot, set()).add(about.host)
-        warnings += [f"{path.name}: the last line is cut: {who} was killed while writing it"] if cut else []
-        ended += [f"{who} stopped recording: {line.ended}" for line in lines if line.ended is not None]
+        header = lines[0]
+        if header.watch not in FORMATS:
+            raise HistoryError("not a file of fencepost.watch, or from a newer release", line=1, path=str(path))
+        if (first := sources.setdefault((header.boot, header.name), path)) != path:
+            raise HistoryError(f"records the same process as {first}; remove one of the two", path=str(path))
+        found = list(_uses(lines, len(writers)))
+        who = f"{header.program or 'process'} pid {header.pid}"
+        last = max((use.call.ended or use.call.began for use in found), default=0)
+        exited = max((max(line.exit, last) for line in lines if line.exit is not None), default=None)
+        writers.append(Writer(who, header.boot, last, exited))
+        uses += found
+        samples.setdefault(header.boot, []).extend(line.clock for line in lines if line.clock is not None)
+        hosts.setdefault(header.boot, set()).add(header.host)
+        warnings += [f"{path.name}: the last line is incomplete and was ignored"] if cut else []
+        stopped += [f"{who} stopped recording: {line.ended}" for line in lines if line.ended is not None]
     if not writers:
-        raise HistoryError("nothing was recorded: no file has a line", path=str(paths[0].parent) if paths else None)
+        raise HistoryError("nothing was recorded: all files are empty", path=str(paths[0].parent) if paths else None)
+    clocks = {boot: _clock(", ".join(sorted(hosts[boot])), seen) for boot, seen in samples.items()}
     if len(set().union(*hosts.values())) > 1:
-        writers = [
-            Writer(f"{one.words} on {', '.join(sorted(hosts[one.clock]))}", one.clock, one.last) for one in writers
-        ]
-    known = {boot: _clock(", ".join(sorted(hosts[boot])), seen) for boot, seen in clocks.items()}
-    return Recording(writers, outermost(calls), known, (*warnings, *ended), "; ".join(ended) or None)
+        writers = [replace(one, words=f"{one.words} on {clocks[one.clock].host}") for one in writers]
+    recording = Recording(writers, (), clocks, (*warnings, *stopped), "; ".join(stopped) or None)
+    calls, doubts = paired(uses, recording.to_wall)
+    return replace(recording, calls=calls, doubts=doubts)
 
 
 def _lines(file: Path, path: Path) -> tuple[list[_Line], bool]:
-    """The lines, and whether the last one is cut."""
+    """Return the lines, and whether an incomplete last one was dropped."""
     try:
         data = file.read_bytes()
     except OSError as problem:
@@ -101,8 +110,8 @@ def _lines(file: Path, path: Path) -> tuple[list[_Line], bool]:
         start = written.start()
         try:
             line, end = _line(data, start)
-        except (ValueError, struct.error, msgspec.DecodeError) as problem:
-            # Packed numbers may have the byte that ends lines.
+        except (ValueError, RecursionError, struct.error, msgspec.DecodeError) as problem:
+            # Packed numbers may contain a newline byte.
             if b"\n" not in data[start + _CALL.size :].rstrip(b"\0\n"):
                 return found, True
             raise HistoryError(
@@ -113,52 +122,40 @@ def _lines(file: Path, path: Path) -> tuple[list[_Line], bool]:
 
 
 def _line(data: bytes, start: int) -> tuple[_Line, int]:
-    """The line that begins at `start`, and where it ends. Raises what decoding does."""
+    """Return the line at `start` and the position of its end."""
     if data[start] in _OUTCOMES:
         kind, number, at, last = _END.unpack_from(data, start)
         if last != ord("\n"):
-            raise ValueError("it has no end")
+            raise ValueError("the newline is missing")
         return _Line(end=number, outcome=_OUTCOMES[kind], at=at), start + _END.size
     if data[start] in _FUNCTIONS:
-        kind, number, at, by, of = _CALL.unpack_from(data, start)
+        kind, number, at, by, _ = _CALL.unpack_from(data, start)
         end = data.index(b"\n", start + _CALL.size)
-        key, lease_s = _KEY_AND_LEASE.decode(data[start + _CALL.size : end])
-        return _Line(call=number, f=_FUNCTIONS[kind], at=at, by=by, of=of or None, key=key, lease_s=lease_s), end
+        key, lease_s = _decoded(_KEY_AND_LEASE, data[start + _CALL.size : end])
+        return _Line(call=number, f=_FUNCTIONS[kind], at=at, by=by, key=key, lease_s=lease_s), end
     end = data.index(b"\n", start)
-    return _DECODER.decode(data[start:end]), end
+    return _decoded(_DECODER, data[start:end]), end
 
 
-def _calls(lines: Iterable[_Line], writer: int, about: _Line) -> list[Call]:
+def _decoded(decoder: msgspec.json.Decoder[T], data: bytes) -> T:
+    try:
+        return decoder.decode(data)
+    except msgspec.DecodeError:
+        # A key made from a file name may hold lone surrogates. They become visible escapes, so keys stay distinct.
+        text = json.dumps(json.loads(data), ensure_ascii=False)
+        return decoder.decode(re.sub("[\ud800-\udfff]", lambda lone: rf"\\u{ord(lone[0]):x}", text))
+
+
+def _uses(lines: Sequence[_Line], writer: int) -> Iterator[Use]:
     ends = {line.end: line for line in lines if line.end is not None}
-    found = []
     for line in lines:
-        if line.call is None:
-            continue
-        end = ends.get(line.call)
-        answered: dict[str, Any] = {}
-        if end is not None:
-            answered = {"ended": max(end.at, line.at), "outcome": end.outcome, "error": end.error}
-        grant = line.call if line.f == "acquire" else line.of
-        found.append(
-            Call(
-                writer,
-                line.by,
-                line.f,
-                line.key,
-                line.at,
-                **answered,
-                grant=_grant(grant, about) if isinstance(grant, int) else grant,
-                lease_s=line.lease_s,
-            )
-        )
-    return found
+        if line.call is not None:
+            call = Call(writer, line.by, line.f, line.key, line.at, grant=f"{writer}/{line.call}", lease_s=line.lease_s)
+            if (end := ends.get(line.call)) is not None:
+                call.ended, call.outcome, call.error = max(end.at, line.at), end.outcome, end.error
+            yield Use(call, line.method, line.object)
 
 
-def _grant(number: int, about: _Line) -> str:
-    """The name of an acquire among all files. One from before a process was forked is in that of an ancestor."""
-    return f"{next((name for name, count in about.ancestors if number < count), about.name)}/{number}"
-
-
-def _clock(host: str, seen: Sequence[tuple[int, int]]) -> Clock:
-    offsets = [wall - own for own, wall in seen] or [0]
+def _clock(host: str, samples: Sequence[tuple[int, int]]) -> Clock:
+    offsets = [wall - own for own, wall in samples] or [0]
     return Clock(host, median_low(offsets), max(offsets) - min(offsets))

@@ -1,21 +1,59 @@
-"""Reads a field map: which fields of a log say what of a lock."""
+"""Reads a field map, which says what the lines of a log mean."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from datetime import datetime, tzinfo
 from pathlib import Path
+from typing import TypeVar
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from checker.recordings.logs import EVENTS, GRANTED, LATE_NS, Constant, Meaning, Source
+from checker.recordings.logs.meaning import (
+    DATE,
+    EVENTS,
+    GRANTED,
+    HOLDS,
+    LATE_NS,
+    MESSAGE,
+    Constant,
+    Meaning,
+    Regex,
+    Source,
+)
+from fencepost.exits import UserError
 from fencepost.scenario import values
-from fencepost.scenario.yaml_file import InvalidValueError, Item, Problem, ScenarioError, open_yaml
+from fencepost.scenario.yaml_file import InvalidValueError, Item, Problem, ScenarioError, one_of, open_yaml
 
-FIELDS = ("time", "event", "events", "key", "process", "host", "lease", "late")
+T = TypeVar("T")
+
+FIELDS = (
+    "events",
+    "key",
+    "process",
+    "event",
+    "time",
+    "pattern",
+    "host",
+    "lease",
+    "late",
+    "optional",
+    "timezone",
+    "time_format",
+)
+
+#: The field maps that can be named instead of a file.
+SHIPPED = {path.stem: path for path in sorted((Path(__file__).parents[1] / "templates" / "fields").glob("*.yaml"))}
 
 _A_FIELD = "the name of a field of the log"
-_A_SOURCE = "the name of a field of the log, or {is: VALUE} for what is the same in all lines"
+_A_SOURCE = "the name of a field of the log, or {is: VALUE} for a constant"
 
 
 def load(path: Path) -> Meaning:
-    """Raises ScenarioError with every problem that was found."""
+    """Read a file or a shipped map. Raises UserError, or ScenarioError with every problem found."""
+    if str(path) in SHIPPED and not path.is_file():
+        path = SHIPPED[str(path)]
+    elif not path.suffix and not path.exists():
+        raise UserError(f"--fields: found {str(path)!r}; expected a YAML file or one of {', '.join(SHIPPED)}")
     root = open_yaml(path, "a field map")
     try:
         fields = root.fields(FIELDS)
@@ -23,37 +61,67 @@ def load(path: Path) -> Meaning:
         raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
     nowhere: Source = ""
     found = Meaning(
-        time=fields.need("time", values.text(_A_FIELD), "", _A_FIELD),
-        event=fields.need("event", values.text(_A_FIELD), "", _A_FIELD),
-        events=fields.need("events", _events, {}, f"what the log says, for some of {', '.join(EVENTS)}"),
+        time=fields.get("time", values.text(_A_FIELD), DATE),
+        event=fields.get("event", values.text(_A_FIELD), MESSAGE),
+        events=fields.need("events", _events, {}, f"rules for some of {', '.join(EVENTS)}"),
         key=fields.need("key", _source, nowhere, _A_SOURCE),
-        process=fields.need("process", _process, (), "the fields that tell who it was, such as [host, pid]"),
+        process=fields.need(
+            "process", _one_or_more(_source), (), "the fields that identify a client, such as [host, pid]"
+        ),
         host=fields.get("host", _source, None),
         lease=fields.get("lease", _source, None),
         late_ns=fields.get("late", values.time_ns, LATE_NS),
+        patterns=fields.get("pattern", _one_or_more(_regex), ()),
+        optional=fields.get("optional", _one_or_more(one_of(EVENTS)), ()),
+        time_format=fields.get("time_format", values.text("a strptime format"), None),
+        timezone=fields.get("timezone", _timezone, None),
     )
     root.document.finish()
     return found
 
 
-def _events(item: Item) -> dict[str, tuple[str, ...]]:
+def _events(item: Item) -> dict[str, tuple[str | Regex, ...]]:
     fields = item.fields(EVENTS)
-    nothing: tuple[str, ...] = ()
-    found = {event: fields.get(event, _texts, nothing) for event in EVENTS if event in fields}
-    if GRANTED not in found:
-        raise InvalidValueError(item.found(), f"{GRANTED} among them, which says that a client has the lock")
-    return found
+    nothing: tuple[str | Regex, ...] = ()
+    # `holds` comes last, so that a broad rule such as "*" takes only the remaining lines.
+    events = sorted((event for event in EVENTS if event in fields), key=lambda event: event == HOLDS)
+    if GRANTED not in events and HOLDS not in events:
+        raise InvalidValueError(
+            item.found(), f"a rule for {GRANTED} or {HOLDS}, which show that a client holds the lock"
+        )
+    return {event: fields.get(event, _one_or_more(_rule), nothing) for event in events}
 
 
-def _texts(item: Item) -> tuple[str, ...]:
-    what = "a text of the log, or a list of them"
-    return item.each(what, values.text(what)) if item.is_list() else (item.text(what),)
+def _one_or_more(parse: Callable[[Item], T]) -> Callable[[Item], tuple[T, ...]]:
+    def parse_all(item: Item) -> tuple[T, ...]:
+        if item.is_empty():
+            raise InvalidValueError(item.found(), "at least one value")
+        return item.each("values", parse) if item.is_list() else (parse(item),)
+
+    return parse_all
 
 
-def _process(item: Item) -> tuple[Source, ...]:
-    if item.is_empty():
-        raise InvalidValueError(item.found(), "at least one field")
-    return item.each("fields", _source) if item.is_list() else (_source(item),)
+def _rule(item: Item) -> str | Regex:
+    if item.is_mapping():
+        return item.fields(("regex",)).need("regex", _regex, Regex(""), "a regular expression")
+    return item.text("a text of the log, in which * stands for anything, or {regex: EXPRESSION}")
+
+
+def _regex(item: Item) -> Regex:
+    text = item.text("a regular expression")
+    try:
+        return Regex(text)
+    except ValueError as problem:
+        raise InvalidValueError(item.found(), f"a valid regular expression ({problem})") from None
+
+
+def _timezone(item: Item) -> tzinfo | None:
+    expected = 'a time zone, such as Europe/Berlin or "+02:00"'
+    text = item.text(expected)
+    try:
+        return datetime.strptime(text, "%z").tzinfo if text.startswith(("+", "-")) else ZoneInfo(text)
+    except (ValueError, OSError, ZoneInfoNotFoundError):
+        raise InvalidValueError(item.found(), expected) from None
 
 
 def _source(item: Item) -> Source:

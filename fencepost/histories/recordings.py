@@ -1,4 +1,4 @@
-"""`fencepost check` on what programs recorded of their own locks: folders of `fencepost.watch`, and logs."""
+"""`fencepost check` on `fencepost.watch` recordings and on logs."""
 
 from __future__ import annotations
 
@@ -15,33 +15,34 @@ from checker.recordings import PATTERN, files
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
 
-# Judging them takes longer to load than most histories to check.
+# Imported on demand: loading these takes longer than checking most histories.
 if TYPE_CHECKING:
     from checker.recordings.calls import Recording
     from checker.recordings.check import Assumptions
 
 
 class Recorded(msgspec.Struct, frozen=True):
-    """Where the recording is, and under which assumptions to judge it. `fields` says what the lines of a log mean."""
+    """The files to check and the assumptions to make. `fields` is the field map, if they are logs."""
 
     paths: tuple[Path, ...]
     assumptions: Assumptions
     fields: Path | None = None
 
     def check(self, claims: Sequence[str] | None) -> tuple[Results, Sequence[Event]]:
-        """Raises HistoryError, OptionsError, UserError."""
+        """Return the results and the merged events. Raises HistoryError, OptionsError, UserError."""
         from checker.recordings import check as judging
 
         with paused_collector():
             return judging.check(self._read(), claims, self.assumptions)
 
     def _read(self) -> Recording:
-        from checker.recordings import logs, watched
+        from checker.recordings import watched
 
         if self.fields is not None:
-            from fencepost.histories import field_map  # with scenarios' reader, which takes long to load
+            from checker.recordings import logs
+            from fencepost.histories import field_map  # the YAML reader is slow to import
 
-            found = [file for path in self.paths for file in (_logs(path) if path.is_dir() else [path])]
+            found = [file for path in self.paths for file in (_logs(path, self.fields) if path.is_dir() else [path])]
             return logs.read(found, field_map.load(self.fields))
         return watched.read([file for path in self.paths for file in _files(path)])
 
@@ -50,15 +51,16 @@ def _files(path: Path) -> list[Path]:
     return files(path) if path.is_dir() else [path]
 
 
-def _logs(folder: Path) -> list[Path]:
-    """All files of a folder, rotated ones too."""
-    if not (found := sorted(file for file in folder.iterdir() if file.is_file())):
-        raise UserError(f"{folder}: an empty folder; one with logs is needed")
+def _logs(folder: Path, field_map: Path) -> list[Path]:
+    """Return the files in and below a directory, except hidden ones and the field map."""
+    visible = (file for file in folder.rglob("*") if not any(part[0] == "." for part in file.relative_to(folder).parts))
+    if not (found := sorted(file for file in visible if file.is_file() and file.resolve() != field_map.resolve())):
+        raise UserError(f"{folder}: the directory contains no logs")
     return found
 
 
 def is_recording(path: Path) -> bool:
-    """Whether it is a folder, or a file, of `fencepost.watch`."""
+    """Return whether `path` is a file of `fencepost.watch`, or a directory of them."""
     if path.is_dir():
         return not RunFolder(path).history.exists() and bool(files(path))
     return path.match(PATTERN) and path.is_file()
@@ -67,7 +69,7 @@ def is_recording(path: Path) -> bool:
 def recorded(
     paths: Sequence[Path], clock_error: str | None, complete: bool = False, fields: Path | None = None
 ) -> Recorded:
-    """Raises UserError."""
+    """Build a `Recorded` from command-line values. Raises UserError."""
     from checker.recordings.check import Assumptions
 
     share, apart_ns = 0.0, None
@@ -82,7 +84,7 @@ def recorded(
 
 
 def parse_share(text: str) -> float:
-    """1% or 0.01. Raises UserError."""
+    """Parse a fraction written as 1% or 0.01. Raises UserError."""
     from cluster import quantities
 
     try:

@@ -1,1 +1,1 @@
-"""Locks that write down what happens to them. Loaded into other people's programs, so it imports next to nothing."""
+"""`fencepost.watch`. This package runs inside users' programs, so it imports only the standard library."""

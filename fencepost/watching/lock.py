@@ -1,265 +1,224 @@
-"""`fencepost.watch`: a lock that acts as before, and writes down who asked for it, had it and gave it back.
+"""`fencepost.watch`: a proxy for a lock that behaves like the lock and records its use.
 
-Times are taken so that they never say too much: before a call is made, and after it has answered. A client had the lock
-at least from the answer of its acquire until it called release.
-
-A call comes after a wait for the network, when the processor's caches are cold: each function on its way then costs
-several times what it does in a loop. So the usual call is written out in one function, and only rare ones call others.
-`_calls.c` is that function in C, for where it could be compiled.
+The proxy keeps no state about who holds the lock. `checker.recordings.pairing` works that out from the recorded calls.
 """
 
 from __future__ import annotations
 
-import json
+import functools
+import inspect
+import io
 import os
-import sys
-from collections.abc import Callable
-from json.encoder import encode_basestring_ascii
-from threading import get_ident
+from collections.abc import Awaitable, Callable
+from json.encoder import encode_basestring_ascii as quoted
+from types import BuiltinMethodType
 from typing import Any, TypeVar
 
 from fencepost.watching import recorder as recording
-from fencepost.watching.recorder import (
-    ACQUIRE,
-    FAIL,
-    NEWLINE,
-    OK,
-    RELEASE,
-    VARIABLE,
-    now_ns,
-    numbers,
-    pack_call,
-    pack_end,
-)
-
-if recording.COMPILED:
-    from fencepost.watching import _calls
+from fencepost.watching.calls import ACQUIRE, OTHER, RELEASE, RENEW, RESUME, SUSPEND, WAIT, Call, attempt
+from fencepost.watching.interrupts import guarded_exit, recorded
+from fencepost.watching.proxy import proxy, unwrapped
 
 Lock = TypeVar("Lock")
 Granted = Callable[[Any], object]
 
-#: What leaves a lock as it is, or prolongs it. Who calls anything else, such as `reset`, may have given it up by that.
-HARMLESS = frozenset(
-    {"extend", "heartbeat", "reacquire", "refresh", "renew", "touch"}
-    | {"acquired", "get_owner", "is_acquired", "is_held", "is_locked", "is_owned", "locked", "owned", "owner"}
-)
+_ENTERS, _EXITS = ("__enter__", "__aenter__"), ("__exit__", "__aexit__")
+
+_KINDS = {
+    **dict.fromkeys(("acquire", *_ENTERS), ACQUIRE),
+    **dict.fromkeys(("release", *_EXITS), RELEASE),
+    **dict.fromkeys(("extend", "heartbeat", "reacquire", "refresh", "renew", "touch"), RENEW),
+    # `threading.Condition` calls these two on its lock.
+    "_release_save": SUSPEND,
+    "_acquire_restore": RESUME,
+    "__call__": OTHER,
+}
+
+#: Methods that neither acquire nor release, by name and by prefix.
+_QUERIES = frozenset({"acquired", "contenders", "exists", "locked", "owned", "owner", "statistics", "ttl"})
+_QUERY_PREFIXES = ("_", "is_", "has_", "get_owner", "notify")
 
 
 def watch(lock: Lock, *, key: str, lease_s: float | None = None, granted: Granted = bool) -> Lock:
-    """`lock`, recorded: it answers and raises what it did before, and `fencepost check` finds out who had it when.
+    """Return a proxy for `lock` that records its use for `fencepost check`.
 
-    Any object will do that has `acquire` and `release`, asynchronous ones too. The environment variable
-    FENCEPOST_RECORD names the folder to write to, the same for all processes. Without it nothing is recorded, and
-    `lock` itself comes back.
+    `lock` is any object with `acquire` and `release`, synchronous or asynchronous. The environment variable
+    FENCEPOST_RECORD names the directory that all processes write to. If it is unset, `lock` itself is returned.
 
-    `key` is what the lock is called: locks of one key must exclude each other. `lease_s` is after how many seconds it
-    ends by itself; None if it doesn't, or is renewed, or nobody knows. `granted` tells of an answer of `acquire`
-    whether it is a yes.
+    Locks with the same `key` must exclude each other. `lease_s` is the time in seconds after which the lock expires,
+    or None if it does not or the time is unknown. `granted` tells from the result of `acquire` whether it succeeded.
     """
-    if not os.environ.get(VARIABLE):
+    if not (directory := os.environ.get(recording.VARIABLE)):
         return lock
-    kind = type(lock)
-    if kind not in _kinds:
-        _kinds[kind] = _stand_in(kind)
-    return _kinds[kind](lock, key, lease_s, granted)  # type: ignore[no-any-return]
-
-
-class _State:
-    __slots__ = ("_watched_state",)
-
-
-class _Watched:
-    """Stands for a lock. It has all names of the lock, so its own are odd ones."""
-
-    __slots__ = ()
-
-    def __init__(self, lock: Any, key: str, lease_s: float | None, granted: Granted) -> None:
-        own = object.__setattr__
-        own(self, "_watched_lock", lock)
-        own(self, "_watched_how", (key, lease_s, granted))
-        # All that a call needs, since each attribute of a class with `__getattr__` is slow to get.
-        own(self, "_watched_state", (lock, _about(key, lease_s), {}, granted))
-
-    def __getattr__(self, name: str) -> Any:
-        lock, about, grants, _ = self._watched_state
-        found = getattr(lock, name)
-        if grants and name not in HARMLESS and callable(found):
-            who, number = get_ident(), next(numbers)
-            _write(pack_call(RELEASE, number, now_ns(), who, _given_back(grants, who)) + about)
-            _unknown(number, name)
-        return found
-
-    def __setattr__(self, name: str, value: Any) -> None:
-        setattr(self._watched_lock, name, value)
-
-    def __delattr__(self, name: str) -> None:
-        delattr(self._watched_lock, name)
-
-    def __reduce_ex__(self, _: Any) -> Any:
-        return _again, (self._watched_lock, *self._watched_how)
+    recording.recorder.directory = directory
+    lock = unwrapped(lock)
+    again = functools.partial(watch, key=key, lease_s=lease_s, granted=granted)
+    watched: Lock = proxy(lock, _Watcher(lock, key, lease_s, granted, again).attribute, (again, (lock,)))
+    return watched
 
 
 def _again(lock: Any, key: str, lease_s: float | None, granted: Granted) -> Any:
-    """A copy, or one that came from another process."""
+    """Load a watched lock that an earlier release pickled."""
     return watch(lock, key=key, lease_s=lease_s, granted=granted)
 
 
-# ---- special methods, which Python looks for in the class
+class _Watcher:
+    """Wraps the methods of one lock. It never keeps the proxy: a reference cycle would delay the lock's `__del__`."""
 
-_kinds: dict[type, Callable[..., Any]] = {}
+    def __init__(self, lock: Any, key: object, lease_s: Any, granted: Granted, again: Callable[[Any], Any]) -> None:
+        self._lock, self._granted, self._again = lock, granted, again
+        name = attempt(lambda: os.fsdecode(key) if isinstance(key, bytes) else str(key), type(key).__name__)
+        self._without_lease = self._subject = f'"object":{id(lock)},"key":{quoted(name)}'
+        if lease_s is not None:
+            seconds = attempt(lambda: float(getattr(lease_s, "total_seconds", lambda: lease_s)()), -1.0)
+            self._subject += f',"lease_s":{seconds}' if 0 <= seconds < float("inf") else ""
 
-#: Those that every object has, and that of a stand-in are its own.
-_OWN = frozenset(
-    {"__class__", "__del__", "__init__", "__init_subclass__", "__new__", "__subclasshook__"}
-    | {"__delattr__", "__getattr__", "__getattribute__", "__setattr__"}
-    | {"__getstate__", "__reduce__", "__reduce_ex__", "__setstate__"}
-)
+    def attribute(self, watched: Any, name: str, value: Any) -> Any:
+        """Return what the program gets for an attribute of the lock."""
+        if name in ("__copy__", "__deepcopy__"):
+            return lambda *memo: self._again(value(*memo))
+        kind = _KINDS.get(name) or self._other_kind(name, value)
+        if kind is None or not callable(value):
+            return value
+        if name == "__call__":
+            return functools.partial(self._called, watched, value)
+        wrapper = self._wrapper(watched, kind, name, value)
+        if name in ("__enter__", "__exit__"):
+            return wrapper
+        # A proxy keeps the method's signature, equality and `inspect.iscoroutinefunction`.
+        return proxy(value, lambda _, part, found: wrapper if part == "__call__" else found, (getattr, (watched, name)))
 
-_CONTEXT = {"__enter__": ACQUIRE, "__exit__": RELEASE, "__aenter__": ACQUIRE, "__aexit__": RELEASE}
+    def _other_kind(self, name: str, value: Any) -> str | None:
+        if name in _QUERIES or name.startswith(_QUERY_PREFIXES) or getattr(value, "__self__", None) is not self._lock:
+            return None
+        return WAIT if name in ("wait", "wait_for") and hasattr(self._lock, "notify") else OTHER
+
+    def _wrapper(self, watched: Any, kind: str, name: str, method: Any, acquire: Call | None = None) -> Any:
+        """Return the function that calls and records `method`. With `acquire`, it completes that earlier call."""
+        succeeded = self._granted if name == "acquire" else _always if name in _EXITS else _not_false
+        finish = functools.partial(self._finish, watched, name)
+
+        def new() -> Call:
+            return Call(kind, name, self._subject, succeeded) if acquire is None else acquire.continued(succeeded)
+
+        def undo(call: Call, result: Any) -> None:
+            if name == "__enter__":
+                getattr(method, "__self__", self._lock).__exit__(None, None, None)
+            elif not inspect.isawaitable(result) and not _is_future(result) and call.outcome(result) == "ok":
+                attempt(self._lock.release, None)
+
+        if inspect.iscoroutinefunction(method):
+            # The coroutine may run in another task, as in `asyncio.wait_for`; the caller is the one that creates it.
+            return lambda *args, **named: _awaited(new().begin, lambda: method(*map(unwrapped, args), **named), finish)
+        wrapper = recorded(
+            method,
+            lambda: new().begin(),
+            finish,
+            undo=undo if kind == ACQUIRE else None,
+            never_skipped=kind in (RELEASE, RESUME),
+        )
+        if name == "__exit__" and isinstance(method, BuiltinMethodType):
+            return guarded_exit(method, lambda: new().begin(), wrapper)
+        return wrapper
+
+    def _finish(self, watched: Any, name: str, call: Call, result: Any) -> Any:
+        """Record a call's result, now or when it is ready, and return what the program gets."""
+        finish = functools.partial(self._finish, watched, name)
+        if inspect.iscoroutine(result):
+            return _awaited(lambda: call, lambda: result, finish)
+        if _is_future(result):
+            call.end_when_done(result)
+            return result
+        if hasattr(type(result), "__await__") and result is not self._lock:
+            return self._handle(watched, call, result, finish) if name in _KINDS else result
+        call.end(call.outcome(result))
+        if result is self._lock:
+            return watched
+        return self._handle(watched, call, result, finish) if name == "acquire" and _is_handle(result) else result
+
+    def _handle(self, watched: Any, call: Call, handle: Any, finish: Callable[[Call, Any], Any]) -> Any:
+        """Return a proxy for what `acquire` returned: `with lock.acquire():` holds the lock from entry to exit."""
+
+        def attribute(_: Any, name: str, value: Any) -> Any:
+            if name == "__await__":
+                return lambda: _awaited(lambda: call, lambda: handle, finish_awaited).__await__()
+            if name in _ENTERS:
+                return self._wrapper(watched, ACQUIRE, name, value, call)
+            kind = RELEASE if name in ("close", "unlock") else _KINDS.get(name)
+            return self._wrapper(watched, kind, name, value) if kind in (RELEASE, RENEW) and callable(value) else value
+
+        def finish_awaited(call: Call, result: Any) -> Any:
+            call.end(call.outcome(result))  # now, since the result may be the awaitable handle again
+            return finish(call, result)
+
+        return proxy(handle, attribute)
+
+    def _called(self, watched: Any, method: Any, /, *args: Any, **named: Any) -> Any:
+        """Call the lock, as a decorator or as in `with lock(timeout=3):`."""
+        if len(args) == 1 and not named and inspect.isroutine(args[0]) and not _is_generator_function(args[0]):
+            return method(self._holding(args[0]))
+        result = method(*args, **named)
+        if result is self._lock:
+            return watched
+        Call(OTHER, "__call__", self._subject, _always).begin().end("ok")
+        return result
+
+    def _holding(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        """Wrap a function that the lock decorates: it holds the lock while it runs. The lease's start is not seen."""
+
+        def note(kind: str, name: str) -> None:
+            Call(kind, name, self._without_lease, _always).begin().end("ok" if kind == ACQUIRE else "info")
+
+        def synchronous(*args: Any, **named: Any) -> Any:
+            note(ACQUIRE, "__enter__")
+            try:
+                return function(*args, **named)
+            finally:
+                note(RELEASE, "__exit__")
+
+        async def asynchronous(*args: Any, **named: Any) -> Any:
+            note(ACQUIRE, "__aenter__")
+            try:
+                return await function(*args, **named)
+            finally:
+                note(RELEASE, "__aexit__")
+
+        return functools.wraps(function)(asynchronous if inspect.iscoroutinefunction(function) else synchronous)
 
 
-def _stand_in(kind: type) -> Callable[..., Any]:
-    """A class that can what `kind` can, and passes for it."""
-    methods: dict[str, Any] = {"__class__": property(lambda _: kind), "__doc__": kind.__doc__}
-    methods["__slots__"] = ("__weakref__", "_watched_how", "_watched_lock")
-    methods |= {"acquire": _recorded("acquire", ACQUIRE), "release": _recorded("release", RELEASE)}
-    for name in dir(kind):
-        found = getattr(kind, name, None)
-        special = name.startswith("__") and name.endswith("__") and callable(found)
-        if special and name not in _OWN and found is not getattr(object, name, None):
-            methods[name] = _recorded(name, _CONTEXT[name]) if name in _CONTEXT else _passed_on(name)
-    return type(kind.__name__, (_Watched, _calls.State if recording.COMPILED else _State), methods)
-
-
-def _passed_on(name: str) -> Callable[..., Any]:
-    return lambda self, *args, **named: getattr(self._watched_lock, name)(*args, **named)
-
-
-# ---- calls, and what is written down of them
-
-
-def _recorded(name: str, f: int) -> Callable[..., Any]:
-    """The method `name` of a stand-in, which is an ACQUIRE or a RELEASE."""
-    if recording.COMPILED:
-        return _calls.recorded(name, globals())
-
-    def method(self: Any, /, *args: Any, **named: Any) -> Any:
-        lock, about, grants, granted = self._watched_state
-        call = getattr(lock, name)
-        who = get_ident() if _running_loop() is None else _task()
-        number = next(numbers)
-        given_back = 0 if f == ACQUIRE else _given_back(grants, who)
-        line = pack_call(f, number, now_ns(), who, given_back) + about
-        try:
-            recording.recorder.put(line)
-        except ValueError:
-            _write(line)
-        try:
-            answer = call(*args, **named) if args or named else call()
-        except BaseException as problem:
-            _unknown(number, type(problem).__name__)
-            raise
-        if f == RELEASE:
-            if answer is not None:
-                return _returned(self, name, answer, who, number)
-        elif answer is True and granted is bool:
-            grants[who] = number
-        elif answer is lock and name == "__enter__":
-            grants[who], answer = number, self
-        else:
-            return _returned(self, name, answer, who, number)
-        line = pack_end(OK, number, now_ns(), NEWLINE)
-        try:
-            recording.recorder.put(line)
-        except ValueError:
-            _write(line)
-        return answer
-
-    method.__name__ = method.__qualname__ = name
-    return method
-
-
-def _returned(watched: Any, name: str, answer: Any, who: int, number: int) -> Any:
-    # What can also be entered by itself is more than a call that waits.
-    if hasattr(answer, "__await__") and not hasattr(answer, "__aenter__"):
-        return _awaited(watched, name, answer, who, number)
-    return _answered(watched, name, answer, who, number)
-
-
-async def _awaited(watched: Any, name: str, waiting: Any, who: int, number: int) -> Any:
+async def _awaited(
+    begin: Callable[[], Call], start: Callable[[], Awaitable[Any]], finish: Callable[[Call, Any], Any]
+) -> Any:
+    call = begin()
     try:
-        answer = await waiting
+        result = await start()
     except BaseException as problem:
-        _unknown(number, type(problem).__name__)
+        call.end("info", type(problem).__name__)
         raise
-    return _answered(watched, name, answer, who, number)
+    return finish(call, result)
 
 
-def _answered(watched: Any, name: str, answer: Any, who: int, number: int) -> Any:
-    """Writes down how a call ended, and gives what its caller gets."""
-    lock, _, grants, granted = watched._watched_state
-    outcome = OK
-    if name == "acquire":
-        try:
-            if granted(answer):
-                grants[who] = number
-            else:
-                outcome = FAIL
-        except Exception as problem:
-            _unknown(number, type(problem).__name__)
-            return answer
-    elif _CONTEXT.get(name) == ACQUIRE:  # who gets into a `with` block has the lock, whatever is answered
-        grants[who] = number
-        answer = watched if answer is lock else answer
-    _write(pack_end(outcome, number, now_ns(), NEWLINE))
-    return answer
+def _always(_: object) -> bool:
+    return True
 
 
-def _unknown(number: int, error: str) -> None:
-    why = json.dumps(error).encode()
-    _write(b'{"end":%d,"as":"info","at":%d,"error":%s}\n' % (number, now_ns(), why))
+def _not_false(result: object) -> bool:
+    return result is not False
 
 
-def _write(line: bytes) -> None:
-    recording.recorder.write(line)
+def _is_future(result: object) -> bool:
+    return hasattr(type(result), "add_done_callback") and hasattr(result, "_exception")
 
 
-def _given_back(grants: dict[int, int], who: int) -> int:
-    """The caller's own grant, or else the last one; 0 where the lock has none."""
-    try:
-        return grants.pop(who, 0) or grants.popitem()[1]
-    except KeyError:
-        return 0
+def _is_handle(result: object) -> bool:
+    """Return whether the lock can be released through `result`. Files are left alone, since C code may need them."""
+    kind = type(result)
+    return (
+        kind is not bool
+        and any(hasattr(kind, name) for name in (*_EXITS, "release"))
+        and not isinstance(result, io.IOBase)
+    )
 
 
-def _until_asyncio_is_loaded() -> object:
-    """Makes way for asyncio's own function then. Loading it here would slow down programs that have no use for it."""
-    global _running_loop
-    theirs = getattr(sys.modules.get("asyncio"), "_get_running_loop", None)
-    if theirs is None:
-        return None
-    _running_loop = theirs
-    return theirs()
-
-
-_running_loop: Callable[[], object] = _until_asyncio_is_loaded
-
-
-def _task() -> int:
-    """The task that makes a call, or the thread where its event loop runs none."""
-    task = sys.modules["asyncio"].current_task()
-    return get_ident() if task is None else id(task)
-
-
-def _about(key: object, lease_s: Any) -> bytes:
-    """The end of each line about a call. Odd values are no error: a lease that is no number is an unknown one."""
-    try:
-        lease = float(lease_s.total_seconds() if hasattr(lease_s, "total_seconds") else lease_s)
-    except Exception:
-        lease = -1.0
-    known = lease if 0 <= lease < float("inf") else "null"
-    try:
-        name = key.decode(errors="replace") if isinstance(key, bytes) else str(key)
-    except Exception:
-        name = type(key).__name__
-    return f"[{encode_basestring_ascii(name)},{known}]\n".encode()
+def _is_generator_function(function: object) -> bool:
+    return inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)

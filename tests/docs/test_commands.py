@@ -28,7 +28,7 @@ from tests.docs.markdown import DOCS, ROOT, all_blocks, blocks
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted(DOCS.glob("*.md"))]
 COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.split()[:1] == ["sh"]]
 #: Run in `make test` as well; all others take minutes.
-QUICK = {"histories.md", "watch.md"}
+QUICK = {"histories.md", "logs.md", "watch.md"}
 
 #: Programs that are no part of the project, and what a shell does itself.
 ELSEWHERE = {"env", "export", "git", "ssh", "ssh-copy-id"}
@@ -46,6 +46,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
             (tmp_path / entry.name).symlink_to(entry)
     (tmp_path / ".venv").symlink_to(Path(sys.executable).parents[1])
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
     return tmp_path
 
 

@@ -1,5 +1,4 @@
-"""docs/watch.md: its example does what the page shows, the field map is that of docs/examples, and the tables name all
-that there is."""
+"""docs/watch.md and docs/logs.md: the examples give the results shown, and the tables are complete."""
 
 from __future__ import annotations
 
@@ -13,9 +12,9 @@ from checker.recordings.check import CLAIMS
 from checker.recordings.logs import EVENTS
 from fencepost.histories import field_map
 from fencepost.watching.recorder import VARIABLE
-from tests.docs.markdown import DOCS, blocks, first_column, table
+from tests.docs.markdown import DOCS, blocks, first_column
 
-PAGE = DOCS / "watch.md"
+PAGE, LOGS = DOCS / "watch.md", DOCS / "logs.md"
 #: The lock kept its promise, and one process worked on all the same.
 EXAMPLE = {"alone": "invalid", "mutual-exclusion": "valid"}
 
@@ -34,12 +33,17 @@ def test_the_example_ends_as_the_page_shows(tmp_path: Path) -> None:
 
 
 def test_the_field_map_is_that_of_the_example() -> None:
-    (block,) = blocks(PAGE, "yaml fields")
+    (block,) = blocks(LOGS, "yaml fields")
     assert block.text == (DOCS / "examples" / "locks.yaml").read_text()
 
 
-def test_tables_name_all_that_there_is() -> None:
-    assert first_column(PAGE, "Logs that you have") == list(field_map.FIELDS)
-    (events,) = [row[1] for row in table(PAGE, "Logs that you have") if row[0] == "`events`"]
-    assert all(f"`{event}`" in events for event in EVENTS)
+def test_the_text_example_is_the_tested_field_map() -> None:
+    (block,) = blocks(LOGS, "yaml groups")
+    assert block.text == (DOCS.parent / "tests/fencepost/logs/cases/log-text-spring/groups.yaml").read_text()
+
+
+def test_tables_are_complete() -> None:
+    assert first_column(LOGS, "The field map") == list(field_map.FIELDS)
+    assert first_column(LOGS, "Events") == list(EVENTS)
+    assert first_column(LOGS, "Shipped field maps") == list(field_map.SHIPPED)
     assert sorted(first_column(PAGE, "What is judged")) == sorted(CLAIMS)

@@ -11,7 +11,7 @@ import pytest
 
 from checker import HistoryError
 from checker.recordings.check import Assumptions, check
-from checker.recordings.logs import Constant, Meaning, fields_of, nanoseconds, read
+from checker.recordings.logs import Constant, Meaning, read
 
 MEANING = Meaning(
     time="ts",
@@ -53,7 +53,7 @@ def test_two_holders_are_found_and_turns_are_fine(log: Path) -> None:
     assert [holder["who"] for holder in finding.data["holders"]] == ["host a pid 1", "host a pid 2"]
 
 
-def test_a_line_is_written_after_the_lock_was_given_back(log: Path) -> None:
+def test_a_line_is_written_after_the_lock_was_released(log: Path) -> None:
     log.write_text(line(1, "lock acquired") + line(2, "lock acquired", 2) + line(2.05, "lock released"))
     assert exit_code(log) == 0
     assert exit_code(log, replace(MEANING, late_ns=0)) == 1
@@ -78,7 +78,7 @@ def test_a_lease_counts_from_when_a_client_asked(log: Path) -> None:
     log.write_text(line(1, "lock wanted") + line(1.1, "lock acquired") + taken)
     assert exit_code(log, meaning) == 1
     log.write_text(line(1.1, "lock acquired") + taken)
-    assert exit_code(log, meaning) == 0
+    assert exit_code(log, replace(meaning, optional=["asks"])) == 2
 
 
 def test_rotated_and_compressed_files_are_one_log(tmp_path: Path) -> None:
@@ -89,32 +89,6 @@ def test_rotated_and_compressed_files_are_one_log(tmp_path: Path) -> None:
     assert results.violated == ("alone",)
 
 
-def test_fields_of_lines_as_they_are_found() -> None:
-    assert fields_of('2026-12-20 21:40:01,123 INFO lock acquired name="my till" pid=12\n') == {
-        "name": "my till",
-        "pid": "12",
-        "date": "2026-12-20 21:40:01,123",
-        "text": "INFO lock acquired",
-    }
-    assert fields_of('2026-12-20T21:40:01.1Z stdout F {"a": {"b": 1}}') == {
-        "a": {"b": 1},
-        "date": "2026-12-20T21:40:01.1Z",
-        "text": "stdout F",
-    }
-    assert fields_of("[2026-12-20 21:40:01] {broken")["text"] == "{broken"
-
-
-TIMES = (
-    *("2026-12-20T21:40:01.500Z", "2026-12-20 22:40:01,5 +0100", "2026-12-20 21:40:01.5"),
-    *(1797802801.5, "1797802801.5", 1797802801500, 1797802801500000, "1797802801500000000"),
-)
-
-
-@pytest.mark.parametrize("time", TIMES)
-def test_times_as_they_are_found(time: object) -> None:
-    assert nanoseconds(time) == 1_797_802_801_500_000_000
-
-
 def test_what_is_missing_is_named(log: Path) -> None:
     log.write_text("\n" + line(1, "lock acquired", lock={}))
     with pytest.raises(
@@ -122,8 +96,8 @@ def test_what_is_missing_is_named(log: Path) -> None:
     ):
         exit_code(log)
     log.write_text(line(1, "hello") + line(2, "lock released"))
-    with pytest.raises(HistoryError, match=r"'msg' that a lock was granted; it has 'hello'"):
+    with pytest.raises(HistoryError, match=r"`granted` in its field 'msg'; unmatched lines have 'hello'"):
         exit_code(log)
     log.write_text(line(1, "lock acquired", ts="yesterday"))
-    with pytest.raises(HistoryError, match="'yesterday' is no time"):
+    with pytest.raises(HistoryError, match="cannot read 'yesterday' as a time"):
         exit_code(log)

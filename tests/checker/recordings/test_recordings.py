@@ -36,7 +36,7 @@ def test_a_holder_that_outlives_its_lease_is_named_and_the_lock_is_not_blamed() 
     assert results.exit_code == 1
     assert "shop pid 100" in finding.message
     assert "shop pid 101" in finding.message
-    assert "went on for up to 3.000 s after its lease of 2 s" in finding.message
+    assert "kept working for up to 3.000 s after its lease of 2 s" in finding.message
     assert finding.data["both_s"] == pytest.approx(0.1)
     assert results.claims["mutual-exclusion"].verdict is Verdict.VALID
 
@@ -45,7 +45,7 @@ def test_a_lock_that_lets_a_second_one_in_is_blamed() -> None:
     calls = [*held(0, 0, 100, lease_s=2), *held(1, 50, 60, lease_s=2)]
     results = judged(recording(calls))
     assert results.violated == ("alone", "mutual-exclusion")
-    assert "the lock let a second one in" in results.claims["alone"].findings[0].message
+    assert "the lock admitted a second client" in results.claims["alone"].findings[0].message
 
 
 def test_locks_without_leases_are_judged_by_who_worked() -> None:
@@ -53,10 +53,10 @@ def test_locks_without_leases_are_judged_by_who_worked() -> None:
     assert verdicts(recording([*held(0, 0, 10), *held(1, 50, 60)])) == ("valid", "not judged")
 
 
-def test_who_never_gives_back_holds_until_the_lease_is_over_but_no_longer_than_it_wrote() -> None:
+def test_an_unreleased_grant_is_certain_only_while_its_lease_and_its_process_last() -> None:
     """It may have been killed, or somebody may have cleared its lock by hand."""
     crashed = [*held(0, 0, None, lease_s=10), *held(1, 500, 600, lease_s=10)]
-    assert verdicts(recording(crashed)) == ("valid", "valid")
+    assert verdicts(recording(crashed)) == ("unknown", "valid")
     lives = [*crashed, *held(0, 900, 910, key="other", lease_s=10)]
     assert verdicts(recording(lives)) == ("invalid", "invalid")
     left_to_expire = [*held(0, 0, None, lease_s=1), *held(1, 1100, 1200, lease_s=1), *held(0, 5000, 5001, key="other")]
@@ -71,13 +71,13 @@ def test_a_grant_that_was_forgotten_does_not_last_until_its_client_asks_again(le
         *held(1, 2000, 2100, lease_s=lease_s),
         *held(0, 9000, 9010, lease_s=lease_s),
     ]
-    assert verdicts(recording(calls))[0] == "valid"
+    assert verdicts(recording(calls))[0] == ("valid" if lease_s else "unknown")
 
 
 def test_nothing_is_known_of_a_grant_without_an_end() -> None:
     results = judged(recording([*held(0, 0, None), *held(1, 500, 600), *held(0, 900, 901, key="other")]))
-    assert results.verdict is Verdict.VALID
-    assert any("never given back" in warning for warning in results.warnings)
+    assert results.verdict is Verdict.UNKNOWN
+    assert "shop pid 100 has no recorded release" in results.claims["alone"].findings[0].message
 
 
 def test_a_client_may_take_its_own_lock_again() -> None:
@@ -85,7 +85,7 @@ def test_a_client_may_take_its_own_lock_again() -> None:
     assert verdicts(recording(reentrant))[0] == "valid"
 
 
-def test_calls_side_by_side_are_those_of_several_clients() -> None:
+def test_parallel_calls_are_those_of_several_clients() -> None:
     waits = Call(0, 1, "acquire", "till", 0, 60 * MS, "ok", grant="a")
     gives = Call(0, 1, "release", "till", 70 * MS, 71 * MS, "ok", grant="a")
     assert verdicts(recording([waits, gives, *held(0, 20, 50)]))[0] == "valid"
@@ -156,7 +156,7 @@ def test_what_no_clock_explains_is_found_between_hosts() -> None:
     found = recording(calls, ["web-1", "web-2"], {"web-2": 1000})
     results = judged(found, apart_ns=3 * S)
     assert results.exit_code == 1
-    assert "the lock let a second one in" in results.claims["alone"].findings[0].message
+    assert "the lock admitted a second client" in results.claims["alone"].findings[0].message
 
 
 def test_processes_of_one_host_are_compared_exactly_whatever_others_do() -> None:

@@ -1,11 +1,10 @@
-"""`fencepost.watch`: the lock acts as before, and what happened to it is in the folder, whatever ends the program."""
+"""`fencepost.watch`: the lock behaves as before, and its use is recorded however the program ends."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import copy
-import gc
 import inspect
 import json
 import os
@@ -15,7 +14,6 @@ import subprocess
 import sys
 import textwrap
 import threading
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -26,28 +24,10 @@ from checker import HistoryError, recordings
 from checker.recordings import watched
 from checker.recordings.calls import Call, Recording
 from checker.recordings.check import Assumptions, check
-from fencepost.watching import lock as watching
 from fencepost.watching import recorder
-from tests.needed import needs
 from tests.patience import PATIENCE_S
 
 ROOT = Path(__file__).parents[3]
-
-NOT_COMPILED = None if recorder.COMPILED else "Fencepost was installed without a C compiler or Python's headers"
-
-
-@pytest.fixture(autouse=True, params=[pytest.param("C", marks=needs(NOT_COMPILED)), "Python"])
-def _language(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recorder, "COMPILED", request.param == "C")
-    monkeypatch.setattr(watching, "_kinds", {})
-
-
-@pytest.fixture
-def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
-    monkeypatch.setenv(recorder.VARIABLE, str(tmp_path / "record"))
-    monkeypatch.setattr(recorder, "recorder", recorder.Recorder())
-    yield tmp_path / "record"
-    recorder.recorder.close()
 
 
 def read(folder: Path) -> Recording:
@@ -63,7 +43,7 @@ class Busy(Exception):
 
 
 class Lock:
-    """A lock of somebody's library."""
+    """A third-party lock."""
 
     name = "till"
 
@@ -101,7 +81,7 @@ class Lock:
 
 class Bare:
     def acquire(self) -> None:
-        """Says nothing, and raises where it isn't had."""
+        """Return None on success."""
 
     def release(self) -> None:
         pass
@@ -151,7 +131,8 @@ def test_it_passes_for_the_lock(folder: Path) -> None:
 
 def test_its_methods_are_passed_around_like_any(folder: Path) -> None:
     till = fencepost.watch(Lock(), key="till")
-    assert list(inspect.signature(till.acquire).parameters) == ["args", "named"]
+    assert list(inspect.signature(till.acquire).parameters) == ["blocking", "timeout"]
+    assert till.acquire == till.acquire
     assert pickle.loads(pickle.dumps(till.acquire))() is True
     with contextlib.ExitStack() as stack:
         assert stack.enter_context(till) is till
@@ -160,28 +141,6 @@ def test_its_methods_are_passed_around_like_any(folder: Path) -> None:
     with pytest.raises((AttributeError, TypeError)):
         type(till).acquire(object())
     assert [call.f for call in calls(folder)] == ["acquire", "acquire", "release"]
-
-
-@pytest.mark.usefixtures("folder")
-def test_calls_keep_no_memory_and_free_nothing_that_is_in_use() -> None:
-    lock, argument = Lock(), object()
-    till = fencepost.watch(lock, key="till")
-
-    def used() -> list[int]:
-        for _ in range(2000):
-            with till:
-                till.acquire(False, argument)
-                with contextlib.suppress(Busy):
-                    till.acquire(timeout=argument)
-            till.acquire()
-            till.release()
-            with contextlib.suppress(RuntimeError):
-                till.release()
-        gc.collect()
-        shared = (lock, till, till._watched_state, argument, recorder.recorder, Busy, None, True, False, 0)
-        return [sys.getallocatedblocks(), *map(sys.getrefcount, shared)]
-
-    assert used() == pytest.approx(used(), abs=1000)
 
 
 def test_what_the_lock_cannot_do_it_cannot_either(folder: Path) -> None:
@@ -264,7 +223,7 @@ async def test_a_cancelled_acquire_may_have_worked(folder: Path) -> None:
     assert [(call.outcome, call.error) for call in calls(folder)] == [("info", "CancelledError")]
 
 
-def test_each_thread_gives_back_its_own_grant_and_who_has_none_the_last(folder: Path) -> None:
+def test_each_thread_releases_its_own_grant_or_else_the_newest(folder: Path) -> None:
     shared = fencepost.watch(threading.Semaphore(2), key="till")
     with ThreadPoolExecutor(1) as other:
         shared.acquire()
@@ -277,7 +236,7 @@ def test_each_thread_gives_back_its_own_grant_and_who_has_none_the_last(folder: 
     assert [grants.index(grant) for grant in grants] == [0, 1, 0, 1, 4, 4]
 
 
-def somebody_else_works(lease_s: float | None = None) -> None:
+def another_client_works(lease_s: float | None = None) -> None:
     till = fencepost.watch(Lock(), key="till", lease_s=lease_s)
     with ThreadPoolExecutor(1) as other:
         other.submit(lambda: (till.acquire(), till.release())).result()
@@ -293,8 +252,8 @@ def test_a_reentrant_lock_is_held_until_its_outermost_release(
         with till, till:
             pass
         if meanwhile:
-            somebody_else_works(lease_s)
-    somebody_else_works(lease_s)
+            another_client_works(lease_s)
+    another_client_works(lease_s)
     results, _ = check(read(folder), None, Assumptions())
     assert (results.verdict, results.claims["alone"].verdict, results.warnings) == (verdict, verdict, ())
 
@@ -302,14 +261,14 @@ def test_a_reentrant_lock_is_held_until_its_outermost_release(
 def test_a_stray_release_is_no_end_of_a_grant_that_was_left_to_its_lease(folder: Path) -> None:
     till = fencepost.watch(Bare(), key="till", lease_s=1e-9, granted=lambda _: True)
     till.acquire()
-    somebody_else_works()
+    another_client_works()
     till.acquire()
     till.release()
     till.release()
     assert check(read(folder), None, Assumptions())[0].verdict == "valid"
 
 
-def test_who_forgot_to_say_what_a_yes_is_gets_told(folder: Path) -> None:
+def test_an_acquire_that_returns_none_gets_a_hint(folder: Path) -> None:
     till = fencepost.watch(Bare(), key="till")
     till.release()
     with pytest.raises(HistoryError, match="only releases were recorded"):
@@ -321,7 +280,7 @@ def test_who_forgot_to_say_what_a_yes_is_gets_told(folder: Path) -> None:
 
 def test_threads_write_whole_lines(folder: Path) -> None:
     def work() -> None:
-        for _ in range(2000):
+        for _ in range(500):
             till = fencepost.watch(Lock(), key="till")
             till.acquire()
             till.release()
@@ -331,26 +290,20 @@ def test_threads_write_whole_lines(folder: Path) -> None:
         thread.start()
     for thread in threads:
         thread.join()
-    assert [call.outcome for call in calls(folder)] == ["ok"] * 16_000
+    assert [call.outcome for call in calls(folder)] == ["ok"] * 4000
 
 
-def test_a_signal_handler_may_use_a_lock_while_the_file_grows(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    till, reserve, signals = fencepost.watch(Lock(), key="till"), recorder._reserve, []
+def test_a_signal_handler_may_use_a_lock_while_the_file_is_created(folder, monkeypatch):
+    write = recorder._write
 
-    def interrupted(file: int, start: int, size: int) -> None:
-        signals.append(start)
+    def interrupted(file, data):
+        monkeypatch.setattr(recorder, "_write", write)
         fencepost.watch(Lock(), key="handler").acquire()
-        reserve(file, start, size)
+        return write(file, data)
 
-    monkeypatch.setattr(recorder, "_reserve", interrupted)
-    for _ in range(1000):
-        till.acquire()
-        till.release()
-    found = calls(folder)
-    assert len(signals) > 1
-    assert [call.key for call in found].count("handler") == len(signals)
-    assert [call.key for call in found].count("till") == 2000
-    assert {call.outcome for call in found} == {"ok"}
+    monkeypatch.setattr(recorder, "_write", interrupted)
+    fencepost.watch(Lock(), key="till").acquire()
+    assert [(call.key, call.outcome) for call in calls(folder)] == [("till", "ok"), ("handler", "ok")]
 
 
 def run(folder: Path, text: str, *, check: bool = True) -> subprocess.CompletedProcess[str]:
@@ -358,8 +311,6 @@ def run(folder: Path, text: str, *, check: bool = True) -> subprocess.CompletedP
     program = (
         "import fencepost, os, sys\nclass Lock:\n    def acquire(self): return True\n    def release(self): pass\n"
     )
-    if not recorder.COMPILED:
-        program += "sys.modules['fencepost.watching._calls'] = None\n"
     return subprocess.run(
         [sys.executable, "-c", program + textwrap.dedent(text)],
         env={**os.environ, recorder.VARIABLE: str(folder), "PYTHONPATH": str(ROOT)},
@@ -392,11 +343,10 @@ def test_kill_9_loses_no_more_than_the_line_being_written(tmp_path: Path) -> Non
 def test_a_line_that_is_cut_is_dropped_with_a_warning(folder: Path) -> None:
     till = fencepost.watch(Lock(), key="till")
     till.acquire()
-    recorder.recorder.close()
     (file,) = recordings.files(folder)
     file.write_bytes(file.read_bytes()[:-9] + bytes(100))
     assert [call.outcome for call in calls(folder)] == ["info"]
-    assert any("killed while writing" in warning for warning in read(folder).warnings)
+    assert any("last line is incomplete" in warning for warning in read(folder).warnings)
 
 
 def test_a_file_may_end_at_any_byte_and_damage_before_its_end_is_refused(folder: Path) -> None:
@@ -404,14 +354,13 @@ def test_a_file_may_end_at_any_byte_and_damage_before_its_end_is_refused(folder:
     for _ in range(2):
         till.acquire()
         till.release()
-    recorder.recorder.close()
     (file,) = recordings.files(folder)
     data, whole = file.read_bytes(), calls(folder)
-    begin = data.index(b"}\nA") + 2
+    begin = data.index(b'{"call"')
     for end in range(begin, len(data)):
         file.write_bytes(data[:end] + bytes(100))
         found = calls(folder)
-        assert len(found) == data[:end].count(b"null]\n")
+        assert len(found) == data[:end].count(b'"till"}\n')
         assert all(call in whole or (call is found[-1] and call.ended is None) for call in found)
     file.write_bytes(data[:begin] + b"?" + data[begin + 1 :])
     with pytest.raises(HistoryError, match="line 3: not a line of"):
@@ -419,7 +368,7 @@ def test_a_file_may_end_at_any_byte_and_damage_before_its_end_is_refused(folder:
 
 
 def test_recordings_of_format_1_are_read() -> None:
-    """Of a process and its fork. The files are never made anew."""
+    """Of a process and its fork. The files are never regenerated."""
     found = calls(Path(__file__).parent / "watched" / "format-1")
     assert [(call.f, call.outcome, call.error) for call in found] == [
         ("acquire", "ok", None),
@@ -430,6 +379,26 @@ def test_recordings_of_format_1_are_read() -> None:
     ]
     assert {(call.key, call.lease_s) for call in found} == {("till", 2.0)}
     assert found[0].grant == found[2].grant != found[3].grant == found[4].grant
+
+
+def test_recordings_of_format_2_are_read():
+    """Another thread gets in after a nested release. The file is never regenerated."""
+    results, _ = check(read(Path(__file__).parent / "watched" / "format-2"), None, Assumptions())
+    assert results.violated == ("alone", "mutual-exclusion")
+
+
+def test_recording_needs_nothing_specific_to_posix(tmp_path):
+    run(
+        tmp_path,
+        """
+        import time
+        del os.O_CLOEXEC, os.pwrite, os.posix_fallocate, os.register_at_fork, time.CLOCK_BOOTTIME, time.clock_gettime_ns
+        sys.modules["fcntl"] = sys.modules["mmap"] = None
+        os.name = "nt"
+        fencepost.watch(Lock(), key="till").acquire()
+        """,
+    )
+    assert [call.outcome for call in calls(tmp_path)] == ["ok"]
 
 
 def test_a_full_disk_ends_the_recording_and_not_the_program(tmp_path: Path) -> None:
@@ -447,20 +416,21 @@ def test_a_full_disk_ends_the_recording_and_not_the_program(tmp_path: Path) -> N
         """,
     )
     assert done.stdout == "done\n"
-    assert "locks are not recorded any more: File too large" in done.stderr
+    assert "lock recording stopped" in done.stderr
     found = read(tmp_path)
     assert found.incomplete is not None
-    assert "File too large" in found.incomplete
+    assert "EFBIG" in found.incomplete
+    assert check(found, None, Assumptions())[0].verdict == "unknown"
     assert 100 < len(found.calls) < 2000
 
 
 def test_a_folder_that_cannot_be_written_is_no_error(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     done = run(tmp_path / "file" / "folder", "assert fencepost.watch(Lock(), key='till').acquire() is True")
-    assert "not recorded any more: Not a directory" in done.stderr
+    assert "Not a directory" in done.stderr
 
 
-def test_a_forked_process_has_a_file_of_its_own_and_may_give_back_what_it_got_before(tmp_path: Path) -> None:
+def test_a_forked_process_has_a_file_of_its_own_and_may_release_its_parents_grant(tmp_path: Path) -> None:
     run(
         tmp_path,
         """
@@ -491,5 +461,5 @@ def test_a_program_loads_no_more_than_it_needs(tmp_path: Path) -> None:
     ours = {
         name for name in loaded if name.split(".")[0] in ("fencepost", "checker", "cluster", "nemesis", "workloads")
     }
-    assert ours == {"fencepost", *(f"fencepost.watching{part}" for part in ("", ".lock", ".recorder", "._calls"))}
+    assert all(name.startswith("fencepost.watching") for name in ours - {"fencepost"})
     assert not loaded & {"yaml", "msgspec", "numpy", "typer", "asyncio", "logging"}

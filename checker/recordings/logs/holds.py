@@ -1,0 +1,212 @@
+"""Turns the matched lines of a log into acquires and releases, claiming no more than the lines show.
+
+1. A timestamp is an interval as wide as its resolution. A hold has begun by the end of its `granted` interval, and
+   lasts at least until the start of its last `holds` or its `releases` interval.
+2. A `released` line is logged after the fact, so the release may have been `late_ns` earlier.
+3. A lease starts some time after the client asked. Without an `asks` line only its latest end is known.
+4. A holder that is granted the lock again continues its hold, unless its lease was over or another client came between.
+   If as many releases as grants follow, the grants were nested and the last release counts.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+import msgspec
+
+from checker.recordings.calls import Call, Clock, Recording, Writer
+from checker.recordings.logs.meaning import ASKS, GRANTED, HOLDS, REFUSED, RELEASED, RELEASES, Regex, Wildcard
+from checker.timeline import NANOSECONDS
+
+
+@dataclass(slots=True, eq=False)
+class Rule:
+    event: str
+    pattern: Regex | Wildcard
+    matched: int = 0
+
+    @property
+    def name(self) -> str:
+        return f"{self.event} '{self.pattern.text}'"
+
+
+class Line(msgspec.Struct, gc=False):
+    """A line that matched a rule. Times are nanoseconds."""
+
+    time: int
+    resolution: int
+    rule: Rule
+    key: str
+    process: str
+    host: str
+    file: str
+    lease_s: float | None
+
+    @property
+    def latest(self) -> int:
+        return self.time + max(1, self.resolution - 1)
+
+    @property
+    def client(self) -> tuple[str, str, str]:
+        return self.host, self.process, self.key
+
+
+@dataclass(slots=True)
+class _Hold:
+    granted: Line
+    acquire: Call
+    last_seen: int
+    depth: int = 1
+    release: Call | None = None
+    releases: list[Line] = field(default_factory=list)
+    #: The first line by which another client was granted the lock during this hold.
+    overtaken: Line | None = None
+
+
+@dataclass(slots=True)
+class _Client:
+    """One process's use of one key."""
+
+    writer: int
+    number: int
+    asked: Line | None = None
+    hold: _Hold | None = None
+    seen: bool = False
+
+
+class _Log:
+    def __init__(self, late_ns: int, leases: bool) -> None:
+        self._late_ns, self._leases = late_ns, leases
+        self.calls: list[Call] = []
+        self.doubts: dict[str, str] = {}
+        self._first: dict[str, Line] = {}
+        self._newest: dict[str, _Hold] = {}
+        #: By key: overlaps in the order of the lines that the timestamps cannot prove.
+        self.unproven: Counter[str] = Counter()
+        #: Keys with a hold that is long enough to prove an overlap.
+        self.measurable: set[str] = set()
+
+    def add(self, client: _Client, line: Line, event: str) -> None:
+        hold = client.hold
+        if event == ASKS:
+            client.asked = line
+        elif event == REFUSED:
+            self._acquire(client, line).outcome = "fail"
+        elif event in (RELEASES, RELEASED):
+            self._release(client, line)
+        elif hold is None or hold.release is not None or (event == GRANTED and _has_lapsed(hold, line)):
+            self._grant(client, line)
+        else:
+            hold.depth += event == GRANTED
+            client.asked = None
+            self._saw(hold, line)
+        client.seen |= event != ASKS
+
+    def _acquire(self, client: _Client, line: Line) -> Call:
+        asked, client.asked = client.asked, None
+        call = Call(client.writer, client.number, "acquire", line.key, (asked or line).time, line.latest, "ok")
+        call.lease_s = line.lease_s if asked is not None and self._leases else None
+        self.calls.append(call)
+        return call
+
+    def _grant(self, client: _Client, line: Line) -> None:
+        call = self._acquire(client, line)
+        call.grant = str(len(self.calls))
+        if (previous := self._newest.get(line.key)) is not None and previous is not client.hold:
+            previous.overtaken = line
+        self._first.setdefault(line.key, line)
+        client.hold = self._newest[line.key] = _Hold(line, call, line.time)
+        self._saw(client.hold, line)
+
+    def _saw(self, hold: _Hold, line: Line) -> None:
+        # One nanosecond keeps the end of a hold after the invocation of its acquire.
+        hold.acquire.last_seen = hold.last_seen = line.time + 1
+        if (lease_s := hold.granted.lease_s) is not None:
+            hold.acquire.over = line.time - self._late_ns + round(lease_s * NANOSECONDS)
+
+    def _release(self, client: _Client, line: Line) -> None:
+        began = line.time - (self._late_ns if line.rule.event == RELEASED else 0)
+        if (hold := client.hold) is None:
+            if not client.seen and (first := self._first.get(line.key)) is not None and first.latest < began:
+                self.doubts[line.key] = (
+                    f"key {line.key!r}: {line.process} released the lock without a logged grant, and may have held it"
+                    f" when {first.process} acquired it. Add earlier logs, or check `granted` and `process`"
+                )
+            return
+        if hold.release is None:
+            end = max(began, hold.last_seen)
+            hold.release = Call(client.writer, client.number, "release", line.key, end, grant=hold.acquire.grant)
+            self.calls.append(hold.release)
+            self._measure(hold, line, end)
+        if not hold.releases or hold.releases[0].rule is line.rule:
+            hold.releases.append(line)
+            # More releases than grants are repeats of one release, and only the first counts.
+            counted = line if len(hold.releases) == hold.depth else hold.releases[0]
+            hold.release.began = max(began - (line.time - counted.time), hold.last_seen)
+        if len(hold.releases) <= hold.depth:
+            hold.release.ended = max(line.latest, hold.release.began)
+            hold.release.outcome = "ok" if line.rule.event == RELEASED else "info"
+
+    def _measure(self, hold: _Hold, release: Line, end: int) -> None:
+        if end > hold.granted.latest + hold.granted.resolution:
+            self.measurable.add(release.key)
+        if (other := hold.overtaken) is None or (hold.granted.latest <= other.time and other.latest < end):
+            return
+        if other.file == release.file or hold.granted.time < other.time < release.time:
+            self.unproven[release.key] += 1
+
+
+def _has_lapsed(hold: _Hold, line: Line) -> bool:
+    return hold.overtaken is not None or (hold.acquire.over is not None and hold.acquire.over <= line.latest)
+
+
+def _heartbeats(lines: Sequence[Line]) -> list[Rule]:
+    """Return the `granted` rules that holders only ever repeat, such as "still leading": they show work."""
+    previous: dict[tuple[str, str, str], Rule] = {}
+    repeated: dict[Rule, None] = {}
+    opening = set()
+    for line in lines:
+        before = previous.get(line.client)
+        if line.rule.event == GRANTED:
+            if before is None or before.event not in (GRANTED, HOLDS):
+                opening.add(line.rule)
+            elif before is line.rule:
+                repeated[line.rule] = None
+        previous[line.client] = line.rule
+    return [rule for rule in repeated if rule not in opening] if opening else []
+
+
+def recording_of(lines: Sequence[Line], late_ns: int, *, leases: bool) -> Recording:
+    """Return the recording of lines that are in order of time."""
+    log, heartbeats = _Log(late_ns, leases), _heartbeats(lines)
+    clients: dict[tuple[str, str, str], _Client] = {}
+    numbers: dict[tuple[str, str], int] = {}
+    last: dict[int, int] = {}
+    for line in lines:
+        if (client := clients.get(line.client)) is None:
+            client = clients[line.client] = _Client(numbers.setdefault(line.client[:2], len(numbers)), len(clients))
+        log.add(client, line, HOLDS if line.rule in heartbeats else line.rule.event)
+        last[client.writer] = line.time
+    clocks = {host: Clock(host) for host, _ in numbers}
+    writers = [
+        Writer(name if len(clocks) == 1 or host in name else f"{name} on {host}", host, last[number])
+        for (host, name), number in numbers.items()
+    ]
+    warnings = [f"the rule {rule.name} only repeats during holds, so it was read as `holds`" for rule in heartbeats]
+    if count := log.unproven.total():
+        warnings.append(f"apparent overlaps within `late` or the timestamps' resolution were not counted: {count:,}")
+    return Recording(writers, log.calls, clocks, tuple(warnings), doubts=tuple(_doubts(log, list(clients))))
+
+
+def _doubts(log: _Log, clients: Sequence[tuple[str, str, str]]) -> Iterator[str]:
+    if len({key for *_, key in clients}) == len(clients):
+        yield "no lock was used by two processes, so no overlap could show. Add logs, or check `process` and `key`"
+    yield from log.doubts.values()
+    for key in log.unproven:
+        if key not in log.measurable:
+            yield (
+                f"key {key!r}: holds appear to overlap, but all are shorter than `late` or the timestamps' resolution."
+                " Log finer timestamps, and use `releases` for a line that is logged before the release"
+            )

@@ -1,0 +1,104 @@
+"""A field map: which lines of a log are about a lock, and which of their fields say what."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import tzinfo
+
+import regex
+
+from checker.events import HistoryError
+from checker.timeline import NANOSECONDS
+
+EVENTS = ("asks", "granted", "refused", "holds", "releases", "released")
+ASKS, GRANTED, REFUSED, HOLDS, RELEASES, RELEASED = EVENTS
+
+#: The default delay between a release and the line that reports it.
+LATE_NS = NANOSECONDS // 10
+
+#: Fields that every line has.
+DATE, TEXT, MESSAGE, FILE = "date", "text", "message", "file"
+#: The same as `file`, for logs that have a field of that name themselves.
+FILE_NAME = "log_file"
+
+#: The CPU time that a regular expression may use at once, and what each character searched adds back to that.
+REGEX_BUDGET_S = 1.0
+REGEX_S_PER_CHARACTER = 20e-6
+
+
+@dataclass(frozen=True, slots=True)
+class Constant:
+    """A value that is the same for all lines."""
+
+    value: str
+
+
+Source = str | Constant
+
+
+class Regex:
+    """A user's regular expression, with a limit on its running time. Raises ValueError if it does not compile."""
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+        try:
+            self._compiled = regex.compile(text)
+        except (regex.error, RecursionError, OverflowError) as problem:
+            raise ValueError(str(problem)) from None
+        self._budget_s = REGEX_BUDGET_S
+
+    def match(self, text: str) -> Mapping[str, str] | None:
+        """Return the named groups of the first match, or None. Raises HistoryError if the search takes too long."""
+        started = time.thread_time()
+        try:
+            found = self._compiled.search(text, timeout=REGEX_BUDGET_S)
+            balance = len(text) * REGEX_S_PER_CHARACTER - (time.thread_time() - started)
+            self._budget_s = min(REGEX_BUDGET_S, self._budget_s + balance)
+            if self._budget_s < 0:
+                raise TimeoutError
+        except (TimeoutError, MemoryError):
+            raise HistoryError(
+                f"the regular expression '{self.text}' takes too long; remove nested or overlapping repetitions"
+            ) from None
+        return None if found is None else {name: part for name, part in found.groupdict().items() if part is not None}
+
+
+class Wildcard:
+    """A whole text, in which `*` stands for anything and no other character is special."""
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+        self._parts = text.strip().split("*")
+
+    def match(self, text: str) -> Mapping[str, str] | None:
+        parts = self._parts
+        if len(parts) == 1:
+            return {} if text == parts[0] else None
+        at, end = len(parts[0]), len(text) - len(parts[-1])
+        if at > end or not text.startswith(parts[0]) or not text.endswith(parts[-1]):
+            return None
+        for part in parts[1:-1]:
+            if (at := text.find(part, at, end)) < 0:
+                return None
+            at += len(part)
+        return {}
+
+
+@dataclass(frozen=True, slots=True)
+class Meaning:
+    """`events` has the rules that the field `event` is matched against. `docs/logs.md` describes every field."""
+
+    time: str
+    event: str
+    events: Mapping[str, Sequence[str | Regex]]
+    key: Source
+    process: Sequence[Source]
+    host: Source | None = None
+    lease: Source | None = None
+    late_ns: int = LATE_NS
+    patterns: Sequence[Regex] = ()
+    optional: Collection[str] = ()
+    time_format: str | None = None
+    timezone: tzinfo | None = None

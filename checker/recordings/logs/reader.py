@@ -1,0 +1,180 @@
+"""Applies a field map to log files, and reports how well it fitted."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from itertools import pairwise
+from pathlib import Path
+
+from checker.events import HistoryError
+from checker.formats.files import plain_text
+from checker.recordings.calls import Recording
+from checker.recordings.logs import timestamps
+from checker.recordings.logs.entries import Fields, entries, lookup
+from checker.recordings.logs.holds import Line, Rule, recording_of
+from checker.recordings.logs.meaning import (
+    ASKS,
+    FILE,
+    FILE_NAME,
+    GRANTED,
+    HOLDS,
+    MESSAGE,
+    TEXT,
+    Constant,
+    Meaning,
+    Source,
+    Wildcard,
+)
+
+#: Unmatched lines that a message quotes.
+EXAMPLES_MAX = 5
+
+_ROTATED = re.compile(r"(?:(?<=\.log)[.-]\d[\d._-]*?)?(?:\.(?:gz|bz2|xz))?\Z")
+_DURATION = re.compile(r"(\d{1,12}(?:\.\d+)?)\s*(ms|s|m|h)?")
+_UNITS_S = {"ms": 0.001, None: 1, "s": 1, "m": 60, "h": 3600}
+
+_Stamped = list[tuple[timestamps.Timestamp, Line]]
+
+
+def read(paths: Sequence[Path], meaning: Meaning) -> Recording:
+    """Read logs, given in any order. Raises HistoryError."""
+    if all(isinstance(source, Constant) for source in meaning.process):
+        meaning = replace(meaning, process=(FILE_NAME,))
+    matcher = _Matcher(meaning)
+    files = {path: matcher.read(path) for path in dict.fromkeys(paths)}
+    if not any(rule.matched for rule in matcher.rules if rule.event in (GRANTED, HOLDS)):
+        raise HistoryError(f"no line matches `granted` in its field {meaning.event!r}{matcher.examples()}")
+    warnings = [f"{path}: no line matches a rule" for path, lines in files.items() if not lines]
+    warnings += _set_times(list(filter(None, files.values())), meaning)
+    lines = _in_order([[line for _, line in stamped] for stamped in files.values() if stamped])
+    doubts = list(matcher.doubts())
+    zoned = {stamp.moment.tzinfo is not None for stamped in files.values() for stamp, _ in stamped}
+    if len(zoned) > 1 and meaning.timezone is None:
+        doubts.append("only some timestamps have a time zone; set `timezone` in the field map for the others")
+        warnings.append("timestamps without a time zone were taken as UTC")
+    files.clear()
+    # A lease would turn each grant whose release was not matched into a long hold.
+    found = recording_of(lines, meaning.late_ns, leases=not doubts)
+    matched = {rule.name: rule.matched for rule in matcher.rules}
+    return replace(found, warnings=(*warnings, *found.warnings), doubts=(*doubts, *found.doubts), matched=matched)
+
+
+class _Matcher:
+    def __init__(self, meaning: Meaning) -> None:
+        self._meaning = meaning
+        self.rules = [
+            Rule(event, Wildcard(text) if isinstance(text, str) else text)
+            for event, texts in meaning.events.items()
+            for text in dict.fromkeys(texts)
+        ]
+        self._unmatched: dict[str, None] = {}
+        self._last: Fields = {}
+
+    def read(self, path: Path) -> _Stamped:
+        meaning, name, number = self._meaning, _ROTATED.sub("", str(path), count=1), None
+        named = [
+            source for source in (meaning.time, meaning.event, meaning.key, *meaning.process) if isinstance(source, str)
+        ]
+        found: _Stamped = []
+        with plain_text(path) as file:
+            try:
+                for number, fields in entries(file, named):  # noqa: B007 (the handler names the line)
+                    fields[FILE_NAME] = name
+                    fields.setdefault(FILE, name)
+                    if (rule := self._match(fields)) is not None:
+                        found.append(self._line(fields, rule, name))
+            except HistoryError as problem:
+                raise HistoryError(problem.problem, line=problem.line or number, path=str(path)) from None
+        return found
+
+    def _match(self, fields: Fields) -> Rule | None:
+        """Return the first rule that matches, and add the named groups to `fields`."""
+        self._last = fields
+        for pattern in self._meaning.patterns:
+            if (groups := pattern.match(str(fields.get(MESSAGE, "")))) is not None:
+                fields.update(groups)
+                break
+        if (value := lookup(fields, self._meaning.event)) is None:
+            return None
+        text = str(value).strip()
+        for rule in self.rules:
+            if (groups := rule.pattern.match(text)) is not None:
+                fields.update(groups)
+                rule.matched += 1
+                return rule
+        if len(self._unmatched) < EXAMPLES_MAX:
+            self._unmatched[text[:120]] = None
+        return None
+
+    def _line(self, fields: Fields, rule: Rule, file: str) -> tuple[timestamps.Timestamp, Line]:
+        def value(source: Source) -> str:
+            found = source.value if isinstance(source, Constant) else lookup(fields, source)
+            if found is None:
+                names = ", ".join(name for name in fields if name != TEXT)
+                raise HistoryError(f"the line matches {rule.event!r} but has no field {source!r}; it has {names}")
+            return str(int(found) if isinstance(found, float) and found.is_integer() else found).strip()
+
+        meaning = self._meaning
+        stamp = timestamps.parse(value(meaning.time), meaning.time_format)
+        process = sys.intern(" ".join(f"{_label(source)}{value(source)}" for source in meaning.process))
+        host = process if meaning.host is None else sys.intern(value(meaning.host))
+        lease_s = None if meaning.lease is None or rule.event not in (ASKS, GRANTED) else _lease_s(value(meaning.lease))
+        return stamp, Line(0, stamp.resolution_ns, rule, sys.intern(value(meaning.key)), process, host, file, lease_s)
+
+    def examples(self) -> str:
+        if self._unmatched:
+            return f"; unmatched lines have {', '.join(map(repr, self._unmatched))}"
+        if self._last and lookup(self._last, self._meaning.event) is None:
+            return f"; the last line has the fields {', '.join(self._last)}"
+        return ""
+
+    def doubts(self) -> Iterator[str]:
+        """Report rules without a match. An unused alternative matters only where it could hide a holder."""
+        seen = {rule.event for rule in self.rules if rule.matched} - {GRANTED, HOLDS}
+        for rule in self.rules:
+            if not rule.matched and rule.event not in seen and rule.event not in self._meaning.optional:
+                yield (
+                    f"the rule {rule.name} matched no line. Correct it, or add `optional: [{rule.event}]` to the"
+                    f" field map{self.examples()}"
+                )
+
+
+def _label(source: Source) -> str:
+    return "" if isinstance(source, Constant) or source in (FILE, FILE_NAME) else f"{source.rpartition('.')[2]} "
+
+
+def _lease_s(text: str) -> float:
+    if (found := _DURATION.fullmatch(text)) is None:
+        raise HistoryError(f"cannot read {text!r} as a lease; expected seconds, or a number with ms, s, m or h")
+    return float(found[1]) * _UNITS_S[found[2]]
+
+
+def _set_times(files: Sequence[_Stamped], meaning: Meaning) -> list[str]:
+    """Set each line's time, completing timestamps from their neighbours. Return warnings about what was guessed."""
+    anchor = next((stamp.moment for lines in files for stamp, _ in lines if stamp.missing is None), None)
+    warnings: dict[str, str] = {}
+    for lines in files:
+        previous = None
+        for stamp, line in lines:
+            if missing := stamp.missing:
+                # Logs run forward: a time of day more than an hour before the previous one belongs to the next day.
+                reference = previous + timedelta(hours=11) if previous else anchor
+                stamp = stamp.near(reference or datetime.now(UTC) - timedelta(days=180 if missing == "year" else 0.5))
+                anchor = anchor or stamp.moment
+                if missing not in warnings:
+                    warnings[missing] = f"timestamps have no {missing}; the first was taken as {stamp.moment:%Y-%m-%d}"
+            previous, line.time = stamp.moment, stamp.nanoseconds(meaning.timezone or UTC)
+    return list(warnings.values())
+
+
+def _in_order(files: list[list[Line]]) -> list[Line]:
+    """Merge files by time. Lines with equal timestamps stay in the order in which they were logged."""
+    for lines in files:
+        if lines[0].time > lines[-1].time and all(one.time >= other.time for one, other in pairwise(lines)):
+            lines.reverse()  # exports often list the newest entry first
+    files.sort(key=lambda lines: (lines[0].time, lines[-1].time))
+    return sorted((line for lines in files for line in lines), key=lambda line: line.time)

@@ -1,0 +1,162 @@
+"""Finds and parses the timestamps of log lines, keeping their resolution.
+
+General date parsers neither locate a timestamp reliably within a line nor report how many digits it had.
+"""
+
+from __future__ import annotations
+
+import calendar
+import re
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from decimal import Decimal
+from typing import Literal, NamedTuple
+
+from checker.events import HistoryError
+from checker.timeline import NANOSECONDS
+
+_MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
+#: Hours east of UTC. Ambiguous abbreviations, such as CST and IST, are left to the field map's `timezone`.
+_ZONES = {"Z": 0, "UTC": 0, "GMT": 0, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9, "KST": 9}
+_ZONES |= {"EST": -5, "EDT": -4, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
+
+_TIME = re.compile(
+    r"(?P<hour>\d\d?):(?P<minute>\d\d):(?P<second>\d\d)(?!\d|:\d\d\b)(?:[.,:](?P<fraction>\d+))?"
+    r"(?: ?(?P<half>[AP]M)\b)?"
+    rf"(?: ?(?:UTC|GMT)?(?P<offset>[+-]\d\d(?::?\d\d)?)\b| ?(?P<zone>{'|'.join(_ZONES)})\b)?",
+    re.ASCII,
+)
+_YEAR, _MONTH, _DAY = r"(?P<year>\d{4})", r"(?P<month>\d\d?)", r"(?P<day>\d\d?)"
+_NAME = rf"(?P<month>{'|'.join(_MONTHS)})[a-z]*"
+#: Dates as they stand directly before the time of day.
+_DATES = [
+    re.compile(rf"{form}\Z", re.ASCII)
+    for form in (
+        rf"{_YEAR}[-/.]{_MONTH}[-/.]{_DAY}(?:[T_-]|,? +| - )",  # ISO 8601, Python, log4j, Go
+        rf"\b[IWEF]{_YEAR}?(?P<month>\d\d)(?P<day>\d\d) ",  # klog, glog
+        rf"{_DAY}[ /-]{_NAME}[ /-]{_YEAR}[ :]",  # log4j's DATE, Redis, Tomcat, access logs
+        rf"(?P<weekday>\b(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) )?{_NAME} +{_DAY}(?:,? {_YEAR},?(?: @)?)? +",  # syslog, ctime
+        rf"{_DAY}\.{_MONTH}\.{_YEAR},? ",
+        r"(?P<ambiguous>\d\d?[-/.]\d\d?(?:[-/.]\d{2,4})?|\d{8}),?[ T]",
+    )
+]
+_DATE_LENGTH_MAX = 32
+_CTIME_YEAR = re.compile(r"(?: [A-Z]{3,4})? (\d{4})\b")
+_EPOCH_IN_TEXT = re.compile(r"(?<![\w.])[12]\d{9}(?:\d{3}){0,3}(?:\.\d+)?\b", re.ASCII)
+_NUMBER = re.compile(r"\d{1,20}(?:\.\d{1,20})?(?:[eE]\+?\d\d?)?", re.ASCII)
+
+#: Larger numbers since 1970 are milliseconds, and so on.
+_SECONDS_MAX = 100_000_000_000
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+#: Stands in for a missing year. It is a leap year, so that 29 February parses.
+_SOME_YEAR = 2000
+
+
+class Timestamp(NamedTuple):
+    """The interval of `resolution_ns` that starts `fraction_ns` after `moment`, which is naive if no zone was given."""
+
+    moment: datetime
+    fraction_ns: int
+    resolution_ns: int
+    missing: Literal["year", "date"] | None = None
+
+    def near(self, reference: datetime) -> Timestamp:
+        """Fill in the missing year or date so that the result is closest to `reference`."""
+        own, reference = self.moment, reference.replace(tzinfo=self.moment.tzinfo)
+        if self.missing == "date":
+            choices = [datetime.combine(reference + timedelta(days), own.timetz()) for days in (-1, 0, 1)]
+        elif (own.month, own.day) == (2, 29):
+            years = filter(calendar.isleap, range(reference.year - 8, reference.year + 2))
+            choices = [own.replace(year=year) for year in years]
+        else:
+            choices = [own.replace(year=reference.year + years) for years in (-1, 0, 1)]
+        return self._replace(moment=min(choices, key=lambda choice: abs(choice - reference)), missing=None)
+
+    def nanoseconds(self, zone: tzinfo = UTC) -> int:
+        """Return the start of the interval since 1970. `zone` applies if the timestamp has none."""
+        since = (self.moment if self.moment.tzinfo else self.moment.replace(tzinfo=zone)) - _EPOCH
+        return (since.days * 86_400 + since.seconds) * NANOSECONDS + self.fraction_ns
+
+
+def find(line: str) -> tuple[int, int] | None:
+    """Return the span of the first timestamp in a line."""
+    if epoch := _EPOCH_IN_TEXT.match(line, line.startswith("[")):
+        return epoch.span()
+    if found := _parts(line):
+        return found[1:]
+    return epoch.span() if (epoch := _EPOCH_IN_TEXT.search(line)) else None
+
+
+def _parts(text: str) -> tuple[dict[str, str], int, int] | None:
+    if (time := _TIME.search(text)) is None:
+        return None
+    parts, (start, end) = time.groupdict(""), time.span()
+    for form in _DATES:
+        if date := form.search(text, max(0, start - _DATE_LENGTH_MAX), start):
+            parts |= date.groupdict("")
+            if parts.get("weekday") and not parts["year"] and (year := _CTIME_YEAR.match(text, end)):
+                parts["year"], end = year[1], year.end()
+            return parts, date.start(), end
+    return parts, start, end
+
+
+def parse(value: object, time_format: str | None = None) -> Timestamp:
+    """Parse a date, or a number of seconds, milli-, micro- or nanoseconds since 1970. Raises HistoryError."""
+    text = str(value).strip()
+    try:
+        if time_format is not None:
+            return _formatted(text, time_format)
+        if _NUMBER.fullmatch(number := text.replace(",", ".")):
+            return _since_1970(Decimal(number.removesuffix(".0")))
+        if found := _parts(text):
+            return _of_parts(found[0])
+        return _of_datetime(datetime.fromisoformat(text), text, has_seconds=bool(re.search(r"T\d{6}", text)))
+    except (ValueError, OverflowError, re.error):
+        remedy = "set `time_format`, such as '%m/%d/%Y %H:%M:%S'"
+        remedy = remedy if time_format is None else f"expected the format {time_format!r}"
+        raise HistoryError(f"cannot read {text[:80]!r} as a time; {remedy}") from None
+
+
+def _since_1970(number: Decimal) -> Timestamp:
+    unit = NANOSECONDS
+    while number * unit >= _SECONDS_MAX * NANOSECONDS and unit > 1:
+        unit //= 1000
+    seconds, fraction = divmod(int(number * unit), NANOSECONDS)
+    digits = max(0, -int(number.as_tuple().exponent))
+    return Timestamp(_EPOCH + timedelta(seconds=seconds), fraction, max(1, unit // 10**digits))
+
+
+def _of_parts(parts: dict[str, str]) -> Timestamp:
+    if "ambiguous" in parts:
+        raise ValueError
+    hour, zone = int(parts["hour"]), None
+    if parts["half"]:
+        hour = hour % 12 + 12 * (parts["half"] == "PM")
+    if offset := parts["offset"].replace(":", ""):
+        zone = timezone(timedelta(hours=int(offset[:3]), minutes=int(offset[0] + (offset[3:] or "0"))))
+    elif parts["zone"]:
+        zone = timezone(timedelta(hours=_ZONES[parts["zone"]]))
+    year, month, digits = parts.get("year"), parts.get("month", "1"), parts["fraction"][:9]
+    date = (
+        int(year or _SOME_YEAR),
+        int(month) if month.isdigit() else _MONTHS.index(month) + 1,
+        int(parts.get("day", 1)),
+    )
+    moment = datetime(*date, hour, int(parts["minute"]), int(parts["second"]), tzinfo=zone)
+    resolution = 10 ** (9 - len(digits))
+    return Timestamp(
+        moment, int(digits or 0) * resolution, resolution, None if year else "year" if "day" in parts else "date"
+    )
+
+
+def _formatted(text: str, time_format: str) -> Timestamp:
+    has_seconds = bool(re.search("%[ScX]", time_format))
+    if re.search("%[Yycx]", time_format):
+        return _of_datetime(datetime.strptime(text, time_format), text, has_seconds)
+    stamp = _of_datetime(datetime.strptime(f"{_SOME_YEAR} {text}", f"%Y {time_format}"), text, has_seconds)
+    return stamp._replace(missing="year" if re.search("%[dj]", time_format) else "date")
+
+
+def _of_datetime(moment: datetime, text: str, has_seconds: bool) -> Timestamp:
+    fraction = re.search(r"\d\d[:.]?\d\d[:.]?\d\d[.,](\d{1,6})(?![\d.])", text)
+    resolution = 10 ** (9 - len(fraction[1])) if fraction else NANOSECONDS if has_seconds else 60 * NANOSECONDS
+    return Timestamp(moment.replace(microsecond=0), moment.microsecond * 1000, resolution)

@@ -1,0 +1,99 @@
+"""Calls a lock's method and records it, safely under interrupts.
+
+A signal handler can raise at almost any point of Python code, including ours. The program must then see something that
+could have happened without `watch`:
+
+1. An acquire that was granted and then interrupted is undone, as if the signal had come just before it.
+2. A release that is interrupted before it reaches the lock is still made, as if the signal had come just after it.
+
+CPython runs handlers on entry to a function, after a call and on a backward jump. The statements here that must not be
+separated contain none of these.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import operator
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from fencepost.watching.calls import Call
+from fencepost.watching.proxy import unwrapped
+
+
+def recorded(
+    method: Callable[..., Any],
+    begin: Callable[[], Call],
+    finish: Callable[[Call, Any], Any],
+    *,
+    undo: Callable[[Call, Any], object] | None = None,
+    never_skipped: bool = False,
+) -> Callable[..., Any]:
+    """Return a function that calls `method` and returns `finish(call, result)`.
+
+    `undo` implements rule 1 and `never_skipped` rule 2.
+    """
+
+    def wrapper(*args: Any, **named: Any) -> Any:
+        call, called = None, False
+        results: list[Any] = []
+        try:
+            call = begin()
+            calling = map(operator.call, (functools.partial(method, *map(unwrapped, args), **named),))
+            called = True
+            results += calling  # unlike an assignment, this stores the result before a handler can run
+            if not results:
+                raise StopIteration  # raised by `method`, and taken for the end of `calling`
+            return finish(call, results[0])
+        except BaseException as problem:
+            if never_skipped and not called:
+                method(*map(unwrapped, args), **named)
+            if call is not None:
+                if results and undo is not None:
+                    undo(call, results[0])
+                call.end("info", type(problem).__name__)
+            raise
+
+    return wrapper
+
+
+class _GuardedExit(itertools.chain[Any]):
+    """Calling this advances the iterator and calls its next item, without entering a Python function first."""
+
+    __call__ = property(next)
+
+
+def guarded_exit(method: Callable[..., Any], begin: Callable[[], Call], later: Callable[..., Any]) -> Any:
+    """Return the `__exit__` for a lock written in C. Calls after the first go to `later`.
+
+    `with` always reaches such a lock's `__exit__`, but a Python function can be interrupted before its first `try`.
+    A generator that is already suspended inside `try` cannot, and `with` looks `__exit__` up before it acquires.
+    """
+    # The generator does not see the arguments. Thread locks ignore them; any other lock is called afterwards.
+    direct = type(getattr(method, "__self__", None)).__module__ == "_thread"
+    guard = _release_on_resume(method, begin, direct)
+    next(guard)
+    return _GuardedExit(guard, [_do_nothing if direct else method], itertools.repeat(later))
+
+
+def _release_on_resume(method: Callable[..., Any], begin: Callable[[], Call], direct: bool) -> Iterator[None]:
+    call, called = None, False
+    try:
+        yield
+        call = begin()
+        if direct:
+            called = True
+            method(None, None, None)
+        call.end("ok" if direct else "info")
+    except GeneratorExit:
+        return
+    except BaseException as problem:
+        if not called:
+            method(type(problem), problem, problem.__traceback__)
+        (call or begin()).end("info", type(problem).__name__)
+        raise
+
+
+def _do_nothing(*_: object) -> None:
+    pass

@@ -1,0 +1,197 @@
+"""`fencepost check --fields` on logs in the forms that people have. All logs here are made up."""
+
+import gzip
+import json
+
+import pytest
+
+FIELDS = {
+    "events": {"granted": "*got it*", "released": "*freed it*"},
+    "key": {"is": "job"},
+    "process": "pid",
+    "host": {"is": "here"},
+}
+TURNS = [(0, "got it", 1), (10, "freed it", 1), (10, "got it", 2), (30, "freed it", 2)]
+OVERLAP = [(0, "got it", 1), (10, "got it", 2), (20, "freed it", 2), (30, "freed it", 1)]
+
+
+def text(events):
+    return "".join(f"2026-06-11 08:00:{second:02} {what} pid={pid}\n" for second, what, pid in events)
+
+
+def objects(events, time="timestamp", message="message"):
+    return [{time: f"2026-06-11T08:00:{at:02}Z", message: f"{what} pid={pid}\n"} for at, what, pid in events]
+
+
+@pytest.fixture
+def judge(check):
+    return lambda log, **more: check("app.log --fields f.yaml", {"app.log": log, "f.yaml": FIELDS | more})
+
+
+@pytest.mark.parametrize(
+    ("case", "logs", "fields", "code", "says"),
+    [
+        ("leaders-never-release", "all.log", "fields", 2, "pod a has no recorded release"),
+        ("leaders-never-release", "all.log", "holds", 1, "6 lines: holds"),
+        ("still-leader", "all.log", "fields", 1, "read as `holds`"),
+        ("still-leader", "all.log", "fewer", 1, "for 27.899 s"),
+        ("release-text-unmatched", "app.log", "fields", 2, "released 'lock freed' matched no line"),
+        ("whole-seconds", "app.log", "fields", 0, "2 lines: granted 'job locked'"),
+        ("file-a-process", "pod-a.log pod-b.log", "fields", 1, "pod-b.log from 08:01:00.400"),
+        ("file-a-process", "pod-a.log pod-b.log", "by-file", 1, "pod-b.log from 08:01:00.400"),
+        ("text-spring", "app.log", "fields", 2, "check `granted` and `process`"),
+        ("text-spring", "app.log", "groups", 1, "key 'stock:18'"),
+        ("text-klog", "pod-a.log pod-b.log", "fields", 1, "timestamps have no year"),
+        ("level-first", "app.log", "fields", 1, "replica r2"),
+        ("csv", "export.csv", "fields", 1, "pod r2"),
+        ("brackets", "app.log", "fields", 1, "pid 32"),
+        ("redis-monitor", "monitor.txt", "fields", 254, "MONITOR output has commands but no answers"),
+    ],
+)
+def test_reported_case(check, case, logs, fields, code, says):
+    found, output = check(f"{logs} --fields {fields}.yaml --clock-error 100ms", case=f"log-{case}")
+    assert (found, says in output) == (code, True), output
+    assert "key 'stock:19'" not in output
+
+
+FORMS = {
+    "utf-16": lambda events: text(events).encode("utf-16"),
+    "colours": lambda events: text(events).replace("pid", "\x1b[36mpid\x1b[0m"),
+    "docker": lambda events: "\n".join(map(json.dumps, objects(events, "time", "log"))),
+    "array": lambda events: json.dumps(objects(events), indent=1),
+    "newest first": lambda events: objects(events)[::-1],
+    "cloudwatch": lambda events: {"events": objects(events)},
+    "elasticsearch": lambda events: {"hits": {"hits": [{"_source": one} for one in objects(events, "@timestamp")]}},
+    "spreadsheet": lambda events: (
+        "\ufeffDate;Message;pid\r\n"
+        + "".join(f'11.06.2026 08:00:{at:02};"a;\r\n{what}";{pid}\r\n' for at, what, pid in events)
+    ),
+}
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_every_form_gives_the_same_verdicts(judge, form):
+    assert [judge(FORMS[form](events))[0] for events in (TURNS, OVERLAP)] == [0, 1]
+
+
+@pytest.mark.parametrize(
+    ("script", "code"),
+    [
+        pytest.param("0+1 2+1 4-1 6+2 8-2 10-1", 1, id="nested"),
+        pytest.param("0+1 2-1 6+2 8-2 10-1", 0, id="repeated release"),
+        pytest.param("0+1 4+2 6-2 8+1 10-1", 2, id="lost without a line"),
+        pytest.param("2+2 4-2 8-1", 2, id="log starts during a hold"),
+        pytest.param("0-1 2+2 4-2", 0, id="log starts with a release"),
+        pytest.param("0+1 4+2 4-2 8-1", 1, id="one tick within a hold"),
+        pytest.param("0+1 0-1 0+2 0-2 0+1 0-1", 0, id="turns within one tick"),
+        pytest.param("0+1 0+2 0-1 0-2", 2, id="interleaved within one tick"),
+        pytest.param("0+1 4-1", 2, id="one process"),
+    ],
+)
+def test_holds(judge, script, code):
+    """`4+2`: at second 4, process 2 is granted the lock."""
+    events = [(int(word[:-2]), "got it" if word[-2] == "+" else "freed it", word[-1]) for word in script.split()]
+    assert judge(text(events))[0] == code
+
+
+def test_a_lease_ends_a_hold_without_a_release(judge):
+    crash = text([(0, "got it", 1), *TURNS[2:]])
+    assert [judge(crash, lease={"is": lease})[0] for lease in ("5s", "20s")] == [0, 2]
+
+
+def test_suggested_settings_work(judge, check):
+    events = FIELDS["events"] | {"refused": "*busy*"}
+    assert "`optional: [refused]`" in judge(text(TURNS), events=events)[1]
+    assert judge(text(TURNS), events=events, optional=["refused"])[0] == 0
+
+    american = text(OVERLAP).replace("2026-06-11", "06/11/2026")
+    assert "`time_format`, such as '%m/%d/%Y %H:%M:%S'" in judge(american)[1]
+    assert judge(american, time_format="%m/%d/%Y %H:%M:%S")[0] == 1
+
+    mixed = text(OVERLAP).replace("08:00:10", "06:00:10Z").replace("08:00:20", "06:00:20Z")
+    code, output = judge(mixed)
+    assert (code, "`timezone`" in output) == (2, True)
+    assert judge(mixed, timezone="+02:00")[0] == 1
+
+    assert "--clock-error 100ms" in judge(text(OVERLAP), host="pid")[1]
+    assert check("app.log --fields f.yaml --clock-error 100ms")[0] == 1
+
+
+@pytest.mark.parametrize(("before", "after"), [("Dec 31 ", "Jan  1 "), ("", "")])
+def test_a_hold_across_new_year_or_midnight(judge, before, after):
+    later = text(OVERLAP[1:]).replace("2026-06-11 08", f"{after}00")
+    assert judge(f"{before}23:59:50 got it pid=1\n{later}")[0] == 1
+
+
+def test_rotated_files_are_one_process_and_directories_are_not(check):
+    files = {
+        "a/0.log.1.gz": gzip.compress(text(OVERLAP[:1]).encode()),
+        "a/0.log": text(OVERLAP[3:]),
+        "b/0.log": text(OVERLAP[1:3]),
+        "f.yaml": FIELDS | {"process": "file"},
+    }
+    assert check(". --fields f.yaml", files)[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("line", "more", "says"),
+    [
+        pytest.param("x" * 2_000_000, {}, "app.log, line 5: the line is longer than", id="long line"),
+        ("a" * 60 + "!", {"pattern": "(a|aa)+$"}, "app.log, line 5: the regular expression '(a|aa)+$' takes too long"),
+        ("", {"pattern": "(a"}, "a valid regular expression"),
+        ("", {"timezone": "Mars"}, "a time zone"),
+    ],
+)
+def test_bad_input_is_refused_by_name(judge, line, more, says):
+    code, output = judge(text(TURNS) + line, **more)
+    assert (code, says in output) == (254, True), output
+
+
+#: A line's layout, and the messages of a client that acquires, works and stops.
+SHIPPED = [
+    (
+        "client-go",
+        "I0611 08:00:%02d.000123       1 leaderelection.go:258] %s",
+        "attempting to acquire leader lease shop/a.b...",
+        "successfully acquired lease shop/a.b",
+        "successfully renewed lease shop/a.b",
+        "failed to renew lease shop/a.b: timed out waiting for the condition",
+    ),
+    (
+        "client-go",
+        'I0611 08:00:%02d.000123       1 leaderelection.go:258] "%s" lock="shop/a"',
+        "Attempting to acquire leader lease...",
+        "Successfully acquired lease",
+        "Successfully renewed lease",
+        "Failed to renew lease",
+    ),
+    (
+        "patroni",
+        "2026-06-11 08:00:%02d,120 INFO: %s",
+        "no action. I am (db), a secondary, and following a leader (other)",
+        "promoted self to leader by acquiring session lock",
+        "no action. I am (db), the leader with the lock",
+        "Demoting self (immediate-nolock)",
+    ),
+    (
+        "shedlock",
+        "2026-06-11T08:00:%02d.120+02:00 DEBUG 1 --- [shop] [   scheduling-1] n.j.s.c.DefaultLockingTaskExecutor : %s",
+        "Not executing 'report'. It's locked.",
+        "Locked 'report', lock will be held at most until 2026-06-11T06:10:00.120Z",
+        "Already locked 'report'",
+        "Task finished, lock 'report' released",
+    ),
+]
+
+
+@pytest.mark.parametrize("form", SHIPPED, ids=lambda form: form[0])
+@pytest.mark.parametrize(("second_starts", "first_lines", "code"), [(20, 4, 0), (2, 4, 1), (20, 3, 2)])
+def test_shipped_field_maps(check, form, second_starts, first_lines, code):
+    name, layout, *messages = form
+
+    def log(start, lines):
+        return "".join(layout % (start + 5 * step, message) + "\n" for step, message in enumerate(messages[:lines]))
+
+    files = {"a.log": log(0, first_lines), "b.log": log(second_starts, 4)}
+    found, output = check(f"a.log b.log --fields {name} --clock-error 100ms", files)
+    assert found == code, output

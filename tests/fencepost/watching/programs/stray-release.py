@@ -1,0 +1,12 @@
+import contextlib
+
+from small import Leased, in_thread, use
+
+from fencepost import watch
+
+lock = watch(Leased(1), key="k", lease_s=1)
+lock.acquire()
+in_thread(lock.release)  # by a thread that does not have it: raises, and frees nothing
+in_thread(lambda: use(lock))  # gets it when the lease is over, while the first still works
+with contextlib.suppress(RuntimeError):
+    lock.release()

@@ -1,0 +1,7 @@
+from small import FileLike, in_thread, use
+
+from fencepost import watch
+
+one, other = watch(FileLike(), key="k"), watch(FileLike(), key="k")
+with one.acquire():
+    in_thread(lambda: use(other))
