@@ -9,7 +9,7 @@
 A file that is no history raises HistoryError, a claim that is not known OptionsError; both say what would do.
 """
 
-from checker.check import CLAIMS, DEFAULT_CLAIMS, EXCUSABLE, NEVER_INVALID, Engine, check, check_file
+from checker.check import CLAIMS, DEFAULT_CLAIMS, EXCUSABLE, NEVER_INVALID, Engine, check, check_file, precedence_graph
 from checker.claims.coverage import COVERAGE_KEYS
 from checker.committed import Applied, Evidence, Proposal
 from checker.history import Event, History, HistoryError, HistoryWriter, Operation, read
@@ -48,5 +48,6 @@ __all__ = [
     "Verdict",
     "check",
     "check_file",
+    "precedence_graph",
     "read",
 ]

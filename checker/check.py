@@ -4,23 +4,31 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum
 from functools import partial
+from typing import TYPE_CHECKING
 
 import msgspec
 
-from checker import claims, incidents
+from checker import claims, incidents, precedence
 from checker.claims import coverage, floor, reacquire
 from checker.claims.exemptions import Exemptions
 from checker.explain.narrator import Narrator
 from checker.history import Event, History, Operation, paused_collector, read
+from checker.lock import overlaps
 from checker.options import Options, OptionsError
 from checker.promises import BY_TOKENS, EVERYTHING, Promises, missing, seen_in
 from checker.settle import Settled, settle
 from checker.timeline import Timeline
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+#: Longer histories are prefiltered, so that the precedence graph is built only for their suspect parts.
+GRAPH_OPERATIONS_MAX = 20_000
 
 
 class _Case(msgspec.Struct, frozen=True):
@@ -36,11 +44,17 @@ class _Case(msgspec.Struct, frozen=True):
     exemptions: Exemptions
     wanted: list[str]
 
+    @property
+    def prefilter(self) -> bool:
+        return self.options.prefilter or len(self.history.operations) > GRAPH_OPERATIONS_MAX
+
 
 def _mutual_exclusion(case: _Case) -> ClaimResult:
     claim, history, ordered = claims.mutual_exclusion, case.settled.history, case.promises.tokens != "none"
-    decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered)
-    return claim.with_exemptions(history, case.exemptions, decide, partial(claim.clashes, ordered=ordered))
+    decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered, prefilter=case.prefilter)
+    return claim.with_exemptions(
+        history, case.exemptions, decide, partial(overlaps.clashes, ordered=ordered, prefilter=True)
+    )
 
 
 def _recovery(case: _Case) -> ClaimResult:
@@ -64,7 +78,7 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     "permits": lambda case: claims.permits.check(case.settled.history, case.narrator, case.exemptions),
     "read-write": lambda case: claims.read_write.check(case.settled.history, case.narrator, case.exemptions),
     "fencing": lambda case: claims.fencing.check(
-        case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys
+        case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys, prefilter=case.prefilter
     ),
     "resource": lambda case: claims.resource.check(case.history, case.narrator),
     "leases": lambda case: claims.leases.check(
@@ -135,14 +149,12 @@ def check(
     with paused_collector():
         if not isinstance(history, History):
             history = History.of(history)
-        timeline = Timeline.of(history.events)
-        timeline = replace(timeline, nodes=timeline.nodes or options.nodes)
+        exemptions = exemptions_of(history.operations, Timeline.of(history.events), options)
+        timeline, promises = exemptions.timeline, exemptions.promises
         found = coverage.measure(history, timeline)
         if floor.applies(options):
             found |= floor.measure(history.by_key.values(), history.events, timeline, options)
         settled = _settled(history, options)
-        promises = options.promises or seen_in(history.operations)
-        exemptions = Exemptions(promises, options.clock_error, timeline, history.operations, abandons=options.outlive)
         case = _Case(history, settled, timeline, Narrator(timeline), options, promises, found, exemptions, wanted)
         bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]
         results = {}
@@ -164,6 +176,34 @@ def check(
         outcomes[operation.outcome] += 1
     seconds = time.perf_counter() - started
     return _remarked(Results(results, outcomes, found, round(seconds, 6), warnings), options)
+
+
+def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: Options) -> Exemptions:
+    """Return the promises and exemptions under which `check` judges these operations."""
+    timeline = replace(timeline, nodes=timeline.nodes or options.nodes)
+    promises = options.promises or seen_in(operations)
+    return Exemptions(promises, options.clock_error, timeline, operations, abandons=options.outlive)
+
+
+def precedence_graph(history: History | Iterable[Event], options: Options | None = None) -> nx.DiGraph[str]:
+    """Return the precedence graph of the history's grants, in which a violation is a cycle (see `checker.precedence`).
+
+    Raises HistoryError for malformed events, and OptionsError for a lock that several clients may hold at once.
+    """
+    options = options or Options()
+    if not isinstance(history, History):
+        history = History.of(history)
+    exemptions = exemptions_of(history.operations, Timeline.of(history.events), options)
+    if exemptions.promises.several:
+        raise OptionsError(
+            "the precedence graph is defined for exclusive locks, not for semaphores or read-write locks"
+        )
+    ordered = exemptions.promises.tokens != "none"
+    by_key = _settled(history, options).history.by_key
+    return precedence.build(
+        claims.fencing.token_groups(history, tokens_span_keys=options.tokens_span_keys) if ordered else (),
+        (overlaps.succession(operations, exemptions.terms, ordered=ordered) for operations in by_key.values()),
+    )
 
 
 def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:

@@ -6,6 +6,7 @@ A history that is not well-formed is refused here, once, so that no claim has to
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import Any, NoReturn
 
 import msgspec
@@ -153,6 +154,30 @@ def pair(events: Iterable[Event]) -> tuple[list[Operation], list[str]]:
     if nameless:
         _check_nameless(nameless, paired)
     return paired, warnings
+
+
+def readable_operations(events: Iterable[Event]) -> list[Operation]:
+    """Return the operations of a history that may be damaged, skipping what `pair` would reject. Not for verdicts."""
+    operations: dict[int, Operation] = {}
+    running: dict[int, Event] = {}
+    for event in events:
+        process = event.process
+        if isinstance(process, str):
+            continue
+        with suppress(HistoryError):
+            invoke = running.get(process)
+            if event.type == "invoke":
+                _check_invoke(event)
+                running[process] = event
+                operations[event.index] = operation_of(process, event, None)
+            elif invoke is not None and (invoke.f, invoke.key) == (event.f, event.key):
+                if event.type == "ok":
+                    _check_ok(event)
+                if event.time >= invoke.time and event.index > invoke.index:
+                    operations[invoke.index] = operation_of(process, running.pop(process), event)
+            elif _is_notice(event):
+                operations[event.index] = _notice(process, event)
+    return list(operations.values())
 
 
 def _is_notice(event: Event) -> bool:

@@ -62,6 +62,8 @@ class Options:
     plan: Plan | None = None
     #: The number of servers, for histories that do not state it. It tells a minority from a quorum.
     nodes: int | None = None
+    #: Build the precedence graph only where a cheaper pass suspects a violation. The results are the same.
+    prefilter: bool = False
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

@@ -116,6 +116,10 @@ class Timeline:
             final,
         )
 
+    def client(self, process: int) -> int:
+        """Return a process's stable client number. After an unknown outcome, a client adds `clients` to its process."""
+        return process % self.clients if self.clients else process
+
     def with_attempts(self) -> Timeline:
         """For what a fault excuses: one that had to be undone may have been felt, though it was never shown."""
         undone = [fault for fault in self.attempts if fault.end is not None]

@@ -52,7 +52,7 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions, terms: T
             if any(_may_have_worked(one, answer) for one in holders.uses(hold)):
                 continue
             judged += 1
-            found = _untrue(hold, answer, holders, terms)
+            found = _untrue(hold, answer, holders, terms, narrator)
             violations += found is not None
             if found is not None and len(findings) < FINDINGS_MAX:
                 headline, roles = found
@@ -88,19 +88,19 @@ def _may_have_worked(release: Operation, answer: Operation) -> bool:
 
 
 def _untrue(
-    hold: Hold, answer: Operation, holders: Holders, terms: Terms
+    hold: Hold, answer: Operation, holders: Holders, terms: Terms, narrator: Narrator
 ) -> tuple[str, list[tuple[Operation, str]]] | None:
     """What is wrong with the answer, and the operations that show it."""
     assert answer.completion is not None
     grant = holders.grant(hold)
-    who = f"key {grant.key!r}: process {grant.process}"
+    who = f"key {grant.key!r}: {narrator.who(grant)}"
     # Until the answer came it had not given the lock up, so its lease alone counts, and what may have ended it early.
     promised = hold._replace(given_up=terms.ends(grant)).over(hold.asked)
     if answer.outcome == "ok" and answer.f == "release":
         taken = holders.after(hold, answer)
         if taken is None or promised > (answer.invoke.time, answer.index):
             return None
-        headline = f"{who} released the lock, it was told; but process {taken.process} held it"
+        headline = f"{who} released the lock, it was told; but {narrator.who(taken)} held it"
         return headline, [(grant, "got the lock"), (taken, "had it next"), (answer, "was told that it worked")]
     if (answer.completion.time + EARLY_NS, 0) >= promised:
         return None

@@ -1,35 +1,41 @@
-"""The claim `fencing`: tokens are unique, and whoever began after another grant had completed got a larger one.
+"""The claim `fencing`: tokens are unique, and an acquire that starts after another has completed gets a larger one.
 
-Only ok acquires count: they are the promises that clients act on. Grants that overlap may get their tokens in either
-order. Where the system promises it, all keys are judged together.
+Only successful acquires count. Concurrent ones may get their tokens in either order, and a nested acquire may repeat
+its owner's token. All keys are judged together if the system promises one sequence. `checker.precedence` decides.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from heapq import heappop, heappush
+from collections import Counter
+from collections.abc import Sequence
+from itertools import accumulate
 
+from checker import precedence
 from checker.explain import pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
 from checker.history import History, Operation
+from checker.lock.grants import reentries
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "fencing"
 
 
-def check(history: History, narrator: Narrator, *, tokens_span_keys: bool) -> ClaimResult:
-    grants = [operation for operation in history.operations if operation.f == "acquire" and operation.outcome == "ok"]
-    groups: dict[str, list[Operation]] = {}
-    for grant in grants:
-        groups.setdefault("" if tokens_span_keys else grant.key, []).append(grant)
-    findings: list[Finding] = []
-    violations = 0
-    for _, group in sorted(groups.items()):
-        for kind, first, second in _violations(group):
-            violations += 1
-            if len(findings) < FINDINGS_MAX:
-                findings.append(finding(kind, first, second, narrator))
-    return result(findings, violations, len(grants))
+def check(history: History, narrator: Narrator, *, tokens_span_keys: bool, prefilter: bool = False) -> ClaimResult:
+    """Judge the claim. `prefilter`: leave out of the graph the grants that cannot be part of a violation."""
+    groups = token_groups(history, tokens_span_keys=tokens_span_keys)
+    examined = filter(None, map(_suspects, groups) if prefilter else groups)
+    violations = [pair for grants in examined for pair in precedence.token_violations(grants)]
+    findings = [finding(first, second, narrator) for first, second in violations[:FINDINGS_MAX]]
+    return result(findings, len(violations), sum(map(len, groups)))
+
+
+def token_groups(history: History, *, tokens_span_keys: bool) -> list[list[Operation]]:
+    """Return the grants of each token sequence, in invocation order."""
+    nested = set[int]().union(*map(reentries, history.by_key.values()))
+    return [
+        [one for one in operations if one.f == "acquire" and one.token is not None and one.index not in nested]
+        for operations in ([history.operations] if tokens_span_keys else history.by_key.values())
+    ]
 
 
 def result(findings: Sequence[Finding], violations: int, grants: int) -> ClaimResult:
@@ -37,25 +43,22 @@ def result(findings: Sequence[Finding], violations: int, grants: int) -> ClaimRe
     return ClaimResult(verdict, tuple(findings), {"grants": grants, "violations": violations}, judged=grants)
 
 
-def _violations(grants: Sequence[Operation]) -> Iterator[tuple[str, Operation, Operation]]:
-    """Each grant that is at odds with an earlier one, at most once; `grants` in the order of their invokes."""
-    owner: dict[int, Operation] = {}
-    completions: list[tuple[int, int]] = []
-    largest: Operation | None = None
-    for position, grant in enumerate(grants):
-        while completions and completions[0][0] < grant.index:
-            done = grants[heappop(completions)[1]]
-            if largest is None or _token(done) > _token(largest):
-                largest = done
-        heappush(completions, (grant.end, position))
-        twin = owner.setdefault(_token(grant), grant)
-        if twin is not grant:
-            yield "duplicate", twin, grant
-        elif largest is not None and _token(largest) > _token(grant):
-            yield "order", largest, grant
+def _suspects(grants: Sequence[Operation]) -> list[Operation]:
+    """Return the grants that share a token, or whose token order contradicts real time, in invocation order."""
+    ordered = sorted(grants, key=precedence.token_of)
+    counts = Counter(one.token for one in grants)
+    last_starts = accumulate((one.index for one in ordered), max)
+    first_ends = reversed(list(accumulate((one.end for one in reversed(ordered)), min)))
+    suspects = (
+        one
+        for one, last_start, first_end in zip(ordered, last_starts, first_ends, strict=True)
+        if first_end < last_start or counts[one.token] > 1
+    )
+    return sorted(suspects, key=lambda one: one.index)
 
 
-def finding(kind: str, first: Operation, second: Operation, narrator: Narrator) -> Finding:
+def finding(first: Operation, second: Operation, narrator: Narrator) -> Finding:
+    kind = "duplicate" if first.token == second.token else "order"
     key = first.key if first.key == second.key else None
     where = f"key {key!r}" if key is not None else f"keys {first.key!r} and {second.key!r}"
     if kind == "duplicate":
@@ -72,11 +75,7 @@ def finding(kind: str, first: Operation, second: Operation, narrator: Narrator) 
         )
     tokens = [first.token, second.token]
     cycle = pair_graph.twins(first, second) if kind == "duplicate" else pair_graph.out_of_order(first, second)
-    data = {"kind": kind, "tokens": tokens, "cycle": cycle}
+    shortest = precedence.shortest_cycle(precedence.build(token_groups=[(first, second)]))
+    data = {"kind": kind, "tokens": tokens, "cycle": cycle, "precedence_cycle": shortest}
     operations = list(zip((first, second), roles, strict=True))
     return narrator.finding(CLAIM, Verdict.INVALID, headline, operations, key=key, data=data)
-
-
-def _token(grant: Operation) -> int:
-    assert grant.token is not None
-    return grant.token

@@ -1,6 +1,6 @@
 """The claim `mutual-exclusion`: the grants of a key can have been in force one after the other.
 
-`checker.lock.grants` says from when until when a grant is in force, and `checker.lock.holds` decides, exactly, whether
+`checker.lock.grants` says from when until when a grant is in force, and `checker.lock.overlaps` decides whether
 all of them can have been: in the order of their tokens where these can be in order, else in any order. Whatever else
 shows a token (an ok release, renew or inspect) is a grant too, of which nobody knows how long it was promised.
 
@@ -16,13 +16,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from checker import precedence
 from checker.claims.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.explain import pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
-from checker.lock.any_order import in_any_order
-from checker.lock.grants import PROOFS, Terms, by_time, by_token
-from checker.lock.holds import NEVER, Clash, Undecided, in_order
+from checker.lock.grants import PROOFS, Terms
+from checker.lock.holds import NEVER, Clash, Undecided
+from checker.lock.overlaps import clashes
 from checker.operations import is_shared
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Fault, Finding, Verdict
@@ -33,12 +34,18 @@ CLAIM = "mutual-exclusion"
 
 
 def check(
-    history: History, narrator: Narrator, timeline: Timeline, terms: Terms, *, ordered: bool = True
+    history: History,
+    narrator: Narrator,
+    timeline: Timeline,
+    terms: Terms,
+    *,
+    ordered: bool = True,
+    prefilter: bool = False,
 ) -> ClaimResult:
     """`ordered`: the lock promises tokens that grow."""
     tally = Tally(narrator, timeline, terms)
     for key, operations in history.by_key.items():
-        tally.add(key, operations, clashes(operations, terms, ordered=ordered))
+        tally.add(key, operations, clashes(operations, terms, ordered=ordered, prefilter=prefilter))
     return tally.result(*measured(history, terms))
 
 
@@ -71,15 +78,6 @@ def measured(history: History, terms: Terms) -> tuple[int, int]:
     """How many grants clients were told of, and how many of these have no lease that is known."""
     grants = [one for one in history.operations if one.f == "acquire" and one.outcome == "ok" and one.settled is None]
     return len(grants), 0 if terms.endless else sum(grant.lease_ns is None for grant in grants)
-
-
-def clashes(operations: Sequence[Operation], terms: Terms, *, ordered: bool = True) -> list[Clash] | Undecided:
-    """The contradictions among the grants of one key, each with the operations that show them by their places."""
-    if ordered:
-        holds, can_be = by_token(operations, terms)
-        if can_be:
-            return list(in_order(holds))
-    return in_any_order(by_time(operations, terms))
 
 
 class Tally:
@@ -147,7 +145,7 @@ def finding(
 ) -> Finding:
     first, second = operations.at(clash.first.grant), operations.at(clash.second.proof)
     tokens = first.token is not None and second.token is not None and first.token != second.token
-    held, came = (f"token {one.token}" if tokens else _who(one) for one in (first, second))
+    held, came = (f"token {one.token}" if tokens else _who(one, narrator) for one in (first, second))
     known = clash.until < NEVER
     early_s = (clash.until[0] - clash.second.shown[0]) / NANOSECONDS
     if not known:
@@ -157,7 +155,7 @@ def finding(
     else:
         headline = f"key {first.key!r}: {came} had the lock {early_s:.3f} s before that of {held} could end"
     if clash.beside:
-        headline += f"; {', '.join(_who(operations.at(hold.grant)) for hold in clash.beside)} had it as well"
+        headline += f"; {', '.join(_who(operations.at(hold.grant), narrator) for hold in clash.beside)} had it as well"
     if broken is not None:
         headline += f"; the assumed clock error of {terms.clock_error:g} was broken by {broken.words()}"
     until = f"in force until {clash.until[0] / NANOSECONDS:.3f} s at least" if known else "in force"
@@ -183,12 +181,16 @@ def finding(
     }
     if broken is None and tokens and not clash.waited_for and (first.token or 0) < (second.token or 0):
         data["cycle"] = pair_graph.too_early(first, second)
+    if claim == CLAIM and broken is None:
+        graph = precedence.build(successions=[(operations.outlines, (clash.first, clash.second))])
+        if shortest := precedence.shortest_cycle(graph):
+            data["precedence_cycle"] = shortest
     verdict = Verdict.UNKNOWN if broken else Verdict.INVALID
     return narrator.finding(claim, verdict, headline, roles, key=first.key, data=data)
 
 
-def _who(grant: Operation) -> str:
-    return f"process {grant.process}" + (" (to read)" if is_shared(grant) else "")
+def _who(grant: Operation, narrator: Narrator) -> str:
+    return narrator.who(grant) + (" (to read)" if is_shared(grant) else "")
 
 
 def _last_lease(clash: Clash, operations: _Cited) -> Operation | None:

@@ -70,9 +70,7 @@ def _overwritten(writes: Sequence[Write]) -> Iterator[tuple[Write, Write]]:
 
 
 def _finding(kept: Operation, stale: Operation, first: Operation, second: Operation, narrator: Narrator) -> Finding:
-    headline = (
-        f"key {stale.key!r}: an update of process {second.process} was lost: process {first.process} overwrote it"
-    )
+    headline = f"key {stale.key!r}: an update of {narrator.who(second)} was lost: {narrator.who(first)} overwrote it"
     roles = [
         (first, "got the lock"),
         (second, "had it next"),

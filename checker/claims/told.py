@@ -46,7 +46,7 @@ def _yes(question: Operation) -> bool:
 
 def _finding(question: Operation, grant: Operation, other: Operation, narrator: Narrator) -> Finding:
     headline = (
-        f"key {grant.key!r}: process {grant.process} had lost the lock to process {other.process}, and was told that it"
+        f"key {grant.key!r}: {narrator.who(grant)} had lost the lock to {narrator.who(other)}, and was told that it"
         " still held it"
     )
     roles = [(grant, "got the lock"), (other, "had it next, and still did"), (question, "said that it was held")]

@@ -37,7 +37,7 @@ from checker.columns.table import (
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.jobs import in_processes
 from checker.lock import joint as together
-from checker.lock import sweep
+from checker.lock import overlaps, sweep
 from checker.lock.grants import Terms
 from checker.operations import OPEN, Operation
 from checker.options import Options
@@ -177,12 +177,20 @@ def check_fencing(columns: Columns, narrator: Narrator, *, tokens_span_keys: boo
     violations = 0
     for group in groups:
         grants, at_odds, duplicate, twin, largest = odd(columns, group)
+        if np.any(duplicate) and _may_be_nested(columns, grants[np.isin(twin, twin[duplicate])]):
+            raise UnsupportedHistoryError("a nested acquire may have repeated its token")
         violations += len(at_odds)
         for at in at_odds[: FINDINGS_MAX - len(findings)].tolist():
-            kind, other = ("duplicate", twin[at]) if duplicate[at] else ("order", largest[at])
+            other = twin[at] if duplicate[at] else largest[at]
             one, two = _pair(columns, grants[other], grants[at])
-            findings.append(fencing.finding(kind, one, two, narrator))
+            findings.append(fencing.finding(one, two, narrator))
     return fencing.result(findings, violations, int(is_grant.sum()))
+
+
+def _may_be_nested(columns: Columns, grants: Ints) -> bool:
+    """Return whether one process was granted the same token of a key twice."""
+    owners = np.stack([columns.process[grants], columns.key[grants], columns.token[grants]], axis=1)
+    return len(np.unique(owners, axis=0)) < len(grants)
 
 
 def _largest_before(index: Ints, end: Ints, token: Ints) -> Ints:
@@ -263,7 +271,7 @@ def check_mutual_exclusion(
         if len(rows) <= SHORT or not _one_after_the_other(columns, rows, clock_error):
             of_lock = rows[columns.f[rows] < WRITE]
             operations = columns.outlines(of_lock)
-            found = mutual_exclusion.clashes(operations, terms)
+            found = overlaps.clashes(operations, terms, prefilter=True)
             tally.add(key, operations, found, partial(_whole, columns, of_lock))
     grants = (columns.f == ACQUIRE) & (columns.outcome == OK)
     return tally.result(int(grants.sum()), int((columns.lease[grants] == NO_LEASE).sum()))

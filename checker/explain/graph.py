@@ -26,16 +26,18 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Sequence
 from itertools import combinations, pairwise, permutations, product
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from checker.explain.digraph import Digraph
 from checker.lock.facts import Duplicate
 from checker.lock.sweep import Refusal
 from checker.lock.timed import NEVER_BEFORE, Timed
 from checker.operations import OPEN, Operation
 from checker.timeline import NANOSECONDS
+
+if TYPE_CHECKING:
+    import networkx as nx
 
 #: Tokens between those that are cited, beyond which no graph is drawn.
 TOKENS_MAX = 50
@@ -122,15 +124,17 @@ def window_of(refusal: Refusal, operations: Sequence[Operation], timed: Timed | 
     return Window(ordered, tokens[first:last], starts, ends, refusal.unknown.invokes, refusal.owned, timed)
 
 
-def build(windows: Sequence[Window]) -> Digraph[Node, Edge]:
+def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
     """The graph. Several windows are of as many keys whose tokens have one order;
     then it does not matter which of their tokens are in the graph, and an edge says at once what several would."""
-    graph: Digraph[Node, Edge] = Digraph()
+    import networkx as nx  # slow to load
+
+    graph: nx.DiGraph[Node] = nx.DiGraph()
 
     def add(before: Node, after: Node, because: str, *rests_on: int, rule: str, since: Sequence[Edge] = ()) -> None:
         if not graph.has_edge(before, after):
             operations = tuple(sorted(set(rests_on)))
-            graph.add(before, after, Edge(before, after, because, operations, rule, tuple(since)))
+            graph.add_edge(before, after, edge=Edge(before, after, because, operations, rule, tuple(since)))
 
     known = [operation for window in windows for operation in window.operations if operation.outcome != "info"]
     for operation in known:
@@ -166,10 +170,10 @@ def build(windows: Sequence[Window]) -> Digraph[Node, Edge]:
         _own(window, add)
     while any(_force(graph, window, add) or _last(graph, window, add) for window in windows):
         pass
-    if NEVER in graph.after:
+    if NEVER in graph:
         # Nothing follows, so what must be left never is.
-        for before in list(graph.after[NEVER]):
-            rests_on = graph.after[NEVER][before].operations
+        for before in list(graph[NEVER]):
+            rests_on = graph[NEVER][before]["edge"].operations
             add(before, NEVER, "no token that was shown comes later", *rests_on, rule="last")
     return graph
 
@@ -214,7 +218,7 @@ def _bound(operation: Operation, add: Add) -> None:
         add(begin, left, f"[{index}] saw {token} held", index, rule="effect")
 
 
-def _force(graph: Digraph[Node, Edge], window: Window, add: Add) -> bool:
+def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
     """Add forced exits until there are no more; whether there were any. The end of the history is the exit of the last
     free interval."""
     moments = _moments(window)
@@ -236,9 +240,10 @@ def _force(graph: Digraph[Node, Edge], window: Window, add: Add) -> bool:
             for entered, left in intervals:
                 if not refutes(entered) or graph.has_edge(left, end):
                     continue
-                since = () if entered is None else graph.ways(entered).get(begin)
-                if since is None:
+                path = [] if entered is None else _paths(graph, entered).get(begin)
+                if path is None:
                     continue
+                since = _edges(graph, path)
                 rests_on = {operation.invoke.index} | _operations(since)
                 because = f"[{operation.invoke.index}] {_saw(operation)}, so it had to change"
                 add(left, end, because, *rests_on, rule="leave", since=since)
@@ -247,7 +252,7 @@ def _force(graph: Digraph[Node, Edge], window: Window, add: Add) -> bool:
     return found
 
 
-def _last(graph: Digraph[Node, Edge], window: Window, add: Add) -> bool:
+def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
     """Add when each grant was made at the latest, as its lease was not over when it had ended; whether any was found to
     be earlier."""
     timed = window.timed
@@ -258,8 +263,8 @@ def _last(graph: Digraph[Node, Edge], window: Window, add: Add) -> bool:
     found = False
     for token, lease in timed.leases.items():
         enter, left = Node("enter", token), Node("exit", token)
-        ways = graph.ways(left)
-        after = ways.keys() - {left}
+        paths = _paths(graph, left)
+        after = paths.keys() - {left}
         known = [
             (timed.clock.start(node.of) if node.what == "time" else numbers.get(node, OPEN), node) for node in after
         ]
@@ -268,9 +273,9 @@ def _last(graph: Digraph[Node, Edge], window: Window, add: Add) -> bool:
         if latest >= OPEN:
             continue
         time = Node("time", 0 if latest == NEVER_BEFORE else timed.clock.time(latest) + 1)
-        if any(other.what == "time" and other.of <= time.of for other in graph.after.get(enter, ())):
+        if any(other.what == "time" and other.of <= time.of for other in graph.adj.get(enter, ())):
             continue
-        since = ways[end]
+        since = _edges(graph, paths[end])
         because = f"{token} had ended before {end.words()}, and its lease had to be over"
         add(enter, time, because, lease.grant.invoke.index, *_operations(since), rule="lease", since=since)
         for node, other in numbers.items():
@@ -299,18 +304,28 @@ def _saw(operation: Operation) -> str:
     return "saw the lock held" if operation.f == "acquire" else f"saw that {operation.token} did not hold the lock"
 
 
+def _paths(graph: nx.DiGraph[Node], start: Node) -> dict[Node, list[Node]]:
+    """Return a shortest path to each node that is reachable from `start`."""
+    import networkx as nx
+
+    return nx.single_source_shortest_path(graph, start) if start in graph else {start: [start]}
+
+
+def _edges(graph: nx.DiGraph[Node], path: Sequence[Node]) -> tuple[Edge, ...]:
+    return tuple(graph[before][after]["edge"] for before, after in pairwise(path))
+
+
 def _operations(edges: Sequence[Edge]) -> set[int]:
     return {operation for edge in edges for operation in edge.operations}
 
 
-def shortest_cycle(graph: Digraph[Node, Edge]) -> list[Edge]:
+def shortest_cycle(graph: nx.DiGraph[Node]) -> list[Edge]:
     """The cycle that rests on the fewest operations, and of these the one with the fewest edges; none: empty."""
-    ways = {node: graph.ways(node) for node in graph.after}
+    paths = {node: _paths(graph, node) for node in graph}
     cycles = (
-        [graph.after[start][second], *ways[second][start]]
-        for start in sorted(graph.after)
-        for second in sorted(graph.after[start])
-        if second != start and start in ways[second]
+        list(_edges(graph, [start, *paths[second][start]]))
+        for start, second in sorted(graph.edges)
+        if second != start and start in paths[second]
     )
     return min(cycles, key=_size, default=[])
 

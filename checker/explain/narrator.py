@@ -23,6 +23,10 @@ class Narrator:
     def __init__(self, timeline: Timeline) -> None:
         self._timeline = timeline
 
+    def who(self, operation: Operation) -> str:
+        """Name the caller by its stable client number, or by its process if the number of clients is not recorded."""
+        return f"{'client' if self._timeline.clients else 'process'} {self._timeline.client(operation.process)}"
+
     def finding(
         self,
         claim: str,
@@ -35,7 +39,7 @@ class Narrator:
     ) -> Finding:
         """`operations` come with what each has to do with it, in words that end the sentence about it."""
         cited = tuple(cite(operation, role) for operation, role in operations)
-        lines = [headline, *(f"- {words(operation)}: {role}" for operation, role in operations)]
+        lines = [headline, *(f"- {words(operation, self.who(operation))}: {role}" for operation, role in operations)]
         faults: tuple[Fault, ...] = ()
         if operations:
             start, end = _span([operation for operation, _ in operations])
@@ -92,9 +96,9 @@ def cite(operation: Operation, role: str) -> CitedOperation:
     )
 
 
-def words(operation: Operation) -> str:
-    """One operation: `process 3 (n1) acquire, 12.301-12.402 s [45-48] ok, token 17`."""
-    who = f"process {operation.process}" + (f" ({operation.node})" if operation.node else "")
+def words(operation: Operation, who: str) -> str:
+    """Describe one operation: `client 3 (n1) acquire, 12.301-12.402 s [45-48] ok, token 17`."""
+    who += f" ({operation.node})" if operation.node else ""
     token = operation.token
     named = "" if operation.f in ("acquire", "inspect", "read") or token is None else f" of token {token}"
     completed = completed_s(operation)

@@ -1,4 +1,4 @@
-"""Our histories for other tools: Jepsen's EDN, and a trace that Perfetto and chrome://tracing open."""
+"""Exports histories for other tools: Jepsen's EDN, a Perfetto trace, and the precedence graph as GraphML."""
 
 from __future__ import annotations
 
@@ -9,9 +9,11 @@ from typing import Any, ClassVar
 
 import msgspec
 
+from checker.check import precedence_graph
 from checker.events import NEMESIS, Event
 from checker.formats.edn import Keyword, write
 from checker.history import OPEN, History
+from checker.options import Options
 from checker.timeline import Timeline
 
 
@@ -19,13 +21,30 @@ class Target(StrEnum):
     JSONL = "jsonl"
     EDN = "edn"
     PERFETTO = "perfetto"
+    GRAPHML = "graphml"
 
 
-def export(history: History, target: Target) -> Iterator[str]:
-    """The text, in parts."""
+#: Characters that XML 1.0 cannot represent.
+_NOT_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
+
+
+def export(history: History, target: Target, options: Options | None = None) -> Iterator[str]:
+    """Return the text in parts. `options` holds the assumptions for the precedence graph."""
+    if target is Target.GRAPHML:
+        return _graphml(history, options)
     if target is Target.EDN:
         return _edn(history)
     return _perfetto(history) if target is Target.PERFETTO else _jsonl(history)
+
+
+def _graphml(history: History, options: Options | None) -> Iterator[str]:
+    import networkx as nx  # slow to load
+
+    graph = precedence_graph(history, options)
+    for _, attributes in graph.nodes(data=True):
+        if "key" in attributes:
+            attributes["key"] = _NOT_XML.sub(lambda found: ascii(found[0])[1:-1], attributes["key"])
+    return (f"{line}\n" for line in nx.generate_graphml(graph, named_key_ids=True))
 
 
 def _jsonl(history: History) -> Iterator[str]:

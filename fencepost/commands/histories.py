@@ -222,17 +222,21 @@ def verify(
 @app.command(epilog=EPILOG)
 def export(
     history: HistoryArgument,
-    target: Annotated[str, typer.Option("--to", metavar="edn|perfetto|jsonl", help="The format to write.")] = "edn",
+    target: Annotated[
+        str, typer.Option("--to", metavar="edn|perfetto|jsonl|graphml", help="The format to write.")
+    ] = "edn",
     output: Annotated[Path | None, typer.Option("--output", "-o", metavar="FILE", help="Instead of stdout.")] = None,
     format: FormatOption = "auto",
 ) -> None:
     """Write a history in another format.
 
-    Jepsen's EDN, a trace for Perfetto (ui.perfetto.dev), or our own. On a terminal, what it would obey is written as an
-    escape; a file or a pipe gets every character as it is.
+    The formats are Jepsen's EDN, a trace for Perfetto (ui.perfetto.dev), Fencepost's JSON Lines, and the precedence
+    graph of the grants as GraphML. For a run directory, the graph uses the run's promises and assumptions. Control
+    characters are escaped on a terminal.
     """
     with external_formats.opened(history) as path:
-        parts = external_formats.export(path, format, target)
+        request = checking.request(path, None, None, False)
+        parts = external_formats.export(request.path, format, target, request.options)
     if output is not None:
         write_file(output, lambda path: external_formats.write(path, parts))
     else:

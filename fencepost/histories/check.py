@@ -158,6 +158,7 @@ def about(request: Request) -> report.About:
         facts=facts,
         notices=[] if request.cut_short is None else [f"All this is on what was recorded: {request.cut_short}."],
         minimums=request.options.coverage,
+        options=request.options,
         clock_error=request.options.clock_error,
     )
 

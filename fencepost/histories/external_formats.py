@@ -150,7 +150,7 @@ def suspicions(path: Path, format: str) -> list[str]:
     return [suspicion.words() for suspicion in formats.lint(formats.read_file(path, _format(format))[0])]
 
 
-def export(path: Path, format: str, target: str) -> Iterator[str]:
+def export(path: Path, format: str, target: str, options: checker.Options | None = None) -> Iterator[str]:
     """The history in another format, in parts. Raises HistoryError, UserError."""
     try:
         to = Target(target)
@@ -160,7 +160,7 @@ def export(path: Path, format: str, target: str) -> Iterator[str]:
     history = (
         _history(path, formats.read_file(path, how.format)[0], how, ()) if is_foreign(path, how) else checker.read(path)
     )
-    return formats.export(history, to)
+    return formats.export(history, to, options)
 
 
 def write(path: Path, parts: Iterable[str]) -> None:

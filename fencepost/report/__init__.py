@@ -16,14 +16,17 @@ from typing import Any
 import jinja2
 from markupsafe import Markup
 
+from checker.claims.coverage import MINIMUM_KEYS
 from checker.history import Event
+from checker.options import Options
 from cluster.wire.log import Record
 from fencepost.report import clocks, picture, series, story
 from fencepost.report.calls import Call, Ending, pair
+from fencepost.report.holds import grants_of
 from fencepost.report.lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
 from fencepost.report.template_cache import Compiled
-from fencepost.report.words import CLAIMS, COVERAGE, VERDICTS
+from fencepost.report.words import CLAIMS, VERDICTS
 from fencepost.terminal import harmless
 
 #: Findings of one claim that are written out, and operations of one finding.
@@ -47,6 +50,8 @@ class About:
     minimums: Mapping[str, int] = field(default_factory=dict)
     clock_error: float = 0.0
     made: datetime = field(default_factory=lambda: datetime.now(UTC))
+    #: The options of the check, so that the holds are drawn as they were judged.
+    options: Options | None = None
     wire: Sequence[Record] = ()
 
 
@@ -70,7 +75,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
     """The page. `results` has the shape of `results.json`; `events` may be damaged or empty."""
     calls = pair(events)
     end = max((event.time for event in events), default=0)
-    drawn = lanes(calls, end, about.clock_error, _named(results))
+    drawn = lanes(grants_of(events, about.options or Options(about.clock_error)), _named(results))
     points = series.points(calls)
     found_faults = series.faults(events)
     clock_offsets = clocks.offsets(events)
@@ -85,7 +90,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
             picture=None if told is None else Markup(picture.svg(told)),
             verdict=VERDICTS.get(str(results.get("verdict")), VERDICTS["unknown"]),
             verdicts=VERDICTS,
-            claims=_claims(results, {event.index: event for event in events}),
+            claims=_claims(results, {call.invoke.index: call for call in calls}),
             coverage=_coverage(results, about.minimums),
             operations=results.get("operations") or {},
             calls=len(calls),
@@ -176,7 +181,7 @@ def _embedded(data: Any) -> Markup:
     return Markup(text)
 
 
-def _claims(results: Mapping[str, Any], by_index: Mapping[int, Event]) -> list[dict[str, Any]]:
+def _claims(results: Mapping[str, Any], by_index: Mapping[int, Call]) -> list[dict[str, Any]]:
     rows = []
     for name, claim in (results.get("claims") or {}).items():
         findings = claim.get("findings") or []
@@ -185,7 +190,7 @@ def _claims(results: Mapping[str, Any], by_index: Mapping[int, Event]) -> list[d
                 "name": name,
                 "says": CLAIMS.get(name, ""),
                 "verdict": VERDICTS.get(str(claim.get("verdict")), VERDICTS["unknown"]),
-                "numbers": {key: _number(value) for key, value in (claim.get("numbers") or {}).items()},
+                "numbers": {key: _number(value) for key, value in _counts(claim).items()},
                 "more": max(0, len(findings) - FINDINGS_MAX),
                 "findings": [_finding(finding, by_index) for finding in findings[:FINDINGS_MAX]],
             }
@@ -193,7 +198,13 @@ def _claims(results: Mapping[str, Any], by_index: Mapping[int, Event]) -> list[d
     return rows
 
 
-def _finding(finding: Mapping[str, Any], by_index: Mapping[int, Event]) -> dict[str, Any]:
+def _counts(claim: Mapping[str, Any]) -> dict[str, float]:
+    judged = {} if claim.get("judged") is None else {"judged": claim["judged"]}
+    exempted = {f"exempted ({reason})": count for reason, count in (claim.get("exempted") or {}).items()}
+    return {**(claim.get("numbers") or {}), **judged, **exempted}
+
+
+def _finding(finding: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[str, Any]:
     first, _, rest = str(finding.get("message", "")).partition("\n")
     operations = finding.get("operations") or []
     return {
@@ -208,12 +219,14 @@ def _finding(finding: Mapping[str, Any], by_index: Mapping[int, Event]) -> dict[
     }
 
 
-def _operation(operation: Mapping[str, Any], by_index: Mapping[int, Event]) -> dict[str, Any]:
+def _operation(operation: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[str, Any]:
     """A cited operation, with what it asked and was answered if the history is at hand."""
     end = operation.get("end")
-    invoke, completion = by_index.get(operation.get("index", -1)), by_index.get(-1 if end is None else end)
+    call = by_index.get(operation.get("index", -1))
+    invoke, completion = (None, None) if call is None else (call.invoke, call.completion)
     return {
         **operation,
+        "client": operation.get("process") if call is None else call.client,
         "asked": series.words(invoke.value or {}) if invoke else "",
         "answer": series.words(completion.value or {}) if completion else "",
         "type": "open" if end is None else operation.get("type"),
@@ -242,7 +255,7 @@ def _coverage(results: Mapping[str, Any], minimums: Mapping[str, int]) -> list[d
     return [
         {
             "name": name,
-            "says": COVERAGE.get(name, ""),
+            "says": MINIMUM_KEYS.get(name, ""),
             "found": found.get(name),
             "needed": minimums.get(name),
             "reached": minimums.get(name) is None or (found.get(name) or 0) >= minimums[name],

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 
-from checker.claims import clients
 from checker.history import NEMESIS, Event
 from checker.timeline import Timeline
 
@@ -25,7 +24,10 @@ _ENDINGS = {"ok": Ending.OK, "fail": Ending.FAIL, "info": Ending.INFO}
 
 @dataclass(slots=True)
 class Call:
+    """`client` is the caller's stable number, which stays the same when its process number changes."""
+
     invoke: Event
+    client: int | str
     completion: Event | None = None
 
     @property
@@ -41,32 +43,25 @@ class Call:
         return None if self.completion is None else _number(self.completion, name)
 
 
-def pair(events: Iterable[Event]) -> list[Call]:
+def pair(events: Sequence[Event]) -> list[Call]:
     """All calls in the order of their invocations.
 
     A picture is drawn of damaged histories too: a completion without its invocation is left out, and a process that
     invokes twice leaves its first call open.
     """
+    timeline = Timeline.of(events)
     calls: list[Call] = []
     running: dict[int | str, Call] = {}
     for event in events:
         if event.process == NEMESIS:
             continue
         if event.type == "invoke":
-            call = running[event.process] = Call(event)
+            client = timeline.client(event.process) if isinstance(event.process, int) else event.process
+            call = running[event.process] = Call(event, client)
             calls.append(call)
         elif (call_ := running.pop(event.process, None)) is not None:
             call_.completion = event
     return calls
-
-
-def renumbered(some: Iterable[Call], events: Iterable[Event]) -> dict[int, str]:
-    """What faults call the clients of some calls, where these go on under new numbers and the history tells how."""
-    count = Timeline.of(events).clients
-    if count is None:
-        return {}
-    processes = (call.invoke.process for call in some)
-    return {one: f"{clients.CLIENT}{one % count}" for one in processes if isinstance(one, int) and one >= count}
 
 
 def _number(event: Event, name: str) -> int | None:

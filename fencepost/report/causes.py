@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from checker.operations import GAVE_UP
 from fencepost.report.calls import Call, Ending
-from fencepost.report.lanes import Grant
+from fencepost.report.holds import Grant
 from fencepost.report.phrases import asked_and_answered, lasting
 
 #: A client that has no answer for so long may have sent its command again.
@@ -36,7 +36,7 @@ def of_two_holders(first: Grant, second: Grant, calls: Sequence[Call], grants: I
         if invoke.f != "release" or invoke.key != first.key or call.ending is Ending.FAIL:
             continue
         token = call.asked("grant") if call.asked("token") is None else call.asked("token")
-        if invoke.process == first.process or token == first.token or invoke.time >= second.start:
+        if call.client == first.client or token == first.token or invoke.time >= second.start:
             continue
         if _is_late(call, None if token is None else by_token.get(token), first):
             late.append(call)
@@ -45,7 +45,7 @@ def of_two_holders(first: Grant, second: Grant, calls: Sequence[Call], grants: I
     release = max(late or held_up, key=lambda call: (call.ending is Ending.OK, call.invoke.time), default=None)
     if release is None:
         return None
-    what, holder = f"Client {release.invoke.process} gives {first.key} back", f"client {first.process}'s"
+    what, holder = f"Client {release.client} gives {first.key} back", f"client {first.client}'s"
     if not late:
         more = f", which takes {lasting(_took(release))}. If that was sent twice, it may have freed {holder} lock too."
         return Cause(release, release.invoke.time, what, more)
@@ -67,7 +67,7 @@ def of_a_lock_without_holder(in_vain: Call, calls: Sequence[Call]) -> Cause | No
         end = call.completion
         if end and end.time > granted and (end.type == "fail" or end.error in GAVE_UP) and _is_held_up(call):
             more = ". The call was held up. If it was sent twice, the first may have taken the lock unnoticed."
-            return Cause(call, call.invoke.time, f"Client {call.invoke.process} {asked_and_answered(call)}", more)
+            return Cause(call, call.invoke.time, f"Client {call.client} {asked_and_answered(call)}", more)
     return None
 
 

@@ -11,7 +11,10 @@ from dataclasses import dataclass
 from html import escape
 from typing import Literal
 
+from msgspec import structs
+
 from checker.history import NEMESIS, Event
+from checker.timeline import Timeline
 from checker.verdict import Finding
 
 #: More lines than this don't make a story.
@@ -38,11 +41,13 @@ def tell(events: Sequence[Event], finding: Finding) -> list[Line]:
     last = max((operation.end or operation.index for operation in finding.operations), default=len(events) - 1)
     told: list[Line] = []
     open_calls: dict[int | str, Event] = {}
+    timeline = Timeline.of(events)
     for event in events[: last + 1]:
         if event.process == NEMESIS:
             told += _nemesis(event)
         elif event.type == "invoke":
-            open_calls[event.process] = event
+            client = timeline.client(event.process) if isinstance(event.process, int) else event.process
+            open_calls[event.process] = structs.replace(event, process=client)
         else:
             invoke = open_calls.pop(event.process)
             granted = invoke.f == "acquire" and (event.value or {}).get("token") in tokens

@@ -12,10 +12,12 @@ from enum import StrEnum
 from typing import Any
 
 from checker.history import Event
+from checker.options import Options
+from checker.promises import EVERYTHING, Promises
 from cluster.wire.log import Record
 from fencepost.report import causes, series
-from fencepost.report.calls import Call, Ending, pair, renumbered
-from fencepost.report.lanes import Grant, grants_of
+from fencepost.report.calls import Call, Ending, pair
+from fencepost.report.holds import Grant, grants_of
 from fencepost.report.leaders import Reign, leaders
 from fencepost.report.phrases import asked_and_answered, fault_words, headline, lasting
 from fencepost.report.requests import Diagram, diagram
@@ -157,7 +159,8 @@ def tell(
     last = max((event.time for event in events), default=0)
     data = finding.get("data") or {}
     endless = bool(data.get("endless"))
-    grants = grants_of(calls, last, clock_error, endless=endless)
+    promises = Promises(lease="never", survives=EVERYTHING) if endless else None
+    grants = grants_of(events, Options(clock_error, promises=promises))
     scene = _Scene(
         finding.get("key"),
         [call for call in calls if call.invoke.index in cited],
@@ -169,9 +172,13 @@ def tell(
     if scene.own_words:  # what counts is how long they went on
         for grant in scene.grants.values():
             grant.in_force_until = grant.believed
-    if endless or (claim == "mutual-exclusion" and {"operations", "in_force_until_s"} <= data.keys()):
+    if {"operations", "in_force_until_s"} <= data.keys():
         _end_as_found(scene, data)
     both = _both(list(scene.grants.values())) if claim in _AT_ONCE else None
+    if both is not None:
+        # The second holder relied on the lock during the overlap, even if its own lease may have started long before.
+        second = list(scene.grants.values())[1]
+        second.in_force_until = max(second.in_force_until, both[1])
     _operations(scene, finding, both)
     cause = _cause(claim, scene, both, calls, grants)
     if cause is not None and cause.call.invoke.index not in cited:
@@ -188,12 +195,10 @@ def tell(
         if fault.state != "skipped" and fault.start <= end and (fault.healed is None or fault.healed >= start)
     ]
     reigns = [reign for reign in leaders(events, last) if reign.time <= end and reign.end >= start]
-    renamed = renumbered(scene.calls, events) if faults else {}
     for position, fault in enumerate(faults[:FAULTS_MAX]):
         what = fault_words(fault.kind, fault.targets, fault.shape).rstrip(".")
-        more = "".join(f" Client {process} is {name}." for process, name in renamed.items() if name in fault.targets)
         until = "" if fault.healed is None or fault.healed > end else f", until {fault.healed / 1e9:.3f} s"
-        scene.tell(fault.start, what, f"{until}.{more}", -10 - position)
+        scene.tell(fault.start, what, f"{until}.", -10 - position)
     for place, reign in enumerate(reigns):
         rivals = [other.node for other in reigns if other.term == reign.term is not None]
         if len(rivals) > 1 and rivals[0] == reign.node:
@@ -229,10 +234,16 @@ def tell(
 
 
 def _end_as_found(scene: _Scene, data: Mapping[str, Any]) -> None:
-    """A grant can end with its client, with a server, or with the word that it is lost, which the finding knows."""
-    first, until_s = scene.grants.get(data["operations"][-2]), data["in_force_until_s"]
-    if first is not None and until_s is not None and (until := round(until_s * 1e9)) < first.in_force_until - 1_000:
-        first.in_force_until, first.released = until, ""
+    """Put the finding's two holders first, and end the first one's hold where the checker did.
+
+    The finding knows the lock's promises and exemptions, which the history alone does not show.
+    """
+    overlapping = data["operations"][-2:]
+    scene.grants = dict(sorted(scene.grants.items(), key=lambda item: item[0] not in overlapping))
+    if (first := scene.grants.get(overlapping[0])) is not None:
+        until = scene.end if data["in_force_until_s"] is None else round(data["in_force_until_s"] * 1e9)
+        if abs(until - first.in_force_until) > 1_000:
+            first.in_force_until, first.released = until, first.released if until > first.in_force_until else ""
 
 
 def _origins(finding: Mapping[str, Any], calls: Sequence[Call]) -> set[int]:
@@ -262,7 +273,7 @@ def _both(grants: Sequence[Grant]) -> tuple[int, int] | None:
     if len(grants) < 2 or len({grant.key for grant in grants[:2]}) > 1:
         return None
     one, other = sorted(grants[:2], key=lambda grant: grant.start)
-    until = min(one.in_force_until, max(other.in_force_until, other.end))
+    until = min(one.in_force_until, max(other.in_force_until, other.believed))
     return (other.start, until) if until > other.start else None
 
 
@@ -273,7 +284,7 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         scene.calls, key=lambda call: call.invoke.time if call.completion is None else call.completion.time
     ):
         grant = scene.grants.get(call.invoke.index)
-        client = f"Client {call.invoke.process}"
+        client = f"Client {call.client}"
         if grant is None:
             # Without an answer, all that is known of a call is when it began.
             time = call.invoke.time if call.completion is None or call.ending is Ending.INFO else call.completion.time
@@ -288,20 +299,21 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         if both is not None and earlier is not None and grant.start == both[0]:
             # A recording does not say whether the lock was given too early or kept too long.
             early = "" if scene.own_words else f", so this is {lasting(earlier.in_force_until - grant.start)} too early"
-            still = f" Client {earlier.process} still has it{early}."
+            still = f" Client {earlier.client} still has it{early}."
         scene.tell(
             grant.start,
             f"{client} gets {grant.key}{' as well' if again else ''}",
             f"{where}{lease}.{number}{still}",
             grant.index,
         )
-        earlier = earlier or grant
+        if earlier is None and grant in list(scene.grants.values())[:2]:
+            earlier = grant
     if both is None or earlier is None or earlier.in_force_until > both[1]:
         return
     if scene.own_words or earlier.lease is not None or (earlier.released and earlier.in_force_until < scene.end):
         whole = None if earlier.lease is None else earlier.invoked + int(earlier.lease * (1 - scene.clock_error))
         given_back = scene.own_words or whole is None or earlier.in_force_until < whole
-        client = f"Client {earlier.process}"
+        client = f"Client {earlier.client}"
         over = f"{client} gives {earlier.key} back" if given_back else f"{client}'s lease is over"
         if given_back and not (scene.own_words or earlier.released):
             over = f"{client} no longer counts on {earlier.key}"
@@ -323,7 +335,7 @@ def _tell_last_holder(scene: _Scene) -> None:
     """Why the lock counts as free."""
     last = min(scene.grants.values(), key=lambda grant: grant.start, default=None)
     if last is not None and last.released == "ok":
-        scene.tell(last.believed, f"Client {last.process} gives {last.key} back", ".", END_OF_FIRST)
+        scene.tell(last.believed, f"Client {last.client} gives {last.key} back", ".", END_OF_FIRST)
 
 
 def _role(roles: Mapping[int, str], call: Call) -> str:
@@ -386,22 +398,23 @@ def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
     rows: dict[tuple[int | str, bool], list[Bar]] = {}
     where: dict[int | str, str] = {}
     drawn: list[Grant] = []
+    first = next(iter(scene.grants.values()), None)
     # Who asked first may have got the lock last.
     for call in sorted(scene.calls, key=lambda call: _begins(scene, call)):
         invoke = call.invoke
         node = invoke.node or (call.completion.node if call.completion is not None else None)
-        where.setdefault(invoke.process, f"{'' if scene.own_words else 'at '}{node}" if node else "")
+        where.setdefault(call.client, f"{'' if scene.own_words else 'at '}{node}" if node else "")
         grant, step = scene.grants.get(invoke.index), numbers.get(invoke.index)
         if grant is not None:
             token = f", token {grant.token}" if grant.fenced else ""
             too = any(other.key == grant.key and other.start <= grant.start < other.in_force_until for other in drawn)
             words = f"has {grant.key}{' too' * too}{token}"
             end = max(grant.in_force_until, grant.start)
-            bar = Bar(Kind.HELD, grant.start, end, words, step, None if drawn else numbers.get(END_OF_FIRST))
+            bar = Bar(Kind.HELD, grant.start, end, words, step, numbers.get(END_OF_FIRST) if grant is first else None)
             drawn.append(grant)
         else:
             end = scene.end if call.completion is None else call.completion.time
             bar = Bar(Kind.CALL, invoke.time, end, asked_and_answered(call), step)
         # Who releases late often gets the lock at once: in one row, the words of one bar would hide the other's.
-        rows.setdefault((invoke.process, call is scene.cause), []).append(bar)
+        rows.setdefault((call.client, call is scene.cause), []).append(bar)
     return [Row(f"client {process}", tuple(bars), where[process]) for (process, _), bars in rows.items()]

@@ -17,7 +17,7 @@ VERDICTS = {
     "invalid": VerdictWords("invalid", "✗", "A claim was violated."),
     "unknown": VerdictWords("unknown", "?", "There is no verdict: evidence is missing, or a budget ran out."),
     "not promised": VerdictWords("not promised", "–", "The lock does not promise this, so it was not judged."),
-    "not judged": VerdictWords("not judged", "–", "The history has nothing that this is about."),
+    "not judged": VerdictWords("not exercised", "–", "The history has no case that this claim could judge."),
 }
 
 CLAIMS = {
@@ -42,26 +42,6 @@ CLAIMS = {
     "protects": "Under the lock, no update of an unguarded resource was lost.",
     "beliefs": "How often two clients believed at once that they held the lock, through no fault of the service.",
     "coverage": "The run exercised what its scenario says that it must.",
-}
-
-COVERAGE = {
-    "operations": "operations that completed ok or fail",
-    "leader_changes": "changes of the leader or its term after the first",
-    "expiries": "leases that ended by expiry",
-    "ghosts": "grants whose client was gone, cleaned up",
-    "faults": "faults that verifiably took effect",
-    "partitions": "partitions that verifiably took effect",
-    "kills": "kills that verifiably took effect",
-    "pauses": "pauses that verifiably took effect",
-    "stops": "stops and crash loops that verifiably took effect",
-    "links": "faults of links, beside partitions, that verifiably took effect",
-    "clocks": "clock faults that verifiably took effect",
-    "disks": "disk faults that verifiably took effect",
-    "files": "changes of what is on disk that verifiably took effect",
-    "transfers": "moves of leadership that verifiably took effect",
-    "members": "changes of members that verifiably took effect",
-    "clients": "faults of clients that verifiably took effect",
-    "nodes_with_clients": "nodes on which a client's operation completed",
 }
 
 _LEASE = (

@@ -9,6 +9,7 @@ from pathlib import Path
 import checker
 from checker.history import Event
 from checker.timeline import NANOSECONDS, Timeline
+from cluster.wire import log as wire_log
 from fencepost import invocation, report
 from fencepost.files import write_text
 from fencepost.run_folder import RunFolder
@@ -114,6 +115,8 @@ def about(outcome: Outcome) -> report.About:
         notices=notices,
         expectation=_expectation(outcome),
         minimums=scenario.coverage,
+        wire=wire_log.read(outcome.folder.wire),
+        options=options(scenario, tokens_span_keys=False),
         clock_error=scenario.clock_error,
     )
 

@@ -48,7 +48,7 @@ class ClientProvider:
 
     def facts(self) -> dict[str, int]:
         """Return what the checker must know about the clients, for the event that begins the main phase."""
-        return {}
+        return {"clients": self._scenario.workload.clients}
 
     async def start(self, hosts: Place | None) -> None:
         """Start the clients, on their own hosts if `hosts` provides them. Raises PhaseError, PlaceError."""
@@ -86,9 +86,6 @@ class LibraryProvider(ClientProvider):
 
     def record(self, provenance: Provenance) -> dict[str, Any] | None:
         return provenance.add_library(self.processes.adapter, self._environment)
-
-    def facts(self) -> dict[str, int]:
-        return {"clients": self._scenario.workload.clients}
 
     async def start(self, hosts: Place | None) -> None:
         nodes, workload = client_nodes(self._system, self._scenario.node_names()), self._scenario.workload

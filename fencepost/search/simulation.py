@@ -7,7 +7,7 @@ import os
 import shutil
 import tempfile
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import psutil
@@ -76,7 +76,7 @@ def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
             return Simulated(scenario, events, None, run.resolved, f"{type(problem).__name__}: {problem}")
         found = node_evidence.of(place, run.origin_ns)
     options = analysis.options(scenario, run.service.system.tokens_span_keys, found)
-    results = checker.check(events, analysis.claims(scenario, found), options)
+    results = checker.check(events, analysis.claims(scenario, found), replace(options, prefilter=True))
     if not (note_edges and isinstance(place, SimPlace)):
         return Simulated(scenario, events, results, run.resolved)
     edges = place.edges().union(call_edges(events, scenario))

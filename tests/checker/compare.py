@@ -8,7 +8,8 @@ clients that wait for such a lock, with tokens or without. On the first every cl
 for all keys together by `together` and over columns; with dense tokens; and `fencing`, within keys and over them, on
 operations and on columns, with every grant compared with each. On the second, whether the leases can have been kept. On
 the third, whether there were never two holders: by `mutual-exclusion`, and by the verifier where grants have tokens.
-`--rules time` leaves out the first.
+`--rules time` leaves out the first. `--rules graph` compares only `fencing` and the third, which the precedence
+graph decides.
 
 Every slice of a thousand is reported as soon as it is done, so that nothing is lost when the command is ended.
 """
@@ -25,9 +26,10 @@ from dataclasses import dataclass, field
 from functools import partial
 
 import msgspec
+import networkx as nx
 
+from checker import precedence
 from checker.claims import fencing
-from checker.claims.mutual_exclusion import clashes
 from checker.columns import sweep as column_sweep
 from checker.columns.joint import Locks
 from checker.columns.table import Columns
@@ -36,8 +38,9 @@ from checker.history import Event, History
 from checker.live import online
 from checker.lock import dense
 from checker.lock import joint as together
-from checker.lock.grants import Terms
+from checker.lock.grants import Terms, by_time
 from checker.lock.holds import Undecided
+from checker.lock.overlaps import clashes, succession
 from checker.lock.sweep import decide
 from checker.lock.timed import Timed
 from checker.operations import operation_of
@@ -68,6 +71,8 @@ class Agreement:
     timed: int = 0
     waiting: int = 0
     two_holders: int = 0
+    graph_decided: int = 0
+    graph_cycles: int = 0
     disagreements: list[str] = field(default_factory=list)
 
     def add(self, other: Agreement) -> None:
@@ -81,7 +86,8 @@ class Agreement:
             f" {self.together_only} only for all keys together, {self.dense_only} only without gaps),"
             f" {self.operations} operations, {unknown:.0%} of unknown outcome; {self.timed} with leases"
             f" ({self.leases_only} invalid only for these), {self.waiting} with waiters ({self.two_holders} with two"
-            f" holders): {len(self.disagreements)} disagreements"
+            f" holders; the graph alone decided {self.graph_decided}, {self.graph_cycles} by a cycle):"
+            f" {len(self.disagreements)} disagreements"
         )
 
 
@@ -190,15 +196,39 @@ class _Case:
                 all(counting.fits(of, dense=True) for of in history.by_key.values()),
                 self.fits_dense,
             )
-            for spans in (False, True):
-                verdict = fencing.check(history, _NARRATOR, tokens_span_keys=spans).verdict
-                found[f"fencing {spans}"] = verdict is Verdict.VALID, exhaustive.fenced(self.events, joint=spans)
+        if every_way:
+            yield from fencing_differences(self.name, history)
         for way, (said, right) in found.items():
             if said is not right:
                 yield f"{self.name} {way}"
 
 
 _NARRATOR = Narrator(Timeline.of([]))
+
+
+def fencing_differences(name: str, history: History) -> Iterator[str]:
+    """Compare the claim, its prefiltered form and the bare graph with a comparison of all pairs of grants."""
+    for spans in (False, True):
+        result = fencing.check(history, _NARRATOR, tokens_span_keys=spans)
+        acyclic = nx.is_directed_acyclic_graph(precedence.build(fencing.token_groups(history, tokens_span_keys=spans)))
+        if {acyclic, result.verdict is Verdict.VALID} != {exhaustive.fenced(history.events, joint=spans)}:
+            yield f"{name} fencing {spans}"
+        if fencing.check(history, _NARRATOR, tokens_span_keys=spans, prefilter=True) != result:
+            yield f"{name} fencing {spans}, prefiltered"
+
+
+def _compare_graph(agreement: Agreement, name: str, history: History, terms: Terms, *, right: bool) -> None:
+    """A cycle must be a violation, and where the graph is exact every violation must be a cycle."""
+    (operations,) = history.by_key.values()
+    part = succession(operations, terms)
+    cyclic = not nx.is_directed_acyclic_graph(precedence.build(successions=[part]))
+    decided = cyclic or (precedence.is_exact(part[1]) and len(part[1]) >= len(by_time(operations, terms)))
+    agreement.graph_decided += decided
+    agreement.graph_cycles += cyclic
+    if (decided and cyclic is right) or cyclic is not bool(precedence.overlaps(*part)):
+        agreement.disagreements.append(f"{name} waiting, graph")
+    if clashes(operations, terms, prefilter=True) != clashes(operations, terms):
+        agreement.disagreements.append(f"{name} waiting, prefiltered")
 
 
 def _columns_differ(cases: Sequence[_Case]) -> Iterator[str]:
@@ -268,7 +298,13 @@ def compare(
     agreement = Agreement()
     waiting: list[_Case] = []
     for number in range(first, first + histories):
-        _compare_timed(agreement, seed, number, min(operations, 8))
+        if rules != "graph":
+            _compare_timed(agreement, seed, number, min(operations, 8))
+        elif events := history_of(seed, number, operations):
+            fenced = exhaustive.fenced(events)
+            agreement.valid += fenced
+            agreement.invalid += not fenced
+            agreement.disagreements += fencing_differences(f"{seed}/{number}", History.of(events))
         _compare_waiting(agreement, seed, number, min(operations, 9))
         events = history_of(seed, number, operations) if rules == "all" else []
         if not events:
@@ -310,6 +346,7 @@ def _compare_waiting(agreement: Agreement, seed: int, number: int, operations: i
     right = one_after_the_other(events, clock_error)
     agreement.waiting += 1
     agreement.two_holders += not right
+    _compare_graph(agreement, f"{seed}/{number}", history, Terms(clock_error), right=right)
     if holders_accept(history, clock_error) is not right:
         agreement.disagreements.append(f"{seed}/{number} waiting")
     tokens = all(one.token is not None for one in history.operations if one.f != "acquire" or one.outcome == "ok")
@@ -330,7 +367,7 @@ def main() -> int:
     parser.add_argument("--operations", type=int, default=12, help="the most operations in one history")
     parser.add_argument("--first", type=int, default=0, help="the number of the first history")
     parser.add_argument("--jobs", type=int, default=1, help="how many processes to use")
-    parser.add_argument("--rules", choices=("all", "time"), default="all", help="time: only those about leases")
+    parser.add_argument("--rules", choices=("all", "time", "graph"), default="all", help="which comparisons to make")
     arguments = parser.parse_args()
     started = time.perf_counter()
     total = Agreement()

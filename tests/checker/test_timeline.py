@@ -29,7 +29,7 @@ odd_events = st.builds(
 def test_odd_events_are_passed_over(events: list[Event]) -> None:
     numbered = [Event(i, i, e.process, e.type, e.f, None, e.value) for i, e in enumerate(events)]
     results = checker.check(numbered, [*checker.DEFAULT_CLAIMS, "leases", "beliefs"])
-    assert results.exit_code == 0
+    assert (results.violated, results.nothing_judged) == ((), True)
 
 
 def test_a_fault_lasts_from_its_injection_to_the_end_of_its_healing() -> None:

@@ -7,11 +7,12 @@ from typing import Any
 import pytest
 
 import checker
-from checker import History, incidents
+from checker import History, Options, incidents
 from checker.history import Event
 from fencepost.report import About, render
 from fencepost.report.calls import pair
 from fencepost.report.clocks import SAMPLES_MAX, offsets
+from fencepost.report.holds import grants_of
 from fencepost.report.lanes import GRANTS_MAX, LANES_MAX, lanes
 from fencepost.report.series import POINTS_MAX, faults, points, rates
 from tests.fencepost.pages import HOSTILE, Page
@@ -83,8 +84,8 @@ def test_a_token_that_was_granted_twice_is_drawn_twice_in_red() -> None:
     for process, at in ((0, 10.0), (1, 500.0)):
         script.call(at, 5, process, "acquire", {"lease_ms": 100}, "ok", {"token": 1}, key="a")
         script.call(at + 20, 5, process, "release", {"token": 1}, "ok", key="a")
-    lane = lanes(pair(script.events()), 1000 * MS).lanes[0]
-    assert [(grant.process, grant.red, grant.end) for grant in lane.grants] == [(0, True, 35 * MS), (1, True, 525 * MS)]
+    lane = lanes(grants_of(script.events(), Options())).lanes[0]
+    assert [(grant.client, grant.red, grant.end) for grant in lane.grants] == [(0, True, 30 * MS), (1, True, 520 * MS)]
 
 
 def test_a_bar_ends_with_the_lease_and_shows_what_was_believed_beyond() -> None:
@@ -92,10 +93,10 @@ def test_a_bar_ends_with_the_lease_and_shows_what_was_believed_beyond() -> None:
     script.call(10, 5, 0, "acquire", {"lease_ms": 100}, "ok", {"token": 1}, key="a")
     script.call(300, 5, 0, "release", {"token": 1}, "fail", key="a", error="not-held")
     script.call(400, 5, 1, "acquire", {"lease_ms": 100}, "ok", {"token": 2}, key="a")
-    first, second = lanes(pair(script.events()), 1000 * MS).lanes[0].grants
-    assert (first.start, first.end, first.believed) == (15 * MS, 115 * MS, 300 * MS)
+    first, second = lanes(grants_of(script.events(), Options())).lanes[0].grants
+    assert (first.start, first.end, first.believed) == (15 * MS, 110 * MS, 300 * MS)
     assert first.released == "fail: not-held"
-    assert (second.end, second.released) == (505 * MS, "")
+    assert (second.in_force_until, second.released) == (500 * MS, "")
 
 
 def test_a_release_that_surely_failed_leaves_a_grant_in_force() -> None:
@@ -104,7 +105,7 @@ def test_a_release_that_surely_failed_leaves_a_grant_in_force() -> None:
         script.call(10, 5, 0, "acquire", {"lease_ms": 1000}, "ok", {"token": 1}, key="a")
         script.call(50, 5, 0, "release", {"token": 1}, type, key="a", error=error)
         script.call(100, 5, 1, "acquire", {"lease_ms": 1000}, "ok", {"token": 2}, key="a")
-        return [grant.red for grant in lanes(pair(script.events()), 2000 * MS).lanes[0].grants]
+        return [grant.red for grant in lanes(grants_of(script.events(), Options())).lanes[0].grants]
 
     assert reds("fail", "no-leader") == [True, True]
     assert reds("info", "timeout") == [False, False]
@@ -252,4 +253,8 @@ def test_grants_whose_leases_nobody_told_are_not_red_for_being_kept() -> None:
     script = Script()
     for at, token in ((10, 1), (100, 2), (200, 3)):
         script.call(at, 5, token, "acquire", {}, "ok", {"token": token}, key="a")
-    assert [grant.red for grant in lanes(pair(script.events()), 500 * MS).lanes[0].grants] == [False, False, False]
+    assert [grant.red for grant in lanes(grants_of(script.events(), Options())).lanes[0].grants] == [
+        False,
+        False,
+        False,
+    ]

@@ -10,7 +10,7 @@ import pytest
 
 import checker
 from checker.promises import Promises
-from fencepost.report import About, picture, render, story
+from fencepost.report import About, picture, render, sequence, story
 from tests.fencepost.pages import HOSTILE, Page
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import fencepost, written
@@ -120,7 +120,7 @@ def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up(takes
     steps = told(script, "available").steps
     assert [(step.time // 1_000_000, step.what) for step in steps] == [
         (5, "Client 0 gets k"),
-        (205, "Client 0 gives k back"),
+        (200, "Client 0 gives k back"),
         (2_000, "n1 is standing still"),
         *[(3_000, "Client 0 asks for k and gives up after 6.000 s")] * is_told,
         (12_000, "Client 1 asks for k and gives up after 6.000 s"),
@@ -236,7 +236,7 @@ def test_grants_that_never_met_are_not_drawn_as_if_they_had(tmp_path):
     assert "and 26 more" in checked.stdout, "all 29 count, not only those that are findings"
 
 
-def test_a_client_with_a_new_number_is_known_as_the_one_that_a_fault_names():
+def test_a_client_keeps_its_number_after_an_unknown_outcome():
     script = Script()
     script.nemesis(0, "phase", name="main", clients=2)
     script.at(1, 1, "invoke", "inspect", None, key="k1", node="n1")
@@ -245,4 +245,10 @@ def test_a_client_with_a_new_number_is_known_as_the_one_that_a_fault_names():
         script.at(at, process, "invoke", "acquire", {"lease_ms": 1000}, key="k1", node="n1")
         script.at(at + 1, process, "ok", "acquire", {"token": at}, key="k1", node="n1")
     script.nemesis(20, "client-pause", action="inject", fault="f1", targets=["client-1"])
-    assert ". Client 3 is client-1." in [step.more for step in told(script).steps]
+    assert [row.name for row in told(script).rows] == ["fault", "client 1", "client 0"]
+    results = checker.check(script.events())
+    page = Page(render(script.events(), results.to_dict(), About()))
+    assert "- client 1 (n1) acquire" in page.text
+    assert not re.search("(?i)(client|process) 3", page.text)
+    assert sorted(map(str, page.data["processes"])) == ["0", "1"]
+    assert "client_1" in sequence.mermaid(script.events(), results.claims["mutual-exclusion"].findings[0])

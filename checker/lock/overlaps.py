@@ -1,0 +1,58 @@
+"""Finds the overlapping grants of one key: definite overlaps with the precedence graph, the rest with a sweep."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checker import precedence
+from checker.lock.any_order import in_any_order
+from checker.lock.grants import Terms, by_time, by_token
+from checker.lock.holds import Clash, Hold, Undecided, in_order
+from checker.operations import Operation
+
+#: A key with more grants is left to the sweep, which needs a fraction of the graph's time and memory.
+GRAPH_GRANTS_MAX = 10_000
+
+
+def clashes(
+    operations: Sequence[Operation], terms: Terms, *, ordered: bool = True, prefilter: bool = False
+) -> list[Clash] | Undecided:
+    """Return the overlaps among the grants of one key.
+
+    `ordered`: the lock promises increasing tokens. `prefilter`: skip the graph if the sweep finds nothing; the result
+    is the same.
+    """
+    holds, by_tokens = _holds(operations, terms, ordered)
+    if prefilter or len(holds) > GRAPH_GRANTS_MAX:
+        swept = _sweep(holds, by_tokens)
+        if not swept or len(holds) > GRAPH_GRANTS_MAX:
+            return swept
+    known = holds if by_tokens else precedence.reply_order(holds)
+    definite = precedence.overlaps(operations, known)
+    if len(known) == len(holds) and precedence.is_exact(holds):
+        return definite
+    swept = _sweep(holds, by_tokens)
+    if isinstance(swept, Undecided):
+        return definite or swept
+    # Where both find an overlap, the sweep also knows how long the first holder had to wait.
+    firsts, seconds = {clash.first for clash in swept}, {clash.second for clash in swept}
+    return swept + [clash for clash in definite if clash.first not in firsts and clash.second not in seconds]
+
+
+def succession(operations: Sequence[Operation], terms: Terms, *, ordered: bool = True) -> precedence.Succession:
+    """Return the key's part of the precedence graph: the holds whose order is known."""
+    holds, by_tokens = _holds(operations, terms, ordered)
+    return operations, holds if by_tokens else precedence.reply_order(holds)
+
+
+def _holds(operations: Sequence[Operation], terms: Terms, ordered: bool) -> tuple[list[Hold], bool]:
+    """Return the holds, and whether they are in token order. Tokens that contradict real time give no order."""
+    if ordered:
+        holds, consistent = by_token(operations, terms)
+        if consistent:
+            return holds, True
+    return by_time(operations, terms), False
+
+
+def _sweep(holds: Sequence[Hold], by_tokens: bool) -> list[Clash] | Undecided:
+    return list(in_order(holds)) if by_tokens else in_any_order(holds)
