@@ -38,7 +38,7 @@ from checker.history import Event, History
 from checker.live import online
 from checker.lock import dense
 from checker.lock import joint as together
-from checker.lock.grants import Terms, by_time
+from checker.lock.grants import Terms, by_time, reentries
 from checker.lock.holds import Undecided
 from checker.lock.overlaps import clashes, succession
 from checker.lock.sweep import decide
@@ -208,10 +208,12 @@ _NARRATOR = Narrator(Timeline.of([]))
 
 def fencing_differences(name: str, history: History) -> Iterator[str]:
     """Compare the claim, its prefiltered form and the bare graph with a comparison of all pairs of grants."""
+    nested = {one.end for of_key in history.by_key.values() for one in of_key if one.index in reentries(of_key)}
+    events = [event for event in history.events if event.index not in nested]  # a re-entry is not a new grant
     for spans in (False, True):
         result = fencing.check(history, _NARRATOR, tokens_span_keys=spans)
         acyclic = nx.is_directed_acyclic_graph(precedence.build(fencing.token_groups(history, tokens_span_keys=spans)))
-        if {acyclic, result.verdict is Verdict.VALID} != {exhaustive.fenced(history.events, joint=spans)}:
+        if {acyclic, result.verdict is Verdict.VALID} != {exhaustive.fenced(events, joint=spans)}:
             yield f"{name} fencing {spans}"
         if fencing.check(history, _NARRATOR, tokens_span_keys=spans, prefilter=True) != result:
             yield f"{name} fencing {spans}, prefiltered"
