@@ -22,6 +22,8 @@ from cluster.wire import log
 from fencepost import invocation
 from fencepost.exits import Exit, UserError
 from fencepost.invocation import CALLED, NAME
+from fencepost.locktest import result as locktest
+from fencepost.locktest.terminal import details
 from fencepost.own_packages import own_packages
 from fencepost.report import plain, story
 from fencepost.run_folder import RunFolder
@@ -72,6 +74,9 @@ class Result:
         return "\n".join(self._told(width))
 
     def _told(self, width: int) -> Iterator[str]:
+        if (test := locktest.read(self.folder)) is not None:
+            yield from details(test)
+            return
         if self.failure is not None:
             yield f"the harness failed: {self.failure}"
         found = story.chosen(self.results.to_dict())

@@ -166,20 +166,45 @@ def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
         **workload: Any,
     ) -> Result:
         with own_packages():
-            from fencepost.api import called
-            from fencepost.exits import UserError
             from fencepost.libraries import chaos
 
-        path = tmp_path / "scenario.yaml"
-        words = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]
-        try:
-            name = request.node.name
-            described = chaos.scenario(adapter, faults, workload, name, server=server, time_limit=time_limit)
-            chaos.write(path, {**described, "coverage": dict(coverage)} if coverage else described)
-            result = called([*words, str(path)], chaos.module_path())
-        except UserError as problem:
-            raise pytest.fail.Exception(str(problem), pytrace=False) from None
-        _expect_passed(request.node, result)
-        return result
+        def describe() -> dict[str, Any]:
+            fields = chaos.scenario(adapter, faults, workload, request.node.name, server=server, time_limit=time_limit)
+            return {**fields, "coverage": dict(coverage)} if coverage else fields
+
+        return _run(request, tmp_path, describe, seed)
 
     return check
+
+
+@pytest.fixture
+def fencepost_test(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[..., Result]:
+    """Run `fencepost test` on an adapter, in this environment: `fencepost_test(MyLock)`.
+
+    Takes `server`, and the settings `thorough`, `lease`, `only` and `fork`. Fails unless the verdict is valid.
+    """
+
+    def check(adapter: Callable[..., Any], *, server: str | None = None, **settings: Any) -> Result:
+        from fencepost.libraries import chaos
+
+        return _run(request, tmp_path, lambda: {**chaos.header(adapter, request.node.name, server), "test": settings})
+
+    return check
+
+
+def _run(
+    request: pytest.FixtureRequest, folder: Path, describe: Callable[[], Mapping[str, Any]], seed: int | None = None
+) -> Result:
+    from fencepost.api import called
+    from fencepost.exits import UserError
+    from fencepost.libraries import chaos
+
+    path = folder / "scenario.yaml"
+    words = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]
+    try:
+        chaos.write(path, describe())
+        result = called([*words, str(path)], chaos.module_path())
+    except UserError as problem:
+        raise pytest.fail.Exception(str(problem), pytrace=False) from None
+    _expect_passed(request.node, result)
+    return result

@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from cluster.places.ownership import Harness
+from fencepost import launch
 from fencepost.commands.app import (
     EPILOG,
     AcceptOption,
@@ -65,7 +66,7 @@ def run(
     plan = runner.load(
         scenario, place=place, hosts=hosts, network=network, seed=seed, nodes=nodes, time_limit=time_limit
     )
-    outcome = runner.run(
+    outcome = launch.run(
         plan,
         folder,
         make_console(as_json, quiet=quiet, verbose=verbose),
@@ -110,7 +111,7 @@ def repro(
         if times > 1:
             console.rule(f"{number + 1} of {times}", style="dim")
         try:
-            outcomes.append(runner.run(plan, folder, console))
+            outcomes.append(launch.run(plan, folder, console))
         except UserError as problem:
             if not outcomes:
                 raise

@@ -8,7 +8,8 @@ from typing import Annotated
 import msgspec
 import typer
 
-from cluster.quantities import parse_duration_ns
+from cluster.quantities import NS_PER_MS, parse_duration_ns
+from cluster.registry import UnknownNameError
 from cluster.requirements import INSTALLED
 from fencepost.commands.app import (
     EPILOG,
@@ -23,12 +24,12 @@ from fencepost.commands.app import (
 )
 from fencepost.exits import Finished, UserError
 from fencepost.files import write_text
-from fencepost.locktest import junit, page, runner, subject, terminal
+from fencepost.locktest import junit, page, runner
+from fencepost.scenario import adapters
+from fencepost.scenario.lock_test import A_LEASE, LEASE_MS, LEASES_MS, LockTestSpec
+from fencepost.scenario.reader import for_test, override
 
 app = typer.Typer()
-
-#: The steps after a takeover must fit into one lease, and many cases wait for one to expire.
-LEASE_S_MIN, LEASE_S_MAX = 2, 120
 
 
 @app.command("test", epilog=EPILOG)
@@ -46,7 +47,7 @@ def run_test(
     ] = None,
     lease: Annotated[
         str, typer.Option(metavar="DURATION", help="The lease whose expiry cases wait for.")
-    ] = f"{subject.LEASE_S:g}s",
+    ] = f"{LEASE_MS // 1000}s",
     system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
     version: Annotated[
         str | None, typer.Option("--library-version", metavar="VERSION", help="Override the library's version.")
@@ -79,10 +80,15 @@ def run_test(
     for path in filter(None, (junit_file, html_file)):
         expect_writable(path)
     version = INSTALLED if installed else version or None
-    lock = subject.load(adapter, system=system, version=version, lease_s=_lease_s(lease), thorough=thorough)
-    console = make_console(as_json, quiet=quiet, verbose=verbose)
-    result = runner.run(lock, store, console, runner.Settings(jobs, tuple(only or ()), fork=not no_fork))
-    terminal.show(result, console)
+    try:
+        found = adapters.find(adapter, None)
+    except UnknownNameError as problem:
+        raise UserError(str(problem)) from problem
+    if (system or found.server) is None:
+        raise UserError(f'{found.file} names no server: add `server = "redis"`, or use --system')
+    spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork)
+    scenario = override(for_test(adapter, spec, system=system), version=version)
+    result, _ = runner.run(scenario, store, make_console(as_json, quiet=quiet, verbose=verbose), jobs)
     if as_json:
         print_json(msgspec.to_builtins(result))
     elif quiet:
@@ -94,11 +100,11 @@ def run_test(
     raise Finished(result.exit_code)
 
 
-def _lease_s(text: str) -> float:
+def _lease_ms(text: str) -> int:
     try:
-        seconds = parse_duration_ns(text) / 1e9
+        lease_ms = parse_duration_ns(text) // NS_PER_MS
     except ValueError as problem:
         raise UserError(f"--lease: found {text!r}; expected {problem}") from None
-    if not LEASE_S_MIN <= seconds <= LEASE_S_MAX:
-        raise UserError(f"--lease: found {text!r}; expected {LEASE_S_MIN}s to {LEASE_S_MAX}s")
-    return seconds
+    if lease_ms not in LEASES_MS:
+        raise UserError(f"--lease: found {text!r}; expected {A_LEASE}")
+    return lease_ms

@@ -28,6 +28,21 @@ FAULTS: Mapping[str, Sequence[Mapping[str, Any]]] = {
 CALM_S = 3
 
 
+def header(adapter: Callable[..., Any], name: str, server: str | None) -> dict[str, Any]:
+    """Return the fields of a scenario that name the adapter, as installed here. Raises UserError."""
+    if "<locals>" in adapter.__qualname__:
+        raise UserError(f"{adapter.__name__} is defined in a function; clients can only load it from a module's top")
+    file = inspect.getsourcefile(adapter)
+    if file is None:
+        raise UserError(f"{adapter.__name__} has no file that clients could load")
+    return {
+        "name": name,
+        "library": f"{Path(file).resolve().with_suffix('')}:{adapter.__name__}",
+        "version": INSTALLED,
+        **({} if server is None else {"system": server}),
+    }
+
+
 def scenario(
     adapter: Callable[..., Any],
     faults: Sequence[str | Mapping[str, Any]],
@@ -39,11 +54,6 @@ def scenario(
 ) -> dict[str, Any]:
     """Clients that contend for a lock while one fault comes after the other. It lasts as long as those that have only a
     name take, unless `time_limit` says how long. Raises UserError."""
-    if "<locals>" in adapter.__qualname__:
-        raise UserError(f"{adapter.__name__} is defined in a function; clients can only load it from a module's top")
-    file = inspect.getsourcefile(adapter)
-    if file is None:
-        raise UserError(f"{adapter.__name__} has no file that clients could load")
     at_s = CALM_S
     nemesis = []
     for fault in faults:
@@ -68,10 +78,7 @@ def scenario(
         "wait": "1s",
     }
     return {
-        "name": name,
-        "library": f"{Path(file).resolve().with_suffix('')}:{adapter.__name__}",
-        "version": INSTALLED,
-        **({} if server is None else {"system": server}),
+        **header(adapter, name, server),
         "time_limit": time_limit or f"{max(at_s, 2 * CALM_S)}s",
         "workload": {**usual, **workload},
         **({"nemesis": nemesis} if nemesis else {}),

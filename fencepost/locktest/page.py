@@ -38,9 +38,9 @@ def _evidence(failure: Failure, folder: Path, directory: Path) -> dict[str, Any]
     if failure.folder is None:
         return None
     run = RunFolder(folder / failure.folder)
-    _, finding = story.found(document(run.results), failure.claim, 1)
+    found = story.found(document(run.results), failure.claim, 1)
     return {
-        "diagram": requests.diagram(finding, checker.read(run.history).events, log.read(run.wire)),
+        "diagram": found and requests.diagram(found[1], checker.read(run.history).events, log.read(run.wire)),
         "report": os.path.relpath(run.report, directory),
         "command": invocation.command(["repro", str(run.repro)]),
         "repro": run.repro.read_text("utf-8"),

@@ -12,6 +12,8 @@ import msgspec
 from fencepost.exits import UserError
 
 FILE = "test.json"
+#: Stands for both the fault and the claim in the checks of `fencepost try`.
+BASICS = "basic use"
 
 
 class State(StrEnum):

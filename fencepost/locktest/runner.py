@@ -6,8 +6,7 @@ import asyncio
 import os
 import resource
 import time
-from dataclasses import dataclass, replace
-from fnmatch import fnmatchcase
+from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -22,15 +21,17 @@ from fencepost.exits import Exit, UserError
 from fencepost.files import unwritable, write_json, write_text
 from fencepost.locktest import evidence, page, result, summary, terminal
 from fencepost.locktest.execution import Executor, started
-from fencepost.locktest.result import LockTestResult
+from fencepost.locktest.outcome import merged
+from fencepost.locktest.result import LockTestResult, State
 from fencepost.locktest.scheduler import Findings, Scheduler
-from fencepost.locktest.subject import Subject
+from fencepost.locktest.subject import Subject, subject_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop
 from fencepost.runs.budgets import PhaseError
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
+from fencepost.runs.outcome import Outcome
 from fencepost.runs.service import Service
-from fencepost.scenario import adapters
+from fencepost.scenario import Scenario, adapters, dump
 from fencepost.store import folders
 
 #: Cases mostly wait. Forked clients share their memory; others, such as JVMs, do not.
@@ -39,20 +40,9 @@ JOBS_PER_CORE, UNFORKED_JOBS_PER_CORE, JOBS_MAX = 20, 5, 64
 OPEN_FILES = 16_384
 
 
-@dataclass(frozen=True, slots=True)
-class Settings:
-    """`only` holds substrings or glob patterns of case names."""
-
-    jobs: int | None = None
-    only: tuple[str, ...] = ()
-    fork: bool = True
-
-    def selects(self, name: str) -> bool:
-        return not self.only or any(fnmatchcase(name.lower(), f"*{pattern.lower()}*") for pattern in self.only)
-
-
-def run(subject: Subject, store: Path, console: Console, settings: Settings) -> LockTestResult:
-    """Raises UserError."""
+def run(scenario: Scenario, store: Path, console: Console, jobs: int | None = None) -> tuple[LockTestResult, Outcome]:
+    """Run a scenario that has `test`, with `jobs` concurrent cases, and print the result. Raises UserError."""
+    subject = subject_of(scenario)
     base = subject.base
     if (lacking := missing(systems.create(base.system, None, base.server_version))) is not None:
         raise UserError(lacking)
@@ -63,30 +53,34 @@ def run(subject: Subject, store: Path, console: Console, settings: Settings) -> 
         raise UserError(str(problem)) from problem
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
-    test = _Test(subject, folder, settings)
+    test = _Test(subject, folder, jobs)
     with folders.logging_to(folder.log), terminable():
         end_with_caller()
-        event_loop.run(test.run(console))
         try:
-            return test.write()
+            write_text(folder.scenario, dump(scenario))
+            event_loop.run(test.run(console))
+            done, outcome = test.write(scenario)
         except OSError as problem:
             raise UserError(unwritable(folder.path, problem)) from problem
+    terminal.show(done, console)
+    return done, outcome
 
 
 class _Test:
-    def __init__(self, subject: Subject, folder: RunFolder, settings: Settings) -> None:
+    def __init__(self, subject: Subject, folder: RunFolder, jobs: int | None) -> None:
         self._subject = subject
         self._folder = folder
-        self._settings = settings
+        self._jobs = jobs
+        self._interrupts = Interrupts()
         self._findings = Findings()
         self._ended: list[tuple[Exit, str]] = []
         self._server: Service | None = None
         self._began = time.monotonic()
 
     async def run(self, console: Console) -> None:
-        interrupts = Interrupts()
+        interrupts = self._interrupts
         work = asyncio.create_task(self._cases())
-        progress = asyncio.create_task(terminal.show_progress(self._findings, console))
+        progress = asyncio.create_task(terminal.show_progress(self._findings.progress, console))
         stop = asyncio.create_task(interrupts.stop.wait())
         stop.add_done_callback(lambda _: work.cancel())
         try:
@@ -100,12 +94,12 @@ class _Test:
             stop.cancel()
 
     async def _cases(self) -> None:
-        subject, settings = self._subject, self._settings
-        forks = settings.fork and subject.adapter.form != "program"
+        subject = self._subject
+        forks = subject.spec.fork and subject.adapter.form != "program"
         per_core = JOBS_PER_CORE if forks else UNFORKED_JOBS_PER_CORE
-        jobs = settings.jobs or min(JOBS_MAX, per_core * len(os.sched_getaffinity(0)))
+        jobs = self._jobs or min(JOBS_MAX, per_core * len(os.sched_getaffinity(0)))
         # Its one client shows an adapter that cannot start, once instead of in every case.
-        workload = replace(subject.base.workload, lease_ms=round(subject.lease_s * 1000))
+        workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
         async with (
             shared_launcher(fork=forks),
             started(replace(subject.base, workload=workload), self._folder) as server,
@@ -113,9 +107,9 @@ class _Test:
             self._server = server
             evidence.record_subject(subject.base, self._folder, server)
             executor = Executor(subject, self._folder, server)
-            await Scheduler(subject, executor, self._findings, jobs, settings.selects).run()
+            await Scheduler(subject, executor, self._findings, jobs).run()
 
-    def write(self) -> LockTestResult:
+    def write(self, scenario: Scenario) -> tuple[LockTestResult, Outcome]:
         findings, folder = self._findings, self._folder
         server = (self._server and self._server.serving) or self._subject.base.system
         for cause, attempts in findings.by_cause.items():
@@ -124,4 +118,10 @@ class _Test:
         done = summary.summarize(self._subject, findings, folder.path, server, seconds, self._ended)
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, page.render(done, folder.path))
-        return done
+        results = merged(done, [one.outcome.results for one in findings.attempts if one.outcome.results is not None])
+        errors = [*(case.reason for case in done.cases if case.state is State.ERROR), *done.problems]
+        failure = errors[0] if done.exit_code == Exit.HARNESS else None
+        outcome = Outcome(scenario, folder, results, failure, self._interrupts.first)
+        write_json(folder.results, outcome.to_dict())
+        write_text(folder.repro, dump(scenario))
+        return done, outcome

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Coroutine, Iterable
+from collections.abc import Coroutine, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.libraries.launcher import shared_launcher
+from cluster.plurals import counted
 from cluster.wire import log
 from fencepost.libraries.trial import Answer, Mark
 from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, tracing
@@ -46,15 +47,18 @@ class Findings:
     #: Why the cases with faults were not run.
     unusable: str | None = None
 
+    def progress(self) -> str:
+        if not self.planned:
+            return "starting the server"
+        return f"{len(self.attempts)} of {self.planned} cases, {counted(len(self.confirmed), 'failure')} confirmed"
+
 
 class Scheduler:
-    def __init__(
-        self, subject: Subject, executor: Executor, findings: Findings, jobs: int, selected: Callable[[str], bool]
-    ) -> None:
+    def __init__(self, subject: Subject, executor: Executor, findings: Findings, jobs: int) -> None:
         self._subject = subject
         self._executor = executor
         self._findings = findings
-        self._selected = selected
+        self._selected = subject.spec.selects
         self._slots = asyncio.Semaphore(jobs)
         self._confirming: defaultdict[Cause, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._group = asyncio.TaskGroup()

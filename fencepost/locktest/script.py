@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from fencepost.locktest.subject import Subject
 from fencepost.scenario import Scenario
@@ -24,6 +24,14 @@ STUCK_S = 5.5
 CALL_S = 12.0
 
 
+class Suspect(NamedTuple):
+    """A request, the call that sent it, and whether it was `late` rather than lost or left unfinished."""
+
+    label: str
+    call: str
+    late: bool
+
+
 @dataclass(frozen=True, slots=True)
 class Case:
     """`row` is its line in the table of guarantees, and `request` names the request that its fault is aimed at.
@@ -32,7 +40,7 @@ class Case:
     row: str
     title: str
     scenario: Scenario
-    request: str | None = None
+    request: Suspect | None = None
     promised: bool = True
     own_server: bool = False
 
@@ -98,7 +106,8 @@ class Script:
     def use(self, do: str, grant: str, *, id: str | None = None, retry_s: float = 0, **usage: Any) -> None:
         acquire = next(step for step in self.steps if step.id == grant)
         id = id or f"{do}-{grant}"
-        self.add(Step(0, acquire.client, do, acquire.key, grant=grant, id=id, retry_ns=_ns(retry_s), **usage))
+        lease = acquire.value[:1] if do == "renew" else ()
+        self.add(Step(0, acquire.client, do, acquire.key, lease, grant, id=id, retry_ns=_ns(retry_s), **usage))
 
     def release(self, grant: str) -> None:
         self.use("release", grant, retry_s=1)

@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from pathlib import Path
 
 from checker import Promises
 from cluster import systems
 from cluster.libraries.adapter import Adapter
 from cluster.places.networks.choice import PROXIES
-from cluster.registry import UnknownNameError, look_in
 from cluster.systems.base import node_counts
 from fencepost.exits import UserError
-from fencepost.scenario import Scenario, adapters, rules
-from fencepost.scenario.workload import LIBRARY_STAND_IN
+from fencepost.scenario import Expectation, Scenario, adapters
+from fencepost.scenario.lock_test import LockTestSpec
 
-#: Short enough to wait for, and long enough for servers with a minimum, such as etcd.
-LEASE_S = 3.0
 #: How long cases wait for a session to expire if the adapter declares no timeout.
 SESSION_S = 10.0
 #: Each permit of a semaphore takes one client process in every case.
@@ -30,8 +26,15 @@ class Subject:
     adapter: Adapter
     promises: Promises
     base: Scenario
-    lease_s: float = LEASE_S
-    thorough: bool = False
+    spec: LockTestSpec
+
+    @property
+    def lease_s(self) -> float:
+        return self.spec.lease_ms / 1000
+
+    @property
+    def thorough(self) -> bool:
+        return self.spec.thorough
 
     def can(self, call: str) -> bool:
         return call in self.adapter.can or self.adapter.may_have_more
@@ -48,39 +51,15 @@ class Subject:
         return 0 if self.promises.lease == "never" else lease_s
 
 
-def load(
-    library: str,
-    *,
-    system: str | None = None,
-    version: str | None = None,
-    lease_s: float = LEASE_S,
-    thorough: bool = False,
-) -> Subject:
-    """Raises UserError."""
-    look_in(Path.cwd())
-    defaults = adapters.defaults(library, Path("test.yaml"))
-    try:
-        adapter = adapters.find(library, None)
-        look_in(adapter.root)
-        if (system := system or adapter.server) is None:
-            raise UserError(f'{adapter.file} names no server: add `server = "redis"`, or use --system')
-        nodes = node_counts(systems.create(system)).least
-    except UnknownNameError as problem:
-        raise UserError(str(problem)) from problem
-    workload = replace(LIBRARY_STAND_IN, asks=defaults.asks)
-    checks = tuple(claim for claim in defaults.checks if claim != "resource")
-    base = Scenario(f"test-{Path(library).name}", workload, 10**9, system, library, version, nodes=nodes, checks=checks)
-    return of(base, lease_s=lease_s, thorough=thorough)
-
-
-def of(base: Scenario, *, lease_s: float = LEASE_S, thorough: bool = False) -> Subject:
-    """Return the subject with the library, system and versions of a scenario. Raises UserError."""
-    if complaints := [f"{one.field}: found {one.found}; expected {one.remedy}" for one in rules.complaints(base)]:
-        raise UserError("\n".join(complaints))
-    adapter = adapters.of(base)
+def subject_of(scenario: Scenario) -> Subject:
+    """Return the subject of a validated scenario that has `test`. Raises UserError."""
+    adapter, test = adapters.of(scenario), scenario.test
     assert adapter is not None
+    assert test is not None
     promises = adapters.promised(adapter)
     if promises.permits > PERMITS_MAX:
         raise UserError(f"{adapter.name} has {promises.permits} permits; configure at most {PERMITS_MAX} for the test")
+    nodes = node_counts(systems.create(scenario.system)).least
     # Namespaces would move the event loop's thread, which all cases share, into the network of one of them.
-    return Subject(adapter, promises, replace(base, network=PROXIES), lease_s, thorough)
+    base = replace(scenario, network=PROXIES, nodes=nodes, test=None, expect=Expectation())
+    return Subject(adapter, promises, base, test)

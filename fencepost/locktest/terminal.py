@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from rich import box
@@ -16,7 +16,6 @@ from rich.text import Text
 from cluster.plurals import counted
 from fencepost import invocation
 from fencepost.locktest.result import LockTestResult, State
-from fencepost.locktest.scheduler import Findings
 from fencepost.terminal import harmless
 
 #: How often progress is shown in a terminal, and in a log.
@@ -33,14 +32,12 @@ _HEADINGS = {
 }
 
 
-async def show_progress(findings: Findings, console: Console) -> None:
+async def show_progress(progress: Callable[[], str], console: Console) -> None:
     """Run until cancelled."""
     began = time.monotonic()
 
     def line() -> Text:
-        done = f"{len(findings.attempts)} of {findings.planned} cases" if findings.planned else "starting the server"
-        failures = counted(len(findings.confirmed), "failure")
-        return Text(f"{time.monotonic() - began:3.0f} s  {done}, {failures} confirmed", style="dim")
+        return Text(f"{time.monotonic() - began:3.0f} s  {progress()}", style="dim")
 
     while not console.is_terminal:
         await asyncio.sleep(LOG_INTERVAL_S)

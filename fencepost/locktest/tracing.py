@@ -69,4 +69,7 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
                 yield Request(one.label, seen[one.label], one.index in replies, one.time > woken, late)
 
     before, after = [one for one in sent if one.time <= woken], [one for one in sent if one.time > woken]
-    return [*numbered(before), *numbered(after)]
+    # One more round of polling may or may not slip in while the rival releases.
+    polled = {label for label, count in Counter(one.label for one in before).items() if count > POLLS_MAX}
+    nodes = len({one.node for one in sent})
+    return [*numbered(before), *(one for one in numbered(after) if one.nth <= nodes or one.label not in polled)]

@@ -1,6 +1,6 @@
-"""The call that may have caused a violation. A finding cites what proves it, and the cause is seldom among that.
+"""Finds a late or slow call near a violation, which the finding itself seldom cites.
 
-A history shows when a call was under way, not what the service did with it: so each of these says "may".
+The steps state only what the history shows. What the call sent is in `fencepost.report.requests`.
 """
 
 from __future__ import annotations
@@ -47,10 +47,10 @@ def of_two_holders(first: Grant, second: Grant, calls: Sequence[Call], grants: I
         return None
     what, holder = f"Client {release.client} gives {first.key} back", f"client {first.client}'s"
     if not late:
-        more = f", which takes {lasting(_took(release))}. If that was sent twice, it may have freed {holder} lock too."
+        more = f", which takes {lasting(_took(release))}."
         return Cause(release, release.invoke.time, what, more)
     answer = "is told that it worked" if release.ending is Ending.OK else "never learns what came of it"
-    more = f", and {answer}. The lock is {holder} by now, and this may have freed it."
+    more = f", and {answer}. The lock is {holder} by now."
     return Cause(release, max(release.invoke.time, first.start), f"{what} too late", more)
 
 
@@ -66,7 +66,7 @@ def of_a_lock_without_holder(in_vain: Call, calls: Sequence[Call]) -> Cause | No
     for call in earlier:
         end = call.completion
         if end and end.time > granted and (end.type == "fail" or end.error in GAVE_UP) and _is_held_up(call):
-            more = ". The call was held up. If it was sent twice, the first may have taken the lock unnoticed."
+            more = ". The call was held up."
             return Cause(call, call.invoke.time, f"Client {call.client} {asked_and_answered(call)}", more)
     return None
 

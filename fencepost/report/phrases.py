@@ -22,6 +22,11 @@ _FAULTS = {
     "client-clock": "The clock of {} is wrong",
     "client-partition": "{} cut off",
     "lose-reply": "A reply of {} is lost",
+    "client-disconnect": "{} disconnected",
+    "drop-request": "A request from {} is lost",
+    "drop-reply": "A reply to {} is lost",
+    "hold-request": "A request from {} is delayed",
+    "hold-reply": "A reply to {} is delayed",
     "transfer": "Leadership is moved",
 }
 

@@ -108,6 +108,8 @@ def run(
     `stop_at_first` checks while it runs, and ends the load at the first violation. `accept_new_host_keys` takes the
     word of hosts that nobody knows, and writes their keys down.
     """
+    if scenario.test is not None:
+        raise UserError(f"{scenario.name} is a test of many cases; give this command the repro.yaml of one of them")
     work = partial(_run_here, scenario, store_folder, console, stop_at_first, accept_new_host_keys)
     outcome = userns_fork.run(work) if userns_fork.helps(scenario) else work()
     if (retry := loopback_fallback.retry_of(outcome)) is not None:

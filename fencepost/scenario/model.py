@@ -11,6 +11,7 @@ from cluster.node.address import split_address
 from cluster.places import node_names
 from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.systems.base import Address
+from fencepost.scenario.lock_test import LockTestSpec
 from nemesis.spec import FaultSpec
 from workloads.spec import WorkloadSpec
 
@@ -135,6 +136,9 @@ class Scenario:
         missed = {one.data["demand"]: one.data["found"] for one in findings if one.data.get("kind") == BELOW_FLOOR}
         lowered = {name: missed[name] for name in ("contended", "fault_kinds") if name in missed}
         return replace(self, coverage={**self.coverage, **lowered})
+
+    #: If set, the scenario stands for the cases of `fencepost test`, and its own workload is unused.
+    test: LockTestSpec | None = None
 
     def node_names(self) -> tuple[str, ...]:
         return node_names(self.nodes)

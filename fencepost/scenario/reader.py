@@ -19,7 +19,8 @@ from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.plurals import counted
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, hosts_file, replay, values
+from fencepost.scenario import adapters, hosts_file, lock_test, replay, values
+from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
     OVERTAKING_NS,
     PROGRESS_NS,
@@ -73,6 +74,7 @@ FIELDS = (
     "checks",
     "coverage",
     "expect",
+    "test",
 )
 NODES_MAX = 99
 #: A log that is cut at every entry has none to send.
@@ -119,6 +121,20 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     scenario = _counted(scenario)
     _judge(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_lasting(path))
+
+
+def for_test(library: str, test: LockTestSpec, path: Path | None = None, *, system: str | None = None) -> Scenario:
+    """Return the scenario that tests a library, which is looked for beside `path`. Raises ScenarioError."""
+    beside = path or Path(Path(library).name)
+    registry.look_in(beside.parent, Path.cwd())
+    defaults = adapters.defaults(library, beside)
+    workload = replace(LIBRARY_STAND_IN, asks=defaults.asks)
+    name = f"test-{Path(library).name}"[:NAME_CHARACTERS_MAX]
+    checks = _default_claims(workload, defaults.checks)
+    scenario = Scenario(
+        name, workload, test.usual_ns, system or defaults.system, library, nodes=0, checks=checks, path=path, test=test
+    )
+    return override(_counted(scenario))
 
 
 def _counted(scenario: Scenario) -> Scenario:
@@ -239,8 +255,16 @@ def _scenario(root: Item, path: Path) -> Scenario:
     fields = root.fields(FIELDS)
     library = fields.get("library", values.text("the name of a library's adapter, such as redis-py"), None)
     usual = STAND_IN if library is None else LIBRARY_STAND_IN
-    workload = fields.need(
-        "workload", lambda item: read_workload(item, usual), usual, f"the fields {', '.join(WORKLOAD_FIELDS)}"
+    test = fields.get("test", lock_test.read, LockTestSpec()) if "test" in fields else None
+    for name in lock_test.GENERATED:
+        if test is not None and name in fields:
+            root.document.complain(name, "it beside `test`", f"no {name}: each case of a test has its own")
+    workload = (
+        usual
+        if test
+        else fields.need(
+            "workload", lambda item: read_workload(item, usual), usual, f"the fields {', '.join(WORKLOAD_FIELDS)}"
+        )
     )
     anywhere = "existing" if "servers" in fields else "local"
     assumptions = fields.get("assumptions", _assumptions, _Assumptions())
@@ -263,7 +287,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         snapshot_every=fields.get("snapshot_every", lambda item: item.integer(SNAPSHOT_EVERY_MIN, COUNT_MAX), None),
         simulation=fields.get("simulation", _simulation, USUAL),
         seed=fields.get("seed", lambda item: item.integer(0, SEED_MAX), 0),
-        time_limit_ns=fields.need("time_limit", _time_limit_ns, 1, quantities.A_DURATION),
+        time_limit_ns=test.usual_ns if test else fields.need("time_limit", _time_limit_ns, 1, quantities.A_DURATION),
         clock_error=assumptions.clock_error,
         late_ns=assumptions.late_ns,
         leader_changes_max=assumptions.leader_changes_max,
@@ -277,6 +301,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         coverage=fields.get("coverage", _coverage, {}),
         expect=fields.get("expect", _expectation, Expectation()),
         path=path,
+        test=test,
     )
 
 

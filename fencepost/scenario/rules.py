@@ -48,6 +48,10 @@ class Complaint:
 def complaints(scenario: Scenario) -> Iterator[Complaint]:
     """Every rule that the scenario breaks."""
     yield from _names(scenario)
+    if scenario.test is not None and scenario.library is None:
+        yield Complaint("test", "it without a library", "`library:`, the adapter to test", ("library",))
+    if scenario.test is not None and scenario.place != "local":
+        yield Complaint("place", f"{scenario.place} for a test", "local: a test starts its own servers")
     yield from _sharing(scenario)
     yield from _workload(scenario)
     yield from _usage(scenario)

@@ -52,8 +52,9 @@ def schema() -> dict[str, Any]:
         "checks": {"type": "array", "items": _one_of(CLAIMS)},
         "coverage": _object({key: {"type": "integer"} for key in MINIMUM_KEYS}, ()),
     }
+    required = [{"required": ["time_limit", "workload"]}, {"required": ["library", "test"]}]
     draft = "http://json-schema.org/draft-07/schema#"
-    return {"$schema": draft, "title": "A scenario of Fencepost", **_object(fields, ("time_limit", "workload"))}
+    return {"$schema": draft, "title": "A scenario of Fencepost", **_object(fields, ()), "anyOf": required}
 
 
 def _one_of(names: Iterable[str]) -> dict[str, Any]:

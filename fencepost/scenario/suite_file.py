@@ -25,13 +25,15 @@ from cluster.places.networks.choice import NAMES as NETWORKS
 from cluster.quantities import A_DURATION, A_RANGE, parse_duration_ns, parse_numbers
 from fencepost import scenario as scenarios
 from fencepost.scenario import shipped, values
-from fencepost.scenario.reader import NODES_MAX
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import NODES_MAX, for_test
 from fencepost.scenario.values import SEED_MAX
 from fencepost.scenario.yaml_file import InvalidValueError, Item, one_of, open_yaml
 
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit")
 ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight")
+TEST_FIELDS = ("test", "thorough", "weight")
 
 #: Runs that one line of a suite may stand for.
 VARIANTS_MAX = 1000
@@ -56,11 +58,13 @@ class SuiteEntry:
     version: str | None = None
     network: str | None = None
     weight: int = 1
+    #: The adapter and settings of a `test:` entry, whose `file` is the suite's.
+    test: tuple[str, LockTestSpec] | None = None
 
     def load(self) -> scenarios.Scenario:
         """The scenario as the suite wants it. Raises ScenarioError."""
         return scenarios.override(
-            scenarios.load(self.file),
+            scenarios.load(self.file) if self.test is None else for_test(*self.test, self.file),
             place=self.place,
             network=self.network,
             seed=self.seed,
@@ -96,8 +100,8 @@ def load(path: Path) -> Suite:
         suite = Suite(
             fields.get("suite", lambda item: item.text("the suite's name"), path.stem),
             fields.get("description", lambda item: item.text("some words"), ""),
-            fields.need("scenarios", lambda item: _entries(item, path.parent), (), "a list of scenario files"),
-            fields.get("planted", lambda item: _entries(item, path.parent), ()),
+            fields.need("scenarios", lambda item: _entries(item, path), (), "a list of scenario files"),
+            fields.get("planted", lambda item: _entries(item, path), ()),
         )
     except InvalidValueError as wrong:
         raise scenarios.ScenarioError([scenarios.Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
@@ -105,16 +109,19 @@ def load(path: Path) -> Suite:
     return suite
 
 
-def _entries(item: Item, folder: Path) -> tuple[SuiteEntry, ...]:
+def _entries(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
     if item.is_empty():
         raise InvalidValueError(item.found(), "at least one scenario file")
-    return tuple(chain.from_iterable(item.each("scenario files", lambda entry: _variants(entry, folder))))
+    return tuple(chain.from_iterable(item.each("scenario files", lambda entry: _variants(entry, suite))))
 
 
-def _variants(item: Item, folder: Path) -> tuple[SuiteEntry, ...]:
+def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
     """What one line of the suite stands for: one run, or one for each seed and each cell of its matrix."""
+    folder = suite.parent
     if not item.is_mapping():
         return (SuiteEntry(_file(item, folder)),)
+    if item.has_field("test"):
+        return (_test(item, suite),)
     fields = item.fields(ENTRY_FIELDS)
     file = fields.need("scenario", lambda entry: _file(entry, folder), folder, _A_PATH)
     weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
@@ -129,6 +136,13 @@ def _variants(item: Item, folder: Path) -> tuple[SuiteEntry, ...]:
         raise InvalidValueError("more variants than a night can run", f"{VARIANTS_MAX} at most")
     cells = product(*axes.values())
     return tuple(replace(one, **dict(zip(map(_attribute, axes), cell, strict=True))) for cell in cells)
+
+
+def _test(item: Item, suite: Path) -> SuiteEntry:
+    fields = item.fields(TEST_FIELDS)
+    library = fields.need("test", values.text("an adapter"), "", "an adapter")
+    weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
+    return SuiteEntry(suite, weight=weight, test=(library, LockTestSpec(fields.get("thorough", Item.boolean, False))))
 
 
 def _matrix(item: Item) -> dict[str, tuple[Any, ...]]:

@@ -17,6 +17,7 @@ from cluster.quantities import (
     format_step,
 )
 from cluster.trigger import Moment
+from fencepost.scenario import lock_test
 from fencepost.scenario.model import OVERTAKING_NS, PROGRESS_NS, RECOVER_ALL, SETTLE_NOTHING, Expectation, Scenario
 from nemesis.kinds import Form, parameters
 from nemesis.spec import FaultSpec
@@ -62,6 +63,9 @@ def dump(scenario: Scenario) -> str:
         "coverage": dict(scenario.coverage),
         "expect": _expectation(scenario.expect),
     }
+    if scenario.test is not None:
+        plain = {name: value for name, value in plain.items() if name not in lock_test.GENERATED}
+        plain["test"] = scenario.test.to_dict()
     return "".join(_line(name, value) for name, value in plain.items())
 
 

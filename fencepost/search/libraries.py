@@ -31,7 +31,7 @@ from fencepost.search.fuzz import Ran, Tally
 from fencepost.search.gaps import RunGaps
 from fencepost.suites import workers
 from fencepost.suites.planning import Job
-from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, KILL, LOSE_REPLY, PAUSE
+from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, HOLDS, KILL, LOSE_REPLY, MESSAGE_FAULTS, PAUSE
 from nemesis.spec import FaultSpec
 
 MS = 1_000_000
@@ -95,6 +95,14 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         target = "holder" if kind == CLIENT_PAUSE and work.overrun else "one"
         faults.append(FaultSpec(kind, target=target, at_ns=at_ms * MS, for_ns=lasts_ms * MS))
         at_ms += lasts_ms
+    if scenario.system != "files":  # whose clients send no requests
+        for place in range(HAND):
+            at_ms += draws.randint(*QUIET_MS)
+            kind = MESSAGE_FAULTS[(seed + 2 * place) % len(MESSAGE_FAULTS)]
+            lasts_ms = draws.randint(*LONG_PAUSE[1]) if kind in HOLDS else 1_000
+            nth = (("nth", draws.randint(1, 3)),)
+            faults.append(FaultSpec(kind, "all", at_ns=at_ms * MS, for_ns=lasts_ms * MS, options=nth))
+            at_ms += lasts_ms
     workload = replace(
         scenario.workload,
         kind="read-write" if promises is not None and promises.shared else "worker",
@@ -118,6 +126,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         checks=tuple(claim for claim in usual if claim != resource.CLAIM),  # to which workers don't write
         coverage=scenario.waived_coverage(),
         expect=Expectation(),
+        test=None,
     )
 
 

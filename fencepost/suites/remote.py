@@ -22,11 +22,11 @@ from pathlib import Path
 from markupsafe import escape
 from rich.console import Console
 
+from fencepost import launch
 from fencepost.dispatch import Dispatcher
 from fencepost.executors import Engine, EngineError
 from fencepost.files import write_json
 from fencepost.run_folder import RunFolder
-from fencepost.runs import runner
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import Scenario, ScenarioError
@@ -127,7 +127,7 @@ def _main(folder: Path) -> None:
     """In the process of a run, which says nothing by itself: its log has it all."""
     one, scenario = pickle.load(sys.stdin.buffer)
     threading.Thread(target=_end_with_worker, daemon=True).start()
-    entry, _ = run_entry(one, lambda _: runner.run(scenario, folder / "store", Console(quiet=True)))
+    entry, _ = run_entry(one, lambda _: launch.run(scenario, folder / "store", Console(quiet=True)))
     (folder / _ENTRY).write_bytes(pickle.dumps(entry))
 
 

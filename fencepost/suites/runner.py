@@ -9,11 +9,11 @@ from pathlib import Path
 from rich.console import Console
 
 from cluster.plurals import counted
+from fencepost import launch
 from fencepost.executors import Engine
-from fencepost.runs import runner
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
-from fencepost.suites import remote, workers
+from fencepost.suites import lock_tests, remote, workers
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
 from fencepost.suites.suite import run_entry
@@ -35,10 +35,12 @@ def run(
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
-        entries.append(entry)
+        parts = lock_tests.split(entry, store)
+        entries.extend(parts)
         cut_short = entry.run.get("interrupted") and entry.status in (Status.UNKNOWN, Status.HARNESS)
         if entry.status is not Status.NOT_RUN and not cut_short:  # --resume makes the others again
-            journal.add(job, spent_s(), entry)
+            for part in parts:
+                journal.add(job, spent_s(), part)
 
     def told(job: Job, entry: Entry) -> None:
         ended(job, entry)
@@ -65,7 +67,7 @@ def _one_after_another(
             f", {_minutes(spent_s() / (job.number - 1) * len(plan.left))} to go" if job.number > 1 and plan.left else ""
         )
         console.rule(f"{job.number} of {max(plan.size, job.number)}: {job.entry.file.stem}{rest}", style="dim")
-        entry, interrupted = run_entry(job.entry, lambda one: runner.run(one.load(), store, console))
+        entry, interrupted = run_entry(job.entry, lambda one: launch.run(one.load(), store, console))
         ended(job, entry)
         if interrupted:
             return True

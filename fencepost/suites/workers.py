@@ -21,8 +21,8 @@ from typing import Protocol
 from rich.console import Console
 
 from checker.jobs import end_with_parent
+from fencepost import launch
 from fencepost.dispatch import Dispatcher
-from fencepost.runs import runner
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import ScenarioError
@@ -47,7 +47,7 @@ def usual(entries: Sequence[SuiteEntry]) -> int:
     one; unless all are about libraries."""
     for one in {one.file: one for one in entries}.values():
         with contextlib.suppress(ScenarioError):
-            if one.load().library is None:
+            if (scenario := one.load()).library is None or scenario.test is not None:
                 return 1
     return max(1, min(len(entries), WAITING_PER_CORE * (os.cpu_count() or 1)))
 
@@ -106,5 +106,5 @@ def _work(pipe: Connection, job: Job, store: Path) -> None:
     nowhere = os.open(os.devnull, os.O_RDWR)
     for stream in (0, 1, 2):
         os.dup2(nowhere, stream)
-    entry, _ = run_entry(job.entry, lambda one: runner.run(one.load(), store, Console(quiet=True)))
+    entry, _ = run_entry(job.entry, lambda one: launch.run(one.load(), store, Console(quiet=True)))
     pipe.send(entry)

@@ -104,7 +104,7 @@ def test_a_release_that_may_have_been_sent_twice_is_a_step(name, takes_ms, is_to
     script.call(1_000, takes_ms, 0, "release", {name: 1}, "ok", key="k")
     first = told(script, "mutual-exclusion").steps[0]
     assert first.what == ("Client 0 gives k back" if is_told else "Client 1 gets k")
-    assert ("sent twice" in first.more) == is_told
+    assert ("which takes" in first.more) == is_told
 
 
 @pytest.mark.parametrize(("takes_ms", "is_told"), [(6_000, True), (1_050, False)])

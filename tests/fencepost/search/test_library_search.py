@@ -16,6 +16,7 @@ from fencepost.scenario.rules import complaints
 from fencepost.search import libraries
 from fencepost.search.fuzz import Ran
 from fencepost.suites.planning import Job
+from nemesis.kinds import MESSAGE_FAULTS
 
 ADAPTERS = ("redis-extend-retry-control", "redis-acquire-retry", "kazoo-timeout", "pottery-one-server-down")
 
@@ -35,7 +36,7 @@ def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fau
         kinds |= {fault.fault for fault in found.nemesis}
         leases.add(found.workload.lease_ms)
     kills = {"client-kill"} if name != "redis-acquire-retry" else set()  # such a lock stays when its client is killed
-    assert kinds == {"pause", "kill", "client-pause", "lose-reply"} | kills
+    assert kinds == {"pause", "kill", "client-pause", "lose-reply", *MESSAGE_FAULTS} | kills
     assert leases == {work.lease_ms for work in libraries.WORKS}
 
 

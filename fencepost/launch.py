@@ -1,0 +1,20 @@
+"""Runs whatever a scenario file describes: one run, or the cases of `fencepost test`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from rich.console import Console
+
+from fencepost.locktest import runner as locktest
+from fencepost.runs import runner
+from fencepost.runs.outcome import Outcome
+from fencepost.scenario import Scenario
+
+
+def run(scenario: Scenario, store: Path, console: Console, **run_options: bool) -> Outcome:
+    """Raises UserError."""
+    if scenario.test is None:
+        return runner.run(scenario, store, console, **run_options)
+    _, outcome = locktest.run(scenario, store, console)
+    return outcome

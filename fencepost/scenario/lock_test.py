@@ -1,0 +1,60 @@
+"""The field `test`, which makes a scenario file stand for `fencepost test` on its library."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Any
+
+from cluster.quantities import NS_PER_MS, format_duration
+from fencepost.scenario import values
+from fencepost.scenario.yaml_file import InvalidValueError, Item, one_of
+
+FIELDS = ("thorough", "lease", "only", "fork")
+#: The scenario's fields that each case sets for itself.
+GENERATED = ("time_limit", "workload", "nemesis", "recovery", "coverage", "nodes")
+#: Short enough to wait for, and long enough for servers with a minimum, such as etcd.
+LEASE_MS = 3_000
+#: The steps after a takeover must fit into one lease, and many cases wait for one to expire.
+LEASES_MS = range(2_000, 120_001)
+A_LEASE = "a lease from 2s to 2m"
+
+
+@dataclass(frozen=True, slots=True)
+class LockTestSpec:
+    """`only` holds substrings or glob patterns of case names. `fork`: Python clients may be forks of one process."""
+
+    thorough: bool = False
+    lease_ms: int = LEASE_MS
+    only: tuple[str, ...] = ()
+    fork: bool = True
+
+    @property
+    def usual_ns(self) -> int:
+        """The time that a suite's budget sets aside for it."""
+        return (600 if self.thorough else 60) * 10**9
+
+    def selects(self, case: str) -> bool:
+        return not self.only or any(fnmatchcase(case.lower(), f"*{pattern.lower()}*") for pattern in self.only)
+
+    def to_dict(self) -> dict[str, Any]:
+        lease = format_duration(self.lease_ms * NS_PER_MS)
+        return {"thorough": self.thorough, "lease": lease, "only": list(self.only), "fork": self.fork}
+
+
+def read(item: Item) -> LockTestSpec:
+    if not item.is_mapping():
+        return LockTestSpec(thorough=one_of(("standard", "thorough"))(item) == "thorough")
+    fields = item.fields(FIELDS)
+    return LockTestSpec(
+        fields.get("thorough", Item.boolean, False),
+        fields.get("lease", _lease_ms, LEASE_MS),
+        fields.get("only", lambda names: names.each("names of cases", values.text("part of a case's name")), ()),
+        fields.get("fork", Item.boolean, True),
+    )
+
+
+def _lease_ms(item: Item) -> int:
+    if (lease_ms := values.lease_ms(item)) not in LEASES_MS:
+        raise InvalidValueError(item.found(), A_LEASE)
+    return lease_ms
