@@ -6,7 +6,9 @@ import asyncio
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-from cluster.places.base import Place, ProcessState
+from cluster.places.base import Place, ProcessState, SupportsHealthChecks
+from cluster.redaction import redact
+from cluster.systems.server import LAST_REPLY
 
 #: A linearizable read takes milliseconds with a leader and blocks without one. Retrying is cheap and notices a node
 #: that has restarted.
@@ -41,13 +43,18 @@ async def await_ready(place: Place, nodes: Collection[str], budget_s: float) -> 
     started = clock()
 
     async def wait_for(node: str) -> str | None:
+        replies: list[str] = []
+        LAST_REPLY.set(replies)  # each node is awaited in its own task
+        unhealthy = None
         while (left := started + budget_s - clock()) > 0:
-            if await place.system.ready(place.address(node), min(ATTEMPT_TIMEOUT_S, left)):
+            unhealthy = await place.unhealthy(node) if isinstance(place, SupportsHealthChecks) else None
+            if await place.system.ready(place.address(node), min(ATTEMPT_TIMEOUT_S, left)) and unhealthy is None:
                 return None
             if await place.state(node) is ProcessState.DEAD:
                 break
             await asyncio.sleep(ATTEMPT_INTERVAL_S)
-        return await place.account(node)
+        reasons = [unhealthy, *(f"its last reply: {reply}" for reply in replies)]
+        return redact("\n".join([await place.account(node), *(f"{node}: {reason}" for reason in reasons if reason)]))
 
     answers = await asyncio.gather(*(wait_for(node) for node in nodes))
     missing = {node: why for node, why in zip(nodes, answers, strict=True) if why is not None}

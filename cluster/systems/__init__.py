@@ -6,7 +6,7 @@ from types import MappingProxyType
 
 from cluster.registry import UnknownNameError, resolve
 from cluster.systems.base import NodeCounts, System, node_counts
-from cluster.systems.server import Server
+from cluster.systems.server import Server, Tcp
 
 _BUILTIN = MappingProxyType(
     {
@@ -23,6 +23,8 @@ _BUILTIN = MappingProxyType(
         "files": "cluster.systems.files:Files",
     }
 )
+#: The system of a server that has no module; it cannot be launched, so `names` omits it.
+GENERIC = "tcp"
 
 
 def names() -> tuple[str, ...]:
@@ -43,7 +45,7 @@ def create(name: str, mutant: str | None = None, version: str | None = None) -> 
 
     The class is called without arguments, or with `mutant=` where one is asked for. Raises UnknownNameError.
     """
-    factory = resolve("system", _BUILTIN, name)
+    factory = Tcp if name == GENERIC else resolve("system", _BUILTIN, name)
     try:
         system: System = factory() if mutant is None else factory(mutant=mutant)
     except (TypeError, ValueError) as problem:

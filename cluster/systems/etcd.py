@@ -7,7 +7,7 @@ import json
 from typing import Any
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
-from cluster.systems.server import Server, ask
+from cluster.systems.server import Server
 
 
 def request(path: str, **body: str) -> bytes:
@@ -24,12 +24,15 @@ class Etcd(Server):
     ports = ("peer",)
     program = "etcd"
     packages = ("etcd-server",)
+    usual_port = 2379
+    schemes = ("http", "https")
     hello = b"GET /version HTTP/1.0\r\n\r\n"
     #: A read that needs a majority.
     question = request("/v3/kv/range", key=base64.b64encode(b"ready?").decode())
     welcome = b" 200 OK"
 
     def launch(self, node: NodeView) -> Launch:
+        self.require_real_addresses(node)
         peer = node.ports["peer"]
         members = {**peer.peers, node.id: peer.advertise or peer.listen}
         return self.command(
@@ -41,12 +44,18 @@ class Etcd(Server):
             *("--initial-cluster", ",".join(f"{name}=http://{members[name]}" for name in sorted(members))),
         )
 
+    def readiness_request(self) -> bytes | None:
+        if self.access.password is None:
+            return self.question
+        # Logging in goes through the log, so it needs a majority too.
+        return request("/v3/auth/authenticate", name=self.access.user or "root", password=self.access.password)
+
     async def serving(self, address: Address, timeout: float) -> str | None:
-        says = json.loads((await ask(address, timeout, self.hello)).partition(b"\r\n\r\n")[2])
+        says = json.loads((await self.send_probe(address, timeout, self.hello)).partition(b"\r\n\r\n")[2])
         return f"{self.name} {says['etcdserver']}"
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
-        answer = await ask(address, timeout, request("/v3/maintenance/status"))
+        answer = await self.send_probe(address, timeout, request("/v3/maintenance/status"))
         try:
             says: dict[str, Any] = json.loads(answer.partition(b"\r\n\r\n")[2])
             leads = says["header"]["member_id"] == says.get("leader")

@@ -24,7 +24,11 @@ class MariaDB(Server):
     features = frozenset({Feature.DATA})
     program = "mariadbd"
     packages = ("mariadb-server",)
+    usual_port = 3306
+    schemes = ("mysql", "mysql")
+    tls_start = "never"
     hello = b""  # it speaks first
+    rejected = b"\x01\x00\x00\x01\x00"  # a login packet of one byte
     welcome = b"MariaDB"
     tells_version = r"([\d.]+)-MariaDB"
 

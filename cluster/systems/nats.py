@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+
 from cluster.systems.base import Feature, Launch, NodeCounts, NodeView
 from cluster.systems.server import Server
 
@@ -16,10 +18,21 @@ class Nats(Server):
     ports = ("peer",)
     program = "nats-server"
     packages = ("nats-server",)
+    usual_port = 4222
+    schemes = ("nats", "tls")
+    tls_start = "greeting"
     hello = b""
+    rejected = b"?\r\n"
     question = ASKS_JETSTREAM
     welcome = b'account_info_response","memory"'
     tells_version = r'"version":"([^"]+)'
+
+    def readiness_request(self) -> bytes | None:
+        user, password = self.access.user, self.access.password
+        if password is None:
+            return self.question
+        login = {"user": user, "pass": password} if user else {"auth_token": password}
+        return ASKS_JETSTREAM.replace(b'{"verbose":false}', json.dumps({"verbose": False, **login}).encode())
 
     def launch(self, node: NodeView) -> Launch:
         peer = node.ports["peer"]

@@ -8,7 +8,7 @@ import struct
 from collections.abc import Sequence
 from pathlib import Path
 
-from cluster.systems.base import Feature, Launch, NodeCounts, NodeView
+from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeUnreachable, NodeView
 from cluster.systems.server import AS_USER, Server, shell
 
 #: Where Debian keeps the programs of each version.
@@ -51,6 +51,9 @@ class PostgreSQL(Server):
     steps_down = True  # it refuses root
     program = "postgres"
     packages: Sequence[str] = ("postgresql",)
+    usual_port = 5432
+    schemes = ("postgresql", "postgresql")
+    tls_start = "never"
     #: Whether it speaks TLS; and the beginning of a session, which tells the server's version.
     hello = message(struct.pack(">i", 80877103))
     question = message(struct.pack(">i", 3 << 16) + b"user\0postgres\0database\0postgres\0\0")
@@ -62,6 +65,29 @@ class PostgreSQL(Server):
 
     def launch(self, node: NodeView) -> Launch:
         return shell(START, node.data, self.programs, "-h", node.listen.host, "-p", node.listen.port, *self.options)
+
+    def readiness_request(self) -> bytes | None:
+        if self.access.user is None and self.access.database is None:
+            return self.question
+        names = f"user\0{self.access.user or 'postgres'}\0database\0{self.access.database or 'postgres'}\0\0"
+        return message(struct.pack(">i", 3 << 16) + names.encode())
+
+    @property
+    def _protected(self) -> bool:
+        return self.access.password is not None or self.access.tls is not None
+
+    async def ready(self, address: Address, timeout: float) -> bool:
+        """Like pg_isready, accept a demand for a password or for TLS: a server that is starting up makes neither."""
+        if not self._protected:
+            return await super().ready(address, timeout)
+        try:
+            reply = await self.send_probe(address, timeout, self.readiness_request(), until=b"")
+        except NodeUnreachable:
+            return False
+        return reply.startswith(b"R") or (self.access.tls is not None and b"\0C28000\0" in reply)
+
+    async def serving(self, address: Address, timeout: float) -> str | None:
+        return None if self._protected else await super().serving(address, timeout)
 
     def installed(self) -> str | None:
         versions = sorted(Path(PROGRAMS).glob("*/bin"), key=lambda path: float(path.parent.name))

@@ -10,6 +10,9 @@ from collections.abc import Sequence
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
 from cluster.systems.server import Server, ask, shell
 
+#: PONG marks the end, because a sentinel has no QUIT.
+_INFO = b"INFO\r\nPING\r\n"
+
 
 class Redis(Server):
     """Each write is on the disk before it is answered, so a server that was killed has all of its locks when it is
@@ -20,6 +23,8 @@ class Redis(Server):
     features = frozenset({Feature.DATA})
     program = "redis-server"
     packages: Sequence[str] = ("redis-server",)
+    usual_port = 6379
+    schemes = ("redis", "rediss")
     hello = b"PING\r\n"
     welcome = b"+PONG"
     options: Sequence[str] = ("--save", "", "--appendonly", "yes", "--appendfsync", "always")
@@ -28,12 +33,28 @@ class Redis(Server):
         where = ["--bind", node.listen.host, "--port", node.listen.port, "--dir", node.data]
         return self.command(*where, "--protected-mode", "no", *self.options)
 
+    def readiness_request(self) -> bytes:
+        return self._login() + b"PING\r\n"
+
+    def _login(self) -> bytes:
+        if self.access.password is None:
+            return b""
+        words = [word.encode() for word in ("AUTH", self.access.user, self.access.password) if word]
+        return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+
+    async def read_info(self, address: Address, timeout: float) -> dict[str, str]:
+        """Return the fields of INFO. Raises NodeUnreachable."""
+        return _fields(address, await self.send_probe(address, timeout, self._login() + _INFO, until=b"+PONG"))
+
     async def serving(self, address: Address, timeout: float) -> str | None:
-        return f"{self.name} {(await info(address, timeout)).get('redis_version')}"
+        return f"{self.name} {(await self.read_info(address, timeout)).get('redis_version')}"
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
-        says = await info(address, timeout)
-        return NodeStatus("", int(says["run_id"], 16), term=0, leads=False, leader=None, role=role(says))
+        says = await self.read_info(address, timeout)
+        wall_ns = int(says["server_time_usec"]) * 1000 if "server_time_usec" in says else None
+        return NodeStatus(
+            "", int(says["run_id"], 16), term=0, leads=False, leader=None, wall_ns=wall_ns, role=role(says)
+        )
 
 
 class RedisIndependent(Redis):
@@ -60,6 +81,7 @@ class RedisSentinel(Redis):
         return nodes[-(half if half % 2 else half - 1) :]
 
     def launch(self, node: NodeView) -> Launch:
+        self.require_real_addresses(node)
         nodes = sorted([node.id, *node.peers], key=lambda name: (len(name), name))
         sentinels, own = self.client_nodes(nodes), node.advertise or node.listen
         if node.id not in sentinels:
@@ -87,7 +109,7 @@ sentinel failover-timeout main {self.failover_timeout_ms}
     async def ready(self, address: Address, timeout: float) -> bool:
         """A replica has all that its primary has, and a sentinel knows of a primary that is well."""
         try:
-            says = await info(address, timeout)
+            says = await self.read_info(address, timeout)
         except NodeUnreachable:
             return False
         wanted = {"replica": ("master_link_status", "up"), "sentinel": ("master0", "status=ok")}
@@ -102,8 +124,11 @@ def role(says: dict[str, str]) -> str:
 
 
 async def info(address: Address, timeout: float) -> dict[str, str]:
-    """What a server says of itself. Raises NodeUnreachable."""
-    answer = await ask(address, timeout, b"INFO\r\nPING\r\n", until=b"+PONG")  # a sentinel has no QUIT
+    """Return the fields of INFO, from a server without password or TLS. Raises NodeUnreachable."""
+    return _fields(address, await ask(address, timeout, _INFO, until=b"+PONG"))
+
+
+def _fields(address: Address, answer: bytes) -> dict[str, str]:
     lines = (line.partition(":") for line in answer.decode(errors="replace").splitlines())
     says = {name: value for name, colon, value in lines if colon}
     if "run_id" not in says:

@@ -15,15 +15,27 @@ import contextlib
 import os
 import re
 import shutil
+import ssl
 import subprocess
 from collections.abc import Sequence
+from contextvars import ContextVar
+from typing import Literal, NamedTuple
 
-from cluster.systems.base import Address, Launch, LockClient, NodeStatus, NodeUnreachable, NodeView
+from cluster.errors import PlaceError
+from cluster.node.address import is_loopback
+from cluster.redaction import redact_bytes
+from cluster.systems.access import Access, tls_context
+from cluster.systems.base import Address, Launch, LockClient, NodeCounts, NodeStatus, NodeUnreachable, NodeView
 
 #: Where Debian has servers that users don't start by hand.
 SERVERS_PATH = ("/usr/sbin", "/usr/local/sbin")
 #: Some are Java programs, which take seconds to begin on a machine that is idle.
 VERSION_BUDGET_S = 60.0
+_EXEC = 'exec "$@"'
+
+#: Where it is set, `ask` keeps its latest reply or error in this list, to explain a failed start.
+LAST_REPLY: ContextVar[list[str]] = ContextVar("last_reply")
+REPLY_BYTES_SHOWN = 400
 
 
 class Server:
@@ -49,13 +61,52 @@ class Server:
     welcome = b""
     #: What its answer says of the version of a server that runs, if anything.
     tells_version: str | None = None
+    #: For a server that speaks first: bytes that make it hang up. Its greeting does not show that a probe arrived.
+    rejected: bytes | None = None
+    #: The client port of an image or a URL that names none.
+    usual_port: int | None = None
+    #: URL schemes without and with TLS.
+    schemes = ("tcp", "tls")
+    #: When probes start TLS: on connecting, after the server's first line, or never because the greeting suffices.
+    tls_start: Literal["connect", "greeting", "never"] = "connect"
+    #: Set from the scenario before the run.
+    access = Access()
+
+    async def send_probe(
+        self,
+        address: Address,
+        timeout: float,
+        request: bytes | None,
+        *,
+        until: bytes | None = None,
+        relayed: bool = False,
+    ) -> bytes:
+        """Call `ask` with the scenario's TLS settings. A `relayed` request goes to a proxy's address, which no
+        certificate names, so it must contain no credentials."""
+        tls = self.access.tls
+        if tls is None or self.tls_start == "never":
+            return await ask(address, timeout, request, until=until)
+        context = tls_context(tls, check_name=tls.name is not None or not (relayed or self.access.own_servers))
+        handshake = Handshake(context, tls.name or address.host, self.tls_start == "greeting")
+        return await ask(address, timeout, request, until=until, tls=handshake)
+
+    def readiness_request(self) -> bytes | None:
+        """Return the request whose reply contains `welcome`. Override it to log in with `access`."""
+        return self.question or self.hello
+
+    def require_real_addresses(self, node: NodeView) -> None:
+        """Refuse peers behind loopback proxies, whose addresses the server would pass on to others."""
+        if not is_loopback((node.advertise or node.listen).host) and any(
+            is_loopback(peer.host) for peer in node.peers.values()
+        ):
+            raise PlaceError(f"links between nodes of {self.name} can be delayed or shaped only at local and docker")
 
     def launch(self, node: NodeView) -> Launch:
         raise NotImplementedError(f"{type(self).__name__} has to say how a node is started")
 
     def command(self, *arguments: object) -> Launch:
         """The program with these arguments."""
-        return shell('exec "$@"', self.program, *arguments)
+        return shell(_EXEC, self.program, *arguments)
 
     def missing(self) -> str | None:
         """What has to be installed on this machine before a node can run here; None: nothing."""
@@ -91,13 +142,15 @@ class Server:
         """The version of the server that is there; None: it doesn't say. Raises NodeUnreachable."""
         if self.tells_version is None:
             return None
-        answer = await ask(address, timeout, self.question or self.hello, until=self.welcome)
+        answer = await self.send_probe(address, timeout, self.readiness_request(), until=self.welcome)
         said = re.search(self.tells_version, answer.decode(errors="replace"))
         return None if said is None else f"{self.name} {said[1]}"
 
     async def probe(self, address: Address, timeout: float) -> bool:
         try:
-            await ask(address, timeout, self.hello, until=b"")
+            await self.send_probe(
+                address, timeout, self.rejected or self.hello, until=None if self.rejected else b"", relayed=True
+            )
         except NodeUnreachable:
             return False
         return True
@@ -108,18 +161,30 @@ class Server:
 
     async def ready(self, address: Address, timeout: float) -> bool:
         try:
-            answer = await ask(address, timeout, self.question or self.hello, until=self.welcome)
+            answer = await self.send_probe(address, timeout, self.readiness_request(), until=self.welcome)
         except NodeUnreachable:
             return False
         return self.welcome in answer
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
         """That it answers; a server that tells more of itself has a method of its own."""
-        await ask(address, timeout, self.hello, until=b"")
+        await self.send_probe(address, timeout, self.hello, until=b"")
         return NodeStatus("", 0, term=0, leads=False, leader=None)
 
     async def connect(self, address: Address, timeout: float) -> LockClient:
         raise NodeUnreachable(f"{self.name} has no lock of its own: the scenario has to name a library")
+
+
+class Tcp(Server):
+    """Any server in `image:`, `compose:` or `servers:`. It is ready when it accepts a connection."""
+
+    name = program = "tcp"
+    node_counts = NodeCounts(1)
+
+
+def answers_probes(system: object) -> bool:
+    """Return whether a status call needs the server's process. The kernel accepts connections for a paused one."""
+    return not isinstance(system, Server) or system.hello is not None
 
 
 def program_here(name: str) -> str | None:
@@ -159,6 +224,12 @@ def shell(script: str, *arguments: object) -> Launch:
     return Launch(["sh", "-euc", f'PATH="$PATH:{":".join(SERVERS_PATH)}"\n{script}', "sh", *map(str, arguments)])
 
 
+def without_shell(argv: Sequence[str]) -> Sequence[str]:
+    """Unwrap `Server.command`, whose shell only extends PATH, for an image that may have no shell."""
+    wrapper = shell(_EXEC).argv
+    return argv[len(wrapper) :] if argv[: len(wrapper)] == wrapper else argv
+
+
 #: For the beginning of a script: `$as COMMAND` is done by an ordinary user who may write to the current folder. Root
 #: becomes nobody; in a user namespace where there are any, as then folders that only root may enter are no obstacle.
 AS_USER = """
@@ -170,24 +241,42 @@ fi
 """
 
 
-async def ask(address: Address, timeout: float, says: bytes | None, *, until: bytes | None = None) -> bytes:
-    """What a server answers over a connection of its own: up to some words, or until it hangs up. With None nothing is
-    said, and no answer waited for. Raises NodeUnreachable."""
-    writer, answer = None, b""
+class Handshake(NamedTuple):
+    context: ssl.SSLContext
+    server_name: str
+    after_greeting: bool = False
+
+
+async def ask(
+    address: Address, timeout: float, says: bytes | None, *, until: bytes | None = None, tls: Handshake | None = None
+) -> bytes:
+    """Send `says` over a new connection, and return the reply up to `until` or the end of the stream. With None, only
+    connect. Raises NodeUnreachable."""
+    writer, answer, error = None, b"", "the connection was closed without a reply"
     try:
         async with asyncio.timeout(timeout):
             reader, writer = await asyncio.open_connection(address.host, address.port)
+            if tls is not None:
+                answer = await reader.readline() if tls.after_greeting else b""
+                await writer.start_tls(tls.context, server_hostname=tls.server_name)
             if says is None:
+                error = "the connection was accepted"
                 return b""
             writer.write(says)
-            while (more := await reader.read(65_536)) and (until is None or until not in answer + more):
+            while not (answer and until is not None and until in answer) and (more := await reader.read(65_536)):
                 answer += more
-            answer += more
-    except OSError as problem:  # TimeoutError is one
+    except OSError as problem:  # includes TimeoutError and SSLError
+        error = str(problem) or ("timed out" if isinstance(problem, TimeoutError) else type(problem).__name__)
+        answer = b"" if isinstance(problem, ssl.SSLError) else answer
         raise NodeUnreachable(f"{address}: {problem!r}") from problem
     finally:
+        # The last attempt gets only the rest of the budget; its timeout must not hide the reply before it.
+        if (last := LAST_REPLY.get(None)) is not None and (answer or not last or error != "timed out"):
+            last[:] = [repr(redact_bytes(answer)[-REPLY_BYTES_SHOWN:])[1:] if answer else f"none ({error})"]
         if writer is not None:
             writer.close()
+            if tls is not None:
+                writer.transport.abort()  # do not wait for a paused server's close_notify
     if not answer:
         raise NodeUnreachable(f"{address} hung up without an answer")
     return answer

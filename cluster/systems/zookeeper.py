@@ -7,7 +7,7 @@ import re
 import struct
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
-from cluster.systems.server import Server, ask, shell
+from cluster.systems.server import Server, shell
 
 #: Sessions last from 2 to 20 ticks: so leases from 1 s on can be had. The limits are in ticks.
 CONFIG = """\
@@ -42,6 +42,8 @@ class ZooKeeper(Server):
     helpers = (classes,)
     packages = ("libzookeeper-java", "default-jre-headless")
     version_arguments = ("-cp", classes, "org.apache.zookeeper.version.VersionInfoMain")
+    usual_port = 2181
+    schemes = ("zookeeper", "zookeeper")
     hello = b"srvr"
     welcome = b"Mode: "
     tells_version = r"Zookeeper version: ([\d.]+)"
@@ -66,7 +68,7 @@ class ZooKeeper(Server):
         self.version_arguments = ("-cp", program, *self.version_arguments[2:])
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
-        answer = (await ask(address, timeout, self.hello)).decode()
+        answer = (await self.send_probe(address, timeout, self.hello)).decode()
         mode, log = re.search(r"^Mode: (\w+)", answer, re.M), re.search(r"^Zxid: 0x(\w+)", answer, re.M)
         if mode is None or log is None:
             raise NodeUnreachable(f"{address} gave no status: {answer[:200]}")

@@ -1,8 +1,7 @@
-"""Making the image, and its base where no registry can be reached.
+"""Builds Fencepost's image, and its base if no registry is reachable.
 
-The base is, in this order: an official Python image or one from Debian packages that the engine has already; an
-official one that can be pulled; one that is made from Debian packages by mmdebstrap and imported. What was chosen is
-said. Images are named by a digest of their content, so one that is there need not be made again.
+The base is the first available of: one that the engine has, an official Python image that can be pulled, and one that
+mmdebstrap builds from Debian packages. Images are tagged with a digest of their content, so each is built once.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ REPOSITORY = "fencepost/lockd"
 BASE_REPOSITORY = "fencepost/base"
 
 DEBIAN = "bookworm"
-#: What Debian's release has.
+#: The Python version of that release.
 DEBIAN_PYTHON = (3, 11)
 PACKAGES = ("python3", "iproute2", "iptables", "nftables")
 
@@ -39,19 +38,19 @@ PACKAGES = ("python3", "iproute2", "iptables", "nftables")
 MMDEBSTRAP_BUDGET_S = 900.0
 LINES_OF_COMPLAINT_MAX = 15
 
-#: Of an image that was made from packages: their versions, as JSON.
+#: The package versions in an image, as JSON.
 VERSIONS_LABEL = "fencepost.packages"
 
 Say = Callable[[str], object]
 
 
 def name() -> str:
-    """The name of the image of the present content, whether or not it was built."""
+    """Return the image name for the current content, whether or not it was built."""
     return f"{REPOSITORY}:{content.read().digest()}"
 
 
 def ensure(client: docker.DockerClient, say: Say) -> str:
-    """The image's name; builds it when the engine doesn't have it. `say` gets a line for each step that takes long.
+    """Build the image if it is missing, and return its name. `say` reports slow steps.
     Raises PlaceError."""
     image = name()
     if not has_image(client, image):
@@ -61,12 +60,12 @@ def ensure(client: docker.DockerClient, say: Say) -> str:
 
 
 def build(client: docker.DockerClient, say: Say, *, from_packages: bool = False) -> str:
-    """Build the image, on a base from Debian packages if that is asked for or nothing else can be had.
+    """Build the image, on a base from Debian packages if requested or if no other is available.
     Returns its name. Raises PlaceError."""
     parts = content.read()
     image = f"{REPOSITORY}:{parts.digest()}"
     base, python = _base(client, say, from_packages)
-    with explained("the engine did not say what it runs on"):
+    with explained("the engine did not report its architecture"):
         machine = content.machine_name(str(client.info()["Architecture"]))
     say(f"building {image} on {base}")
     with tempfile.TemporaryDirectory(prefix="fencepost-image-") as folder:
@@ -91,7 +90,7 @@ def build(client: docker.DockerClient, say: Say, *, from_packages: bool = False)
 
 
 def outdated(client: docker.DockerClient) -> list[str]:
-    """The names of images that were built from other content than the present one."""
+    """Return the names of images that were built from other content."""
     present = name()
     with explained("images could not be listed"):
         images = client.images.list(name=REPOSITORY)
@@ -99,12 +98,12 @@ def outdated(client: docker.DockerClient) -> list[str]:
 
 
 def bases(client: docker.DockerClient) -> list[str]:
-    """The images that the engine has and that could be built on, best first. Raises PlaceError."""
+    """Return the base images that the engine has, best first. Raises PlaceError."""
     return [base for base in (_official(), _from_packages()) if has_image(client, base)]
 
 
 def _base(client: docker.DockerClient, say: Say, from_packages: bool) -> tuple[str, tuple[int, int]]:
-    """An image to build on, which the engine has then, and its Python's version."""
+    """Obtain a base image, and return its name and Python version."""
     official = _official()
     here = Target.here().python
     if not from_packages:
@@ -130,7 +129,7 @@ def _from_packages(packages: Sequence[str] = PACKAGES, release: str = DEBIAN) ->
 
 
 def from_packages_only(client: docker.DockerClient, say: Say, packages: Sequence[str], release: str = DEBIAN) -> str:
-    """The name of an image of these Debian packages and what they need, which is made if the engine doesn't have it.
+    """Build an image of these Debian packages if it is missing, and return its name.
     Raises PlaceError."""
     base = _from_packages(packages, release)
     if not has_image(client, base):
@@ -165,7 +164,7 @@ def _import_packages(client: docker.DockerClient, say: Say, base: str, packages:
 
 
 def _installed(archive: Path, packages: Sequence[str]) -> dict[str, str]:
-    """The versions of these packages in a system's archive."""
+    """Return the versions of these packages in a root file system archive."""
     with tarfile.open(archive) as files:
         listed = next((files.extractfile(file) for file in files if file.name.endswith("var/lib/dpkg/status")), None)
         entries = b"" if listed is None else listed.read()

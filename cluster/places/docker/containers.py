@@ -1,4 +1,4 @@
-"""What all containers of a run in Docker have in common: name, labels, and what they may not do."""
+"""Names, labels and limits of a run's containers."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from cluster.places.docker.engine import (
 )
 from cluster.places.ownership import Harness
 
-#: What a node's container may use. A lock node needs a tenth of it; a runaway one must not take the machine down.
+#: A node's limits. A lock node needs a tenth of it; a runaway one must not take the machine down.
 NODE_MEMORY_BYTES = 512 * 1024 * 1024
 NODE_PROCESSES_MAX = 256
 NODE_CPUS = 1.0
 CPU_PERIOD_US = 100_000
 
-#: The kernel takes no smaller one.
+#: The kernel accepts no smaller quota.
 QUOTA_US_MIN = 1_000
 
 LOG_SIZE_MAX = "50m"
@@ -37,14 +37,13 @@ SIGNAL_BASE = 128
 
 
 class Containers:
-    """Those of one run. `run` names it in the engine: in every label and name. `image` is what agents run from, and
-    `node_image` what nodes do."""
+    """The containers of one run. Agents run from `image`, and nodes from `node_image`."""
 
-    def __init__(self, engine: Engine, run: str, folder: Path, image: str, node_image: str) -> None:
+    def __init__(self, engine: Engine, run: str, folder: Path, image: str) -> None:
         self.engine = engine
         self.run = run
         self.image = image
-        self.node_image = node_image
+        self.node_image = image
         self._folder = folder
 
     def name(self, use: str) -> str:
@@ -54,13 +53,13 @@ class Containers:
         return {RUN_LABEL: self.run, HARNESS_LABEL: str(Harness.this()), FOLDER_LABEL: str(self._folder)}
 
     def common(self, node: str, role: str) -> dict[str, Any]:
-        """What a container for `node` is made with, whatever its role."""
+        """Return the creation options that all roles share."""
         return {
             "image": self.node_image if role == NODE_ROLE else self.image,
             "name": self.name(f"{node}-{role}"),
             "labels": self.labels() | {NODE_LABEL: node, ROLE_LABEL: role},
             "init": True,
-            # An engine may map its containers' users to others, who could not write to nodes' folders.
+            # Remapped users could not write to the nodes' directories.
             "userns_mode": "host",
             "cap_drop": ["ALL"],
             "security_opt": ["no-new-privileges"],
@@ -68,7 +67,7 @@ class Containers:
         }
 
     async def inspect(self, container: Container, about: str = "State") -> Mapping[str, Any]:
-        """The engine's word on a container: of its process, or of something else. Raises PlaceError."""
+        """Return one section of `docker inspect`. Raises PlaceError."""
         assert container.id is not None
         answer = await self.engine.call(
             "a container could not be inspected", self.engine.client.api.inspect_container, container.id
@@ -78,9 +77,8 @@ class Containers:
 
 
 def limits(wanted: Limits) -> dict[str, Any]:
-    """What a node's container is made with, or updated to."""
-    # Memory in all, and together with swap: no more by way of swap. The period too, as the kernel knows a share by two
-    # numbers.
+    """Return the options that apply these limits."""
+    # The swap limit equals the memory limit, so that swap adds nothing.
     memory = NODE_MEMORY_BYTES if wanted.memory is None else wanted.memory
     quota_us = round((NODE_CPUS if wanted.cpu is None else min(wanted.cpu, NODE_CPUS)) * CPU_PERIOD_US)
     return {
@@ -92,8 +90,8 @@ def limits(wanted: Limits) -> dict[str, Any]:
 
 
 def granted(config: Mapping[str, Any], memory_bytes: int | None = None) -> Limits:
-    """The limits that a container has beyond those of any node, by its `HostConfig`; `memory_bytes` as the kernel says
-    it. An engine that can't limit something, as rootless ones often can't, drops the wish, and has 0 there."""
+    """Return the non-default limits in a `HostConfig`; `memory_bytes` is the kernel's figure. An engine that cannot
+    enforce a limit, as is common for rootless ones, reports 0."""
     usual = limits(Limits())
     quota, memory = config["CpuQuota"], config["Memory"]
     return Limits(
@@ -103,7 +101,7 @@ def granted(config: Mapping[str, Any], memory_bytes: int | None = None) -> Limit
 
 
 def fate(state: Mapping[str, Any], memory_bytes: int = NODE_MEMORY_BYTES) -> str:
-    """What became of a container's process, for people. `memory_bytes`: the limit under which it ran."""
+    """Describe the state of a container that ran with a limit of `memory_bytes`."""
     if state["Paused"]:
         return "is frozen"
     if state["Running"]:

@@ -1,4 +1,4 @@
-"""Which engine the command `docker` uses where DOCKER_HOST names none: that of the selected context.
+"""The selected Docker context, which names the engine unless DOCKER_HOST does.
 
 The SDK reads contexts as well, but finds none without a `config.json`, which need not exist beside them.
 """
@@ -15,12 +15,12 @@ from docker.tls import TLSConfig
 
 from cluster.errors import PlaceError
 
-#: The context that is no file: the engine at the usual place.
+#: The built-in context, which has no file.
 DEFAULT = "default"
 
 
 def selected() -> dict[str, Any]:
-    """What a client of its engine is made with; nothing for the usual one. Raises PlaceError."""
+    """Return the client options for the selected context. Raises PlaceError."""
     folder = Path(os.environ.get("DOCKER_CONFIG") or Path.home() / ".docker")
     name = os.environ.get("DOCKER_CONTEXT") or _current(folder / "config.json")
     if name == DEFAULT:
@@ -36,7 +36,7 @@ def selected() -> dict[str, Any]:
 
 
 def _current(config: Path) -> str:
-    """A file that is missing or broken selects nothing, as for the command."""
+    """Return the context's name. Like `docker`, ignore a missing or broken file."""
     try:
         return str(json.loads(config.read_bytes()).get("currentContext") or DEFAULT)
     except (OSError, ValueError, AttributeError):

@@ -1,7 +1,6 @@
-"""The Docker engine as the testbed uses it: from asyncio, with errors for users, and with everything labelled.
+"""The Docker engine, called from asyncio, with readable errors and labelled resources.
 
-The SDK blocks, so calls run in threads. A thread can't be interrupted: a cancelled call goes on behind the back of
-whoever made it, and `settle` waits for those.
+The SDK blocks, so calls run in threads. A cancelled call continues in its thread; `settle` waits for such calls.
 """
 
 from __future__ import annotations
@@ -11,7 +10,7 @@ import contextlib
 import functools
 import logging
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -22,6 +21,7 @@ import requests
 from docker.errors import APIError, DockerException, ImageNotFound, NotFound
 from docker.models.containers import Container
 from docker.models.networks import Network
+from docker.models.volumes import Volume
 
 from cluster.errors import PlaceError
 from cluster.places.docker import context
@@ -30,27 +30,24 @@ from cluster.places.ownership import Harness
 P = ParamSpec("P")
 T = TypeVar("T")
 
-#: On every container and network, and on images.
+#: On every container, network and volume.
 RUN_LABEL = "fencepost.run"
 HARNESS_LABEL = "fencepost.harness"
 FOLDER_LABEL = "fencepost.folder"
 NODE_LABEL = "fencepost.node"
 ROLE_LABEL = "fencepost.role"
-NODE_ROLE, AGENT_ROLE = "node", "agent"
+NODE_ROLE, AGENT_ROLE, CLOCK_ROLE = "node", "agent", "clock"
 
-_LOG_NAMES = {NODE_ROLE: "console.log", AGENT_ROLE: "agent.log"}
-
-#: An engine that is asked to do ten things at once answers the last after a few seconds; a stuck one never.
+#: A busy engine answers within seconds.
 CALL_TIMEOUT_S = 60
 THREADS = 32
 
-#: A container that ended and was not removed, or a network that a container is just leaving.
+#: Removal can fail while a container is exiting or leaving its network.
 REMOVE_ATTEMPTS = 3
 
 
 def connect() -> docker.DockerClient:
-    """To the engine that the command `docker` would use too: that of DOCKER_HOST, or of the current context. Raises
-    PlaceError when there is none, or this user may not use it."""
+    """Connect to the engine of DOCKER_HOST or the current context, as `docker` does. Raises PlaceError."""
     # They log every request.
     for chatty in ("urllib3", "docker"):
         logging.getLogger(chatty).setLevel(logging.INFO)
@@ -60,7 +57,7 @@ def connect() -> docker.DockerClient:
     try:
         client = docker.from_env(**options) if named else docker.DockerClient(**selected, **options)
         client.ping()
-    except Exception as problem:  # of any kind: an address that is none, or what paramiko says of ssh://
+    except Exception as problem:  # a malformed address and ssh:// raise unrelated types
         raise PlaceError(
             f"Docker can't be reached: {words(problem)}. Start its engine (Docker Desktop, or dockerd); this user"
             " needs access to its socket; DOCKER_HOST or a Docker context says where it is, if not at the usual place"
@@ -70,7 +67,7 @@ def connect() -> docker.DockerClient:
 
 @contextlib.contextmanager
 def explained(what: str) -> Iterator[None]:
-    """Errors of the engine as PlaceError: `what` could not be done, and why."""
+    """Convert engine errors to a PlaceError that starts with `what`."""
     try:
         yield
     except (DockerException, requests.RequestException) as problem:
@@ -78,7 +75,7 @@ def explained(what: str) -> Iterator[None]:
 
 
 def words(problem: Exception) -> str:
-    """What the engine says, without the request that it says it to."""
+    """Return the engine's explanation without the request URL."""
     if isinstance(problem, APIError) and problem.explanation:
         return " ".join(str(problem.explanation).split())
     return str(problem) or type(problem).__name__
@@ -101,7 +98,7 @@ class Engine:
             return await asyncio.wrap_future(future)
 
     async def settle(self, budget_s: float) -> None:
-        """Wait for calls that go on although whoever made them was cancelled."""
+        """Wait for calls whose callers were cancelled."""
         if running := tuple(self._running):
             await asyncio.to_thread(wait, running, budget_s)
 
@@ -112,17 +109,19 @@ class Engine:
 
 @dataclass(frozen=True, slots=True)
 class RunResources:
-    """All that one run has in the engine."""
+    """One run's containers, networks and volumes."""
 
     run: str
     harness: Harness | None
     folder: Path | None
     containers: tuple[Container, ...] = field(compare=False, default=())
     networks: tuple[Network, ...] = field(compare=False, default=())
+    volumes: tuple[Volume, ...] = field(compare=False, default=())
 
     @property
     def what(self) -> str:
-        return f"{_count(self.containers, 'container')} and {_count(self.networks, 'network')}"
+        volumes = f", {_count(self.volumes, 'volume')}" if self.volumes else ""
+        return f"{_count(self.containers, 'container')}{volumes} and {_count(self.networks, 'network')}"
 
 
 def _count(things: Sequence[object], noun: str) -> str:
@@ -130,33 +129,29 @@ def _count(things: Sequence[object], noun: str) -> str:
 
 
 def resources(client: docker.DockerClient, run: str | None = None) -> list[RunResources]:
-    """What runs have in the engine; only that of `run`, if it is given. Raises PlaceError."""
+    """Return the resources of all runs, or only of `run`. Raises PlaceError."""
     wanted = RUN_LABEL if run is None else f"{RUN_LABEL}={run}"
     with explained("containers and networks could not be listed"):
         # Without sparse listing the SDK inspects each, and fails when one has gone meanwhile.
         containers = client.containers.list(all=True, filters={"label": wanted}, sparse=True)
         networks = client.networks.list(filters={"label": wanted})
-    found: dict[str, tuple[list[Container], list[Network], Mapping[str, str]]] = {}
-    for container in containers:
-        labels = container.attrs.get("Labels") or {}
-        found.setdefault(labels[RUN_LABEL], ([], [], labels))[0].append(container)
-    for network in networks:
-        labels = network.attrs.get("Labels") or {}
-        found.setdefault(labels[RUN_LABEL], ([], [], labels))[1].append(network)
+        volumes = client.volumes.list(filters={"label": wanted})
+    found = {one.attrs["Labels"][RUN_LABEL]: one.attrs["Labels"] for one in (*volumes, *networks, *containers)}
     return [
         RunResources(
             name,
             Harness.parse(labels.get(HARNESS_LABEL, "")),
             Path(labels[FOLDER_LABEL]) if FOLDER_LABEL in labels else None,
-            tuple(containers),
-            tuple(networks),
+            tuple(one for one in containers if one.attrs["Labels"][RUN_LABEL] == name),
+            tuple(one for one in networks if one.attrs["Labels"][RUN_LABEL] == name),
+            tuple(one for one in volumes if one.attrs["Labels"][RUN_LABEL] == name),
         )
-        for name, (containers, networks, labels) in sorted(found.items())
+        for name, labels in sorted(found.items())
     ]
 
 
 def alive(client: docker.DockerClient, run: str, role: str) -> set[str]:
-    """The nodes of a run whose container of that role runs or is frozen. Raises PlaceError."""
+    """Return the nodes whose container of that role is running or paused. Raises PlaceError."""
     return {
         container.attrs["Labels"][NODE_LABEL]
         for left in resources(client, run)
@@ -166,16 +161,15 @@ def alive(client: docker.DockerClient, run: str, role: str) -> set[str]:
 
 
 def collect_logs(left: RunResources, folder: Path) -> list[str]:
-    """Write what the engine keeps of nodes' and agents' output to `folder/nodes/<node>/`, where there is any; returns
-    what could not be collected. (Nodes' own logs are there already.)"""
+    """Save the agents' logs in `folder/nodes/<node>/`, and return the errors. Nodes' logs are there already."""
     problems = []
     for container in left.containers:
         labels = container.attrs.get("Labels") or {}
         node, role = labels.get(NODE_LABEL), labels.get(ROLE_LABEL)
-        if node is not None and role is not None:
+        if node is not None and role == AGENT_ROLE:
             try:
                 with explained(f"the log of {node}'s {role}"):
-                    collect_log(container, folder / "nodes" / node / _LOG_NAMES[role])
+                    collect_log(container, folder / "nodes" / node / "agent.log")
             except (PlaceError, OSError) as problem:
                 problems.append(str(problem))
     return problems
@@ -192,20 +186,20 @@ def collect_log(container: Container, path: Path) -> None:
 
 
 def remove(client: docker.DockerClient, run: str) -> None:
-    """Remove all that a run has in the engine. Raises PlaceError when something stays."""
+    """Remove a run's resources. Raises PlaceError if any remain."""
     problems: list[str] = []
     for _ in range(REMOVE_ATTEMPTS):
         left = resources(client, run)
         if not left:
             return
-        problems = [*_remove_containers(left), *_remove_networks(left)]
+        problems = [*_remove_containers(left), *_remove_networks_and_volumes(left)]
     left = resources(client, run)
     if left:
         raise PlaceError(f"{left[0].what} could not be removed: {'; '.join(problems)}")
 
 
 def _remove_containers(left: Iterable[RunResources]) -> list[str]:
-    """Nodes before agents, whose networks they use; all of a kind at once."""
+    """Remove agents last, because nodes use their network namespaces."""
     containers = [container for left in left for container in left.containers]
     agents = [one for one in containers if (one.attrs.get("Labels") or {}).get(ROLE_LABEL) == AGENT_ROLE]
     problems: list[str] = []
@@ -219,8 +213,10 @@ def _remove_container(container: Container) -> str | None:
     return _problem(lambda: container.remove(force=True, v=True))
 
 
-def _remove_networks(left: Iterable[RunResources]) -> list[str]:
-    return [problem for left in left for network in left.networks if (problem := _problem(network.remove)) is not None]
+def _remove_networks_and_volumes(runs: Sequence[RunResources]) -> list[str]:
+    removals: list[Callable[[], object]] = [network.remove for run in runs for network in run.networks]
+    removals += [volume.remove for run in runs for volume in run.volumes]
+    return list(filter(None, map(_problem, removals)))
 
 
 def _problem(work: Callable[[], object]) -> str | None:

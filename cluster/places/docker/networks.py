@@ -1,21 +1,28 @@
-"""The networks of a run in Docker, and the agents' containers, which own what nodes have of them."""
+"""A run's Docker networks, and the agent containers that own each node's network namespace.
+
+Nodes talk over an internal network. Docker publishes no ports of such a network, so a second one, without masquerading
+or traffic between containers, publishes ports on loopback. Clients use the containers' own addresses where this machine
+reaches them: Docker's port proxy accepts connections even for a dead node, so a refusal would look like a lost reply.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import ipaddress
 import socket
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from docker.models.containers import Container
 from docker.models.networks import Network
+from docker.types import IPAMConfig, IPAMPool
 
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.places.agents.agent import AGENT_PORT, SECRET_VARIABLE
+from cluster.places.agents.agent import AGENT_PORT, PORT_VARIABLE, SECRET_VARIABLE
 from cluster.places.agents.clients import Agents
-from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.base import LOOPBACK
 from cluster.places.docker.containers import Containers, fate
 from cluster.places.docker.engine import AGENT_ROLE
@@ -24,19 +31,28 @@ from cluster.systems.base import Address
 AGENT_MEMORY = "96m"
 AGENT_PROCESSES_MAX = 64
 
-#: An agent is an interpreter that starts and installs its rules: a second, and on a busy machine more than twenty.
+#: An agent starts in a second, or in more than twenty on a busy machine.
 AGENT_BUDGET_S = 90.0
 AGENT_POLL_S = 0.05
-#: What the kernel answers at once if there is a way at all.
+#: If there is a route, the kernel answers at once.
 DIRECT_BUDGET_S = 1.0
 
 LOG_TAIL_LINES = 15
 
 
 @dataclass(frozen=True, slots=True)
+class Endpoint:
+    """A node's network identity: client port, DNS names, fixed address if any, and container options."""
+
+    port: int
+    aliases: Sequence[str]
+    address: str | None
+    options: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
 class NodeNetwork:
-    """What an agent's container owns: `inner` is where nodes find this one, `published` where this machine does, and
-    `ports` where nodes find the ports of its system beside the main one."""
+    """Peers reach the node at `inner` and its other `ports`; this machine reaches it at `published`."""
 
     container: Container
     inner: Address
@@ -52,87 +68,88 @@ class Networks:
     by_node: Mapping[str, NodeNetwork]
     direct: bool
     gateway: str
+    name: str
 
 
 async def lay_out(
-    containers: Containers, agents: Agents, nodes: Sequence[str], ports: Sequence[str], agent_arguments: Sequence[str]
-) -> Networks:
-    """Make them; returns when every agent answers. `ports`: those of the system beside the main one. Raises
-    PlaceError."""
-    inner, outer = await all_of(
-        [_make_network(containers, "nodes", internal=True), _make_network(containers, "clients", internal=False)]
-    )
-    numbers = {port: NODE_PORT + position for position, port in enumerate(ports, start=1)}
-    made = await all_of(
-        _start_agent(containers, agents, node, (inner, outer), numbers, agent_arguments) for node in nodes
-    )
-    by_node = dict(zip(nodes, made, strict=True))
-    for node, network in by_node.items():
-        agents.add(node, network.control, network.inner, network.ports)
-    await all_of(_await_agent(containers, agents, node, network.container) for node, network in by_node.items())
-    await containers.engine.call("the network could not be looked at", inner.reload)
-    return Networks(
-        by_node,
-        _is_here(inner) and await _reachable(network.inner.host for network in by_node.values()),
-        str(inner.attrs["IPAM"]["Config"][0]["Gateway"]),
-    )
-
-
-async def _make_network(containers: Containers, use: str, *, internal: bool) -> Network:
-    options = {
-        "com.docker.network.bridge.enable_icc": "false",
-        "com.docker.network.bridge.enable_ip_masquerade": "false",
-    }
-    return await containers.engine.call(
-        f"the network for {use} could not be made",
-        containers.engine.client.networks.create,
-        containers.name(use),
-        driver="bridge",
-        internal=internal,
-        options=None if internal else options,
-        labels=containers.labels(),
-    )
-
-
-async def _start_agent(
     containers: Containers,
     agents: Agents,
-    node: str,
-    networks: tuple[Network, Network],
-    numbers: Mapping[str, int],
-    arguments: Sequence[str],
-) -> NodeNetwork:
-    inner, outer = networks
+    endpoints: Mapping[str, Endpoint],
+    ports: Mapping[str, int],
+    agent_arguments: Sequence[str] = (),
+    *,
+    pool: Mapping[str, Any] | None = None,
+    always_publish: bool = True,
+) -> Networks:
+    """Create the networks and wait for every agent. Raises PlaceError.
 
-    def work() -> NodeNetwork:
-        # Port 0: the engine chooses one that is free.
-        ports = {f"{port}/tcp": (LOOPBACK, 0) for port in (NODE_PORT, AGENT_PORT)}
-        container = containers.engine.client.containers.create(
+    `pool` is an address pool in Compose's form. Without `always_publish`, nodes get the second network only if this
+    machine needs it, because a server that detects its own address could pick the wrong one.
+    """
+    ipam = pool and IPAMConfig(pool_configs=[IPAMPool(pool["subnet"], pool.get("ip_range"), pool.get("gateway"))])
+    inner, outer = await _create_network(containers, "nodes", internal=True, ipam=ipam), None
+    if always_publish or not _is_here(inner):
+        options = {f"com.docker.network.bridge.enable_{name}": "false" for name in ("icc", "ip_masquerade")}
+        outer = await _create_network(containers, "clients", options=options)
+
+    def start_agent(node: str, endpoint: Endpoint) -> NodeNetwork:
+        client, served = containers.engine.client, (endpoint.port, AGENT_PORT)
+        identity: dict[str, Any] = {"aliases": list(endpoint.aliases), "ipv4_address": endpoint.address}
+        attachment: dict[str, Any]
+        if outer is None:
+            config = {inner.name: client.api.create_endpoint_config(**identity)}
+            attachment = {"network": inner.name, "networking_config": config}
+        else:  # with port 0, the engine chooses a free one
+            attachment = {"network": outer.name, "ports": {f"{port}/tcp": (LOOPBACK, 0) for port in served}}
+        container = client.containers.create(
             **containers.common(node, AGENT_ROLE),
-            command=["python3", "-m", "cluster.places.agents.agent", *arguments],
-            hostname=node,
-            environment={SECRET_VARIABLE: agents.secret},
-            network=outer.name,
-            ports=ports,
+            **endpoint.options,
+            **attachment,
+            command=["python3", "-m", "cluster.places.agents.agent", *agent_arguments],
+            environment={SECRET_VARIABLE: agents.secret, PORT_VARIABLE: str(endpoint.port)},
             cap_add=["NET_ADMIN", "NET_RAW"],  # iptables-legacy talks to the kernel through a raw socket
             mem_limit=AGENT_MEMORY,
             pids_limit=AGENT_PROCESSES_MAX,
         )
-        inner.connect(container, aliases=[node])
+        if outer is not None:
+            inner.connect(container, **identity)
         container.start()
         container.reload()
-        network = container.attrs["NetworkSettings"]
-        published = {port: int(network["Ports"][f"{port}/tcp"][0]["HostPort"]) for port in (NODE_PORT, AGENT_PORT)}
-        host = network["Networks"][inner.name]["IPAddress"]
-        return NodeNetwork(
-            container,
-            Address(host, NODE_PORT),
-            Address(LOOPBACK, published[NODE_PORT]),
-            Address(LOOPBACK, published[AGENT_PORT]),
-            {port: Address(host, number) for port, number in numbers.items()},
+        settings = container.attrs["NetworkSettings"]
+        host = settings["Networks"][inner.name]["IPAddress"]
+        if not host:
+            raise PlaceError(f"the agent of {node} exited: {container.logs(tail=LOG_TAIL_LINES).decode()}")
+        published, control = (
+            Address(LOOPBACK, int(settings["Ports"][f"{port}/tcp"][0]["HostPort"])) if outer else Address(host, port)
+            for port in served
         )
+        others = {name: Address(host, number) for name, number in ports.items()}
+        return NodeNetwork(container, Address(host, endpoint.port), published, control, others)
 
-    return await containers.engine.call(f"the network of {node} could not be made", work)
+    started = await all_of(
+        containers.engine.call(f"the network of {node} could not be created", start_agent, node, endpoint)
+        for node, endpoint in endpoints.items()
+    )
+    by_node = dict(zip(endpoints, started, strict=True))
+    for node, network in by_node.items():
+        agents.add(node, network.control, network.inner, network.ports)
+    await all_of(_await_agent(containers, agents, node, network.container) for node, network in by_node.items())
+    await containers.engine.call("the network could not be inspected", inner.reload)
+    direct = outer is None or (_is_here(inner) and await _reachable(one.inner.host for one in started))
+    return Networks(by_node, direct, _gateway(inner.attrs["IPAM"]["Config"][0]), str(inner.name))
+
+
+def _gateway(pool: Mapping[str, str]) -> str:
+    """Return the bridge's address. For a pool that the user chose, the engine may omit the default."""
+    return pool.get("Gateway") or str(ipaddress.ip_network(pool["Subnet"])[1])
+
+
+async def _create_network(containers: Containers, use: str, **options: Any) -> Network:
+    create = containers.engine.client.networks.create
+    failure = f"the network for {use} could not be created"
+    return await containers.engine.call(
+        failure, create, containers.name(use), "bridge", labels=containers.labels(), **options
+    )
 
 
 async def _await_agent(containers: Containers, agents: Agents, node: str, container: Container) -> None:
@@ -143,21 +160,21 @@ async def _await_agent(containers: Containers, agents: Agents, node: str, contai
         except PlaceError as problem:
             state = await containers.inspect(container)
             if not state["Running"] or time.monotonic() > deadline:
-                told = await containers.engine.call("the log of an agent", container.logs, tail=LOG_TAIL_LINES)
-                raise PlaceError(f"the agent of {node} {fate(state)}: {problem}; {told.decode()}") from problem
+                log = await containers.engine.call("the log of an agent", container.logs, tail=LOG_TAIL_LINES)
+                raise PlaceError(f"the agent of {node} {fate(state)}: {problem}; {log.decode()}") from problem
             await asyncio.sleep(AGENT_POLL_S)
         else:
             return
 
 
 def _is_here(network: Network) -> bool:
-    """Whether its bridge is one of this machine's interfaces. A rootless engine has a network of its own, and Docker
-    Desktop a virtual machine: there, containers' addresses would lead to strangers from here."""
+    """Return whether its bridge is an interface of this machine. With a rootless engine or Docker Desktop it is not,
+    and the containers' addresses would lead to unrelated hosts."""
     return f"br-{str(network.id)[:12]}" in (name for _, name in socket.if_nameindex())
 
 
 async def _reachable(hosts: Iterable[str]) -> bool:
-    """Whether this machine reaches the containers' own addresses."""
+    """Return whether this machine reaches the containers' own addresses."""
     try:
         async with asyncio.timeout(DIRECT_BUDGET_S):
             for host in hosts:

@@ -3,16 +3,21 @@
 A server is often several processes: PostgreSQL has one per connection, and an entrypoint script may run the server as
 its child. A fork inherits its parent's patched vDSO, so it is shifted from birth and must be healed too. `exec` maps a
 fresh vDSO, so a program started during a fault has the true time until the next change.
+
+Run as a module, it applies one call to PID 1: '["shift", 1000000000]'. It needs only the standard library.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import json
+import sys
 import time
+from collections import defaultdict
 from collections.abc import Callable
+from pathlib import Path
 from typing import TypeVar
-
-import psutil
 
 from cluster.concurrency import to_its_end
 from cluster.errors import PlaceError
@@ -28,10 +33,15 @@ PASSES = 3
 
 def descendants(pid: int) -> list[int]:
     """Return the process IDs of all descendants; none if the process has exited."""
-    try:
-        return [child.pid for child in psutil.Process(pid).children(recursive=True)]
-    except psutil.Error:
-        return []
+    children = defaultdict(list)
+    for folder in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError, IndexError):
+            parent = int((folder / "stat").read_bytes().rpartition(b")")[2].split()[1])
+            children[parent].append(int(folder.name))
+    found = children.pop(pid, [])
+    for child in found:
+        found += children.pop(child, [])
+    return found
 
 
 class TreeClock:
@@ -39,16 +49,14 @@ class TreeClock:
 
     def __init__(self, pid: int) -> None:
         self._pid = pid
-        self._skew = Skew()
 
     def shift(self, step_ns: int, rate: float = 1.0) -> None:
         """Add `step_ns` to the clock, and let it run at `rate` from now on."""
-        self._apply(self._skew.changed(step_ns, rate))
+        self._apply(VdsoClock(self._pid, adopt=True).skew.changed(step_ns, rate))
 
     def reset(self) -> None:
         """Restore the true time."""
-        if self._skew != Skew():
-            self._apply(Skew())
+        self._apply(Skew())
 
     def offset(self) -> ClockOffset:
         """Return the offset that is read back from the processes' memory; the largest, if they differ."""
@@ -60,7 +68,6 @@ class TreeClock:
 
     def _apply(self, skew: Skew) -> None:
         VdsoClock(self._pid, adopt=True).apply(skew)
-        self._skew = skew
         done: set[int] = set()
         for _ in range(PASSES):
             fresh = [pid for pid in descendants(self._pid) if pid not in done]
@@ -88,3 +95,11 @@ async def patching(step: Callable[[], T]) -> T:
         return await to_its_end(asyncio.to_thread(step))
     except VdsoError as problem:
         raise PlaceError(str(problem)) from problem
+
+
+if __name__ == "__main__":
+    method, *arguments = json.loads(sys.argv[1])
+    try:
+        print(json.dumps(getattr(TreeClock(1), method)(*arguments)))
+    except VdsoError as error:
+        sys.exit(str(error))

@@ -24,6 +24,7 @@ x86-64 only. Direct system calls bypass the vDSO and see the real time.
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import errno
 import functools
 import os
@@ -77,6 +78,9 @@ MACHINES = ("x86_64",)
 STOP_BUDGET_S = 2.0
 STOP_POLL_S = 0.0005
 ATTEMPTS_MAX = 100
+
+#: From linux/ptrace.h and linux/wait.h.
+_PTRACE_DETACH, _PTRACE_SEIZE, _PTRACE_INTERRUPT, _WAIT_ALL = 17, 0x4206, 0x4207, 0x40000000
 
 _SIGNED_WORD = struct.Struct("<q")
 
@@ -192,16 +196,21 @@ class VdsoClock:
             yield
             return
         for _ in range(ATTEMPTS_MAX):
-            try:
-                self._stop()
+            with _traced(self.pid) if self.pid == 1 else self._signalled():
                 if not _standing_in(self.pid, clear_of):
                     yield
                     return
-            finally:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(self.pid, signal.SIGCONT)
             time.sleep(STOP_POLL_S)
         raise VdsoError(f"a thread of process {self.pid} stood in its clock function {ATTEMPTS_MAX} times")
+
+    @contextlib.contextmanager
+    def _signalled(self) -> Iterator[None]:
+        try:
+            self._stop()
+            yield
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGCONT)
 
     def _stop(self) -> None:
         try:
@@ -229,6 +238,29 @@ class VdsoClock:
     def _read(self, address: int, size: int) -> bytes:
         with _memory(self.pid) as memory:
             return os.pread(memory, size, address)
+
+
+@contextlib.contextmanager
+def _traced(pid: int) -> Iterator[None]:
+    """Stop all threads with ptrace. A container's first process ignores SIGSTOP from inside its namespace."""
+    ptrace = ctypes.CDLL(None, use_errno=True).ptrace
+    ptrace.argtypes = [ctypes.c_long] * 4
+    pending_signals: dict[int, int] = {}
+    try:
+        while running := {int(thread) for thread in _threads(pid)} - pending_signals.keys():
+            for thread in running:
+                if ptrace(_PTRACE_SEIZE, thread, 0, 0) != 0:
+                    if ctypes.get_errno() == errno.ESRCH:
+                        continue
+                    raise VdsoError(f"process {pid} can't be stopped: {os.strerror(ctypes.get_errno())}")
+                ptrace(_PTRACE_INTERRUPT, thread, 0, 0)
+                _, status = os.waitpid(thread, _WAIT_ALL)
+                # A signal may arrive before the interrupt does, and must still be delivered.
+                pending_signals[thread] = 0 if status >> 16 else os.WSTOPSIG(status)
+        yield
+    finally:
+        for thread, number in pending_signals.items():
+            ptrace(_PTRACE_DETACH, thread, 0, number)
 
 
 @contextlib.contextmanager

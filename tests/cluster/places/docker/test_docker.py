@@ -530,7 +530,7 @@ async def test_a_program_that_there_is_not_is_told_of(tmp_path: Path) -> None:
     await place.start()
     try:
         readiness = await await_ready(place, ["n2"], PATIENCE_S)
-        assert re.search(r"n2 exited with code 127; .*\n.*/nowhere/lockd: not found", readiness.missing["n2"])
+        assert re.search(r"n2 exited with code 127; .*\n.*/nowhere/lockd.*No such file", readiness.missing["n2"])
     finally:
         await place.close()
 

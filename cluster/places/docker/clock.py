@@ -1,0 +1,66 @@
+"""The wall clock of the processes in a container.
+
+Root on the engine's machine patches them directly. Other users cannot write another user's memory, so a helper
+container joins the node's PID namespace, where it sees no other process, and runs the same code there.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from pathlib import Path
+
+from docker.models.containers import Container
+
+from cluster.errors import PlaceError
+from cluster.places.base import ClockOffset
+from cluster.places.docker.containers import Containers
+from cluster.places.docker.engine import CLOCK_ROLE, explained
+from cluster.places.processes import tree_clock
+from cluster.places.processes.tree_clock import TreeClock
+
+
+class HelperClock:
+    """A `TreeClock` in a helper container, which ends with the node's process. Methods block, and raise PlaceError."""
+
+    def __init__(self, containers: Containers, node: str, target: Container) -> None:
+        self._failure = f"cannot change the clock of {node}"
+        with explained(self._failure):
+            self._helper = containers.engine.client.containers.create(
+                **containers.common(node, CLOCK_ROLE) | {"name": None, "init": False},
+                command=["sleep", "infinity"],
+                pid_mode=f"container:{target.id}",
+                network_mode="none",
+                cap_add=["SYS_PTRACE", "DAC_OVERRIDE", "KILL"],
+            )
+            self._helper.start()
+
+    def shift(self, step_ns: int, rate: float) -> None:
+        self._call("shift", step_ns, rate)
+
+    def reset(self) -> None:
+        self._call("reset")
+
+    def offset(self) -> ClockOffset:
+        return ClockOffset(*json.loads(self._call("offset")))
+
+    def _call(self, *request: object) -> bytes:
+        with explained(self._failure):
+            code, output = self._helper.exec_run(["python3", "-m", tree_clock.__name__, json.dumps(request)])
+        assert isinstance(output, bytes)
+        if code != 0:
+            raise PlaceError(f"{self._failure}: {output.decode(errors='replace').strip()}")
+        return output
+
+
+def open_clock(containers: Containers, node: str, container: Container, pid: int) -> TreeClock | HelperClock:
+    """Return the clock of a running container; `pid` is its first process, as the engine numbers it."""
+    return TreeClock(pid) if patchable(container, pid) else HelperClock(containers, node, container)
+
+
+def patchable(container: Container, pid: int) -> bool:
+    # If the engine runs in a virtual machine or another PID namespace, `pid` is an unrelated process here.
+    try:
+        return os.geteuid() == 0 and str(container.id) in Path(f"/proc/{pid}/cgroup").read_text()
+    except OSError:
+        return False

@@ -1,0 +1,42 @@
+"""Copies a container's output into the run directory while it runs, so that the image needs no shell."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterable
+from pathlib import Path
+
+from docker.models.containers import Container
+
+from cluster.redaction import redact_bytes
+
+#: The stream ends a moment after the container does.
+DRAIN_BUDGET_S = 5.0
+LINE_BYTES_MAX = 1024 * 1024
+
+
+class LogFollower:
+    """Follows one life of a container. Create it before the container starts; this works with any log driver."""
+
+    def __init__(self, container: Container, path: Path) -> None:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        stream = container.attach(stream=True)
+        self._thread = threading.Thread(target=_copy, args=(stream, path), name="container log", daemon=True)
+        self._thread.start()
+
+    def drain(self) -> None:
+        """Wait for the last output of a container that has exited."""
+        self._thread.join(DRAIN_BUDGET_S)
+
+
+def _copy(stream: Iterable[bytes], path: Path) -> None:
+    pending = b""
+    with contextlib.suppress(OSError), path.open("ab", buffering=0) as log:
+        for chunk in stream:
+            pending += chunk
+            # Whole lines only: a secret may span two chunks.
+            end = len(pending) if len(pending) > LINE_BYTES_MAX else pending.rfind(b"\n") + 1
+            log.write(redact_bytes(pending[:end]))
+            pending = pending[end:]
+        log.write(redact_bytes(pending))

@@ -1,0 +1,191 @@
+"""The contract of every shipped server, at `local` and `docker`: each fault takes effect and heals, and a client is
+granted locks before and after. The support table in docs/places.md is `support_table()`.
+
+Faults hit all nodes, so their effect shows in the client as well as in the injector's own evidence.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+import yaml
+
+from cluster import systems
+from cluster.places import node_names
+from cluster.places.networks import privileges
+from cluster.readiness import await_ready
+from cluster.systems.base import NodeUnreachable, client_nodes
+from cluster.systems.server import missing
+from fencepost import scenario as scenarios
+from fencepost.run_folder import RunFolder
+from fencepost.runs.service import Service
+from fencepost.scenario import fault_plan
+from nemesis.faults.clocks import EXACT
+from nemesis.faults.injectors import built_in
+from tests import ssh_hosts
+from tests.cluster.systems import server_clocks
+from tests.docker_engine import engine
+from tests.needed import needs
+from tests.patience import PATIENCE_S
+
+
+class Case(NamedTuple):
+    library: str
+    clock: Callable
+    #: A grant needs traffic between nodes.
+    needs_peers: bool = False
+
+
+CASES = {
+    "redis": Case("redis-py", server_clocks.redis),
+    "redis-independent": Case("pottery", server_clocks.redis),
+    "redis-sentinel": Case("redis-sentinel", server_clocks.redis),
+    "etcd": Case("etcd-lock", server_clocks.http, needs_peers=True),
+    "zookeeper": Case("kazoo", server_clocks.zookeeper, needs_peers=True),
+    "postgresql": Case("postgresql-advisory", server_clocks.postgresql),
+    "postgresql-pgbouncer": Case("postgresql-advisory:Pooled", server_clocks.postgresql, needs_peers=True),
+    "mariadb": Case("mariadb-get-lock", server_clocks.mariadb),
+    "nats": Case("nats-kv", server_clocks.nats, needs_peers=True),
+}
+PLACES = ("local", "docker")
+FAULTS = ("partition", "kill", "pause", "clock", "delay")
+SAMPLE = {("etcd", "local"), ("redis-sentinel", "docker")}
+DELAY_S = 0.1
+
+
+def faults(system, place):
+    """Return the scenario entry for each of FAULTS that applies. A single server has links to its clients only."""
+    nodes = node_names(systems.default_nodes(system))
+    links = [list(link) for link in itertools.permutations(nodes, 2)]
+    entries = {
+        "delay": {"fault": "delay", "delay": f"{DELAY_S}s", "cuts": links or [["client-0", "n1"]]},
+        "partition": {"fault": "partition", "cuts": links} if links else {"fault": "client-partition", "target": "all"},
+        "kill": {"fault": "kill", "target": "all"},
+        "pause": {"fault": "pause", "target": "all"},
+        "clock": {"fault": "clock", "clock": "wall", "jump": "+1h", "target": "all"},
+    }
+    if not links and place == "docker":
+        del entries["delay"]
+    return entries
+
+
+def cells():
+    for system, place in itertools.product(CASES, PLACES):
+        marks = [pytest.mark.timeout(1200), *[pytest.mark.slow] * ((system, place) not in SAMPLE)]
+        if place == "docker":
+            marks.append(pytest.mark.containers)
+        else:
+            marks.append(needs(missing(systems.create(system)) if privileges.held() else "needs root for namespaces"))
+        yield pytest.param(system, place, marks=marks, id=f"{system}-{place}")
+
+
+class Observer:
+    def __init__(self, service, case):
+        self.service, self.place, self.case = service, service.place, case
+        self._keys = (f"k{number}" for number in itertools.count())
+
+    async def grant_s(self):
+        """Return how long it took to acquire a new lock; None if that failed."""
+        try:
+            client = await self.service.connect(client_nodes(self.place.system, self.place.nodes)[0], 0)
+        except NodeUnreachable:
+            return None
+        async with contextlib.AsyncExitStack() as stack:
+            stack.push_async_callback(client.close)
+            key, started = next(self._keys), time.monotonic()
+            outcome = await client.acquire(key, 10_000, 0)
+            if outcome.type != "ok":
+                return None
+            took_s = time.monotonic() - started
+            await client.release(key, outcome.value["grant"])
+            return took_s
+
+    async def granted(self):
+        readiness = await await_ready(self.place, self.place.nodes, PATIENCE_S)
+        assert readiness.complete, readiness.describe()
+        async with asyncio.timeout(PATIENCE_S):
+            while (took_s := await self.grant_s()) is None:
+                await asyncio.sleep(0.2)
+        return took_s
+
+    async def hours_ahead(self):
+        async with asyncio.timeout(PATIENCE_S):
+            while True:
+                with contextlib.suppress(NodeUnreachable):
+                    return round((await self.case.clock(self.place.address("n1")) - time.time()) / 3600)
+                await asyncio.sleep(0.2)
+
+    async def assert_effect(self, name):
+        on_the_path = self.case.needs_peers or len(self.place.nodes) == 1
+        if name == "clock":
+            assert await self.hours_ahead() == 1
+        elif name == "delay":
+            assert await self.granted() >= (DELAY_S if on_the_path else 0)
+        elif name != "partition" or on_the_path:
+            assert await self.grant_s() is None, f"a lock was granted during the {name}"
+
+
+@pytest.mark.usefixtures("long_budgets")
+@pytest.mark.parametrize(("system", "place"), list(cells()))
+async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
+    entries = faults(system, place)
+    fields = {
+        "library": CASES[system].library,
+        "place": place,
+        "time_limit": "60s",
+        "workload": {
+            "kind": "mutex",
+            "clients": 1,
+            "keys": 1,
+            "rate": "1/s",
+            "lease": "10s",
+            "hold": "1ms..2ms",
+            "timeout": "4s",
+        },
+        "nemesis": [entry | {"at": f"{at}s", "for": "1s"} for at, entry in enumerate(entries.values(), start=1)],
+    }
+    if place == "docker":
+        engine()
+        fields["version"] = {"server": ssh_hosts.image(servers=not system.startswith("redis"))}
+    (tmp_path / "s.yaml").write_text(yaml.safe_dump(fields))
+    scenario = scenarios.load(tmp_path / "s.yaml")
+    service = Service(scenario, RunFolder(tmp_path))
+    try:
+        await service.start()
+        observer = Observer(service, CASES[system])
+        injectors = {injector.kind: injector for injector in built_in(service.place, EXACT)}
+        await observer.granted()
+        for name, planned in zip(entries, fault_plan.plan(scenario), strict=True):
+            injector = injectors[planned.spec.fault]
+            fault = await injector.prepare(planned)
+            print(name, await injector.apply(fault))  # raises Skipped without evidence
+            await observer.assert_effect(name)
+            await injector.undo(fault)
+            assert ", but " not in await injector.confirm(fault)
+            await observer.granted()
+        assert await observer.hours_ahead() == 0
+    finally:
+        assert await service.close() == []
+
+
+def support_table():
+    rows = [["system", *FAULTS], ["---"] * (len(FAULTS) + 1)]
+    for system in CASES:
+        places = ([place for place in PLACES if fault in faults(system, place)] for fault in FAULTS)
+        rows.append([f"`{system}`", *("both" if len(found) > 1 else f"`{found[0]}`" for found in places)])
+    return "".join(f"|{'|'.join(row)}|\n" for row in rows)
+
+
+def test_every_shipped_server_is_covered():
+    assert set(CASES) == set(systems.names()) - {"lockd", "files"}
+
+
+def test_the_manual_has_the_support_table():
+    assert support_table() in (Path(__file__).parents[3] / "docs" / "places.md").read_text("utf-8")
