@@ -127,7 +127,7 @@ def parse_range_ms(text: str) -> tuple[int, int]:
     if len(bounds) > 2:
         raise ValueError(A_RANGE_MS)
     if bounds[0] > bounds[-1]:
-        raise ValueError("a range that goes upwards")
+        raise ValueError("an ascending range")
     return bounds[0], bounds[-1]
 
 
@@ -241,7 +241,7 @@ def _whole_bytes(number: str, word: str, units: Mapping[str, int], expected: str
 def _refuse(text: str, expected: str) -> NoReturn:
     """Raise ValueError with the expected format, and explain any ambiguity."""
     if re.search(r"[0-9],[0-9]", text):
-        raise ValueError(f"{expected}; a comma may begin decimals or thousands, a point begins decimals")
+        raise ValueError(f"{expected}; a comma is ambiguous (decimals or thousands), so use a point for decimals")
     if re.fullmatch(r"[0-9]+(:[0-9]+)+", text):
         raise ValueError(f"{expected}; {text} may be hours or minutes, which 1h30m and 1m30s tell apart")
     raise ValueError(expected)

@@ -19,7 +19,7 @@ class Moment:
     def wrong(self) -> tuple[str, str] | None:
         """Return (found, expected) if the trigger is invalid, else None."""
         if (self.log is None) == (self.counter is None):
-            return "not one of log and counter", "log: a regular expression, or counter: a name"
+            return "neither or both of log and counter", "log: a regular expression, or counter: a name"
         try:
             re.compile(self.log or "")
         except re.error as problem:

@@ -3,6 +3,9 @@
 `prepare` chooses targets without changing anything. `apply` injects the fault and returns evidence of its effect.
 `undo` reverts only this fault and leaves other active ones in place. `confirm` returns evidence of healing, or says
 what could not be verified. Other faults may start and end between `apply` and `undo`.
+
+Evidence and skip reasons are recorded in the history. Simulated histories must stay byte-identical across releases, so
+do not reword text that a simulation can produce.
 """
 
 from __future__ import annotations

@@ -31,7 +31,7 @@ CLOCKS_INTERVAL_S = 1.0
 REPLICATED = frozenset({"grants", "releases", "expiries"})
 
 #: Per-node counters that can trigger faults but are left out of the run's totals.
-OF_A_NODE = frozenset({"snapshots"})
+PER_NODE = frozenset({"snapshots"})
 
 
 class _Reading(NamedTuple):
@@ -114,7 +114,7 @@ class Monitor:
         totals: defaultdict[str, int] = defaultdict(int)
         for counters in self._counted.values():
             for name, count in counters.items():
-                if name in OF_A_NODE:
+                if name in PER_NODE:
                     continue
                 totals[name] = max(totals[name], count) if name in REPLICATED else totals[name] + count
         return dict(sorted(totals.items()))

@@ -261,17 +261,17 @@ class Nemesis:
     async def _apply(self, injector: FaultInjector, fault: Fault) -> bool:
         self._ledger.write(Entry(fault.id, fault.kind, "inject", fault.targets, fault.detail))
         self._active[fault.id] = Active(fault, self._clock())
-        self._tell_of(fault, "inject")
+        self._record_fault(fault, "inject")
         try:
             async with asyncio.timeout(STEP_BUDGET_S):
                 evidence = await injector.apply(fault)
         except (Skipped, PlaceError, TimeoutError) as problem:
             reason = str(problem) or f"not applied within {STEP_BUDGET_S:g} s"
-            self._tell_of(fault, "skipped", reason=reason)
+            self._record_fault(fault, "skipped", reason=reason)
             with contextlib.suppress(PlaceError):  # `_inject_and_heal` retries
                 await self._heal([fault])
             return False
-        self._tell_of(fault, "injected", evidence=evidence)
+        self._record_fault(fault, "injected", evidence=evidence)
         since_ns = self._active[fault.id].since_ns
         self._done[fault.id] = _Done(fault.explicit, since_ns, self._clock())
         return True
@@ -302,12 +302,12 @@ class Nemesis:
 
     async def _heal(self, faults: Sequence[Fault]) -> None:
         for fault in faults:
-            self._tell_of(fault, "heal")
+            self._record_fault(fault, "heal")
         problems = await asyncio.gather(*map(self._undo, faults))
         undone = [fault for fault, problem in zip(faults, problems, strict=True) if problem is None]
         evidence = await asyncio.gather(*map(self._confirm, undone))
         for fault, sentence in zip(undone, evidence, strict=True):
-            self._tell_of(fault, "healed", evidence=sentence)
+            self._record_fault(fault, "healed", evidence=sentence)
         if stuck := [problem for problem in problems if problem is not None]:
             raise PlaceError("; ".join(stuck))
 
@@ -333,7 +333,7 @@ class Nemesis:
 
     # ---- recording
 
-    def _tell_of(self, fault: Fault, action: Action, **more: str) -> None:
+    def _record_fault(self, fault: Fault, action: Action, **more: str) -> None:
         extra: dict[str, Any] = {"breaks": list(fault.breaks)} if fault.breaks else {}
         detail = dict(fault.detail)
         if fault.id in self._moments:

@@ -71,7 +71,7 @@ SHAPES: Mapping[str, ShapeRule] = MappingProxyType(
         "bridge": ShapeRule(5, "two groups of two or more and one node that sees both", ("one", "leader", "follower")),
         "isolated-leader": ShapeRule(2, "the leader against the rest"),
         "one-way": ShapeRule(
-            2, "one node that is heard but hears nobody, or the reverse", ("one", "leader", "follower")
+            2, "one node that can send but not receive, or the reverse", ("one", "leader", "follower")
         ),
     }
 )
@@ -188,7 +188,7 @@ def validate(
     if spec.target in ROLES and kind.aims in (Aim.NODES, Aim.LINKS):
         if spec.target not in roles:
             has = f"the system's own roles, {_listing(roles)}" if roles else "a system with that role"
-            problems.append(Problem("target", f"{spec.target!r}, which no node of this system is", has))
+            problems.append(Problem("target", f"{spec.target!r}, a role that this system does not have", has))
         problems += _AIMED[kind.aims](replace(spec, target="one"), nodes, clients)
     else:
         problems += _AIMED[kind.aims](spec, nodes, clients)
@@ -200,7 +200,7 @@ def validate(
         problems.append(Problem("port", repr(port), f"one of {_listing(ports)}"))
     pattern = spec.given().get("file")
     if pattern is not None and files is not None and not any(fnmatchcase(name, str(pattern)) for name in files):
-        found = f"{pattern!r}, which no file of a node is called"
+        found = f"{pattern!r}, which matches none of a node's files"
         problems.append(Problem("file", found, f"a name or a pattern that fits one of {_listing(files)}"))
     return problems + _time_problems(spec, time_limit_ns)
 
@@ -219,7 +219,9 @@ def _shape_problems(spec: FaultSpec, nodes: Sequence[str]) -> list[Problem]:
         problems = _cut_problems(spec.cuts, nodes)
         for field, value in (("shape", spec.shape), ("target", spec.target)):
             if value is not None:
-                problems.append(Problem(field, f"{field} beside cuts", "either the shape of a partition or its cuts"))
+                problems.append(
+                    Problem(field, f"{field} together with cuts", "either the shape of a partition or its cuts")
+                )
         return problems
     rule = SHAPES.get(spec.shape or "")
     if rule is None:
@@ -258,7 +260,7 @@ def _node_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -
     elif not isinstance(spec.target, str):
         problems += _list_problems(spec.target, nodes)
         if spec.fault == MEMBERSHIP and len(spec.target) >= len(nodes) and not problems:
-            problems.append(Problem("target", "every node", "a list that leaves somebody in the cluster"))
+            problems.append(Problem("target", "every node", "a list that leaves at least one node in the cluster"))
     elif spec.target not in named:
         problems.append(Problem("target", repr(spec.target), choice))
     elif len(nodes) < named[spec.target]:
@@ -290,7 +292,7 @@ def _is_client(name: str, clients: int | None) -> bool:
     return match is not None and (clients is None or int(match[1]) < clients)
 
 
-def _nobody_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -> list[Problem]:  # noqa: ARG001
+def _untargeted_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -> list[Problem]:  # noqa: ARG001
     if spec.target is None:
         return _shapeless(spec)
     return [*_shapeless(spec), Problem("target", f"a target for the fault {spec.fault}", "none: it draws its own")]
@@ -301,14 +303,14 @@ _AIMED: Mapping[Aim, Callable[[FaultSpec, Sequence[str], int | None], list[Probl
         Aim.LINKS: _link_problems,
         Aim.NODES: _node_problems,
         Aim.CLIENTS: _client_problems,
-        Aim.NOBODY: _nobody_problems,
+        Aim.NOBODY: _untargeted_problems,
     }
 )
 
 
 def _shapeless(spec: FaultSpec) -> list[Problem]:
     return [
-        Problem(field, f"{field} for the fault {spec.fault}", "a target; only faults of links have it")
+        Problem(field, f"{field} for the fault {spec.fault}", "a target; only link faults take a shape or cuts")
         for field, value in (("shape", spec.shape), ("cuts", spec.cuts))
         if value is not None
     ]
@@ -382,7 +384,7 @@ def _moment_problems(spec: FaultSpec) -> list[Problem]:
     if moment is None:
         return []
     if spec.fault == RANDOM:
-        return [Problem("when", "it for the fault random", "no moment: it draws its own times")]
+        return [Problem("when", "it for the fault random", "no `when`: it chooses its own times")]
     wrong = moment.wrong()
     return [] if wrong is None else [Problem("when", *wrong)]
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from cluster.places.base import Place, ProcessState, SeesNodes
+from cluster.places.base import Place, ProcessState, SupportsNodeInspection
 from cluster.systems.base import NodeStatus, NodeUnreachable
 from nemesis.shapes import majority, minority
 from nemesis.spec import ROLES
@@ -105,7 +105,7 @@ async def ask_node(place: Place, node: str, timeout: float) -> NodeStatus:
 
 async def _ask_slow(place: Place, nodes: Collection[str], answers: Sequence[NodeStatus]) -> list[NodeStatus]:
     """Ask the running nodes that are missing from `answers` again, with a longer timeout."""
-    if isinstance(place, SeesNodes):  # a simulation, whose stored seeds must replay identically
+    if isinstance(place, SupportsNodeInspection):  # a simulation, whose stored seeds must replay identically
         return []
     answered = {answer.id for answer in answers}
     silent = [node for node in nodes if node not in answered and await place.state(node) is ProcessState.RUNNING]

@@ -50,10 +50,10 @@ class _Pickler(pickle.Pickler):
             _codes.append(code)
         cells = tuple(cell.cell_contents for cell in thing.__closure__)
         # The cells refer back to the closure's owner, so they can be filled only after it has been rebuilt.
-        return _hollow, (_known[code], thing.__module__), cells, None, None, _fill
+        return _empty_closure, (_known[code], thing.__module__), cells, None, None, _fill
 
 
-def _hollow(code: int, module: str) -> types.FunctionType:
+def _empty_closure(code: int, module: str) -> types.FunctionType:
     cells = tuple(types.CellType() for _ in _codes[code].co_freevars)
     return types.FunctionType(_codes[code], vars(sys.modules[module]), closure=cells)
 

@@ -13,7 +13,7 @@ from cluster.node.protocol import Deliver, Forward, PeerMessage
 from cluster.node.raftlog import Entry
 
 #: Descriptions of node-local events.
-_OF_NODES = {
+_NODE_EVENTS = {
     "start": "starts",
     "silence": "has not heard from a leader for long enough to vote",
     "timeout": "times out and begins an election",
@@ -21,7 +21,7 @@ _OF_NODES = {
     "sync": "syncs its oldest pending write",
     "patience-over": "times out its waiting clients",
 }
-_OF_CLIENTS = {
+_CLIENT_EVENTS = {
     "acquire": "acquires",
     "acknowledge": "acknowledges the grant",
     "release": "releases",
@@ -62,9 +62,9 @@ def _line(space: Space, state: State, event: Event) -> Line:
         return Line(space.names[a], "", f"crashes{kept}")
     if name == "lease-over":
         return Line(space.names[a], "", f"the lease of token {b} expires")
-    if name in _OF_NODES:
-        return Line(space.names[a], "", _OF_NODES[name])
-    return Line(f"client_{a}", space.names[space.home(a)], _OF_CLIENTS[name])
+    if name in _NODE_EVENTS:
+        return Line(space.names[a], "", _NODE_EVENTS[name])
+    return Line(f"client_{a}", space.names[space.home(a)], _CLIENT_EVENTS[name])
 
 
 def words(message: PeerMessage) -> str:

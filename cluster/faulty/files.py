@@ -33,13 +33,13 @@ class FaultyFiles(Files):
     def __init__(self, control: ControlFile, node: str) -> None:
         self._control = control
         self._node = node
-        self._obeyed = Order()
-        self._draws = self._obeyed.draws(node)
+        self._last_order = Order()
+        self._draws = self._last_order.draws(node)
         self._pending: defaultdict[int, list[_Write]] = defaultdict(list)
         self._report = Report()
 
     def write(self, file: int, data: bytes, offset: int) -> None:
-        order = self._obey()
+        order = self._await_order()
         if order.mode in (DiskMode.FULL, DiskMode.ERROR):
             self._hit(order)
             raise _error(errno.ENOSPC if order.mode is DiskMode.FULL else errno.EIO)
@@ -51,18 +51,18 @@ class FaultyFiles(Files):
         super().write(file, data, offset)
 
     def sync(self, file: int) -> None:
-        order = self._obey()
+        order = self._await_order()
         if order.mode is DiskMode.ERROR:
             self._hit(order)
             raise _error(errno.EIO)
         if order.mode in FORGETFUL:
             kept = sum(len(write.data) for write in self._pending[file])
-            if order != self._obeyed:
-                self._obeyed, self._draws = order, order.draws(self._node)
+            if order != self._last_order:
+                self._last_order, self._draws = order, order.draws(self._node)
             early = self._draws.choice((0, self._draws.randrange(kept + 1), kept))
             self._flush(file, early)
             self._hit(order)
-            order = self._take_time(order)
+            order = self._delay_sync(order)
         self._flush(file)
         super().sync(file)
         if order.mode in FORGETFUL:
@@ -72,18 +72,18 @@ class FaultyFiles(Files):
         self._flush(file)
         super().close(file)
 
-    def _take_time(self, order: Order) -> Order:
+    def _delay_sync(self, order: Order) -> Order:
         """Delay a sync for as long as the current order requires. Return the order in effect afterwards."""
         began = time.monotonic()
         while (left_s := order.sync_left_s(began, self._unsynced_bytes())) > 0:
             time.sleep(min(WAIT_POLL_S, left_s))
-            now = self._obey()
+            now = self._await_order()
             if now != order and now.mode in FORGETFUL:
                 self._hit(now)
             order = now
         return order
 
-    def _obey(self) -> Order:
+    def _await_order(self) -> Order:
         """Block while the disk is stalled, then return the current order."""
         order = self._control.order()
         while order.mode is DiskMode.STALL:

@@ -54,11 +54,11 @@ def cached(target: Target, say: Callable[[str], object] = lambda _: None) -> Pat
     path = cache_folder() / f"fencepost_node-{version}-{tag}.whl"
     if path.exists():
         return path
-    say(f"{path.name} is made now, once")
+    say(f"building {path.name} (first use only)")
     try:
         _make(path, parts, target, version, tag)
     except OSError as problem:
-        raise PlaceError(f"{path} could not be made: {problem}") from problem
+        raise PlaceError(f"could not build {path}: {problem}") from problem
     return path
 
 

@@ -27,7 +27,7 @@ from cluster.mounted.unsynced import Unsynced
 WAIT_POLL_S = 0.01
 
 #: UTIME_NOW and UTIME_OMIT from utimensat(2).
-_NOW, _AS_IT_IS = (1 << 30) - 1, (1 << 30) - 2
+_NOW, _OMIT = (1 << 30) - 1, (1 << 30) - 2
 
 _KILLED = 1 << (signal.SIGKILL - 1)
 
@@ -60,7 +60,7 @@ class FaultyFolder:
     # ---- files
 
     def create(self, path: str, mode: int) -> int:
-        self._find_room()
+        self._check_space()
         return os.open(self._real(path), os.O_CREAT | os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW, mode)
 
     def open(self, path: str, flags: int) -> int:
@@ -78,13 +78,13 @@ class FaultyFolder:
         return os.pread(file, size, offset)
 
     def write(self, path: str, data: bytes, offset: int, file: int) -> int:
-        order = self._obey()
+        order = self._await_order()
         if order.mode in (DiskMode.FULL, DiskMode.ERROR):
-            self._tell(order, hits=1)
+            self._update_report(order, hits=1)
             raise _error(errno.ENOSPC if order.mode is DiskMode.FULL else errno.EIO)
         if order.mode in FORGETFUL:
             written = self._unsynced.write(file, data, offset)
-            self._tell(order, hits=1)
+            self._update_report(order, hits=1)
             return written
         return os.pwrite(file, data, offset)
 
@@ -98,23 +98,23 @@ class FaultyFolder:
         return 0
 
     def _truncate(self, file: int, length: int) -> None:
-        if self._obey().mode in FORGETFUL:
+        if self._await_order().mode in FORGETFUL:
             self._unsynced.truncate(file, length)
         else:
             os.ftruncate(file, length)
 
     def fsync(self, path: str, datasync: int, file: int) -> int:
-        order = self._obey()
+        order = self._await_order()
         if order.mode is DiskMode.ERROR:
-            self._tell(order, hits=1)
+            self._update_report(order, hits=1)
             raise _error(errno.EIO)
         if order.mode in FORGETFUL:
-            self._tell(order, hits=1)
-            order = self._take_time(order)
+            self._update_report(order, hits=1)
+            order = self._delay_sync(order)
         os.fdatasync(file)
         self._unsynced.synced(file)
         if order.mode in FORGETFUL:
-            self._tell(order, hits=1)
+            self._update_report(order, hits=1)
         return 0
 
     def flush(self, path: str, file: int) -> int:
@@ -136,7 +136,7 @@ class FaultyFolder:
         return [".", "..", *os.listdir(self._real(path))]
 
     def mkdir(self, path: str, mode: int) -> int:
-        self._find_room()
+        self._check_space()
         os.mkdir(self._real(path), mode)
         return 0
 
@@ -175,7 +175,7 @@ class FaultyFolder:
         old = os.stat(self._real(path))
         now = time.time_ns()
         accessed, written = (
-            now if wanted == _NOW else before if wanted == _AS_IT_IS else wanted
+            now if wanted == _NOW else before if wanted == _OMIT else wanted
             for wanted, before in zip(times, (old.st_atime_ns, old.st_mtime_ns), strict=True)
         )
         os.utime(self._real(path), ns=(accessed, written))
@@ -188,15 +188,15 @@ class FaultyFolder:
 
     # ---- the control file
 
-    def _find_room(self) -> None:
+    def _check_space(self) -> None:
         """Raise ENOSPC if the disk is full. Never stall here: the kernel holds the directory lock, so other processes
         would block on it and could not be killed."""
         order = self._control.order()
         if order.mode is DiskMode.FULL:
-            self._tell(order, hits=1)
+            self._update_report(order, hits=1)
             raise _error(errno.ENOSPC)
 
-    def _obey(self) -> Order:
+    def _await_order(self) -> Order:
         """Block while the disk is stalled, then return the current order."""
         order = self._control.order()
         if order.mode is not DiskMode.STALL:
@@ -204,28 +204,28 @@ class FaultyFolder:
                 self._unsynced.keep()  # the fault ended without a kill
             return order
         caller = self._caller()
-        self._tell(order, hits=1, waits=1)
+        self._update_report(order, hits=1, waits=1)
         try:
             while (now := self._control.order()).mode is DiskMode.STALL:
-                _let_die(caller)
+                _raise_if_killed(caller)
                 time.sleep(WAIT_POLL_S)
         finally:
-            self._tell(self._control.order(), hits=0, waits=-1)
+            self._update_report(self._control.order(), hits=0, waits=-1)
         return now
 
-    def _take_time(self, order: Order) -> Order:
+    def _delay_sync(self, order: Order) -> Order:
         """Delay a sync for as long as the current order requires. Return the order in effect afterwards."""
         caller, began = self._caller(), time.monotonic()
         while (left_s := order.sync_left_s(began, self._unsynced.total)) > 0:
-            _let_die(caller)
+            _raise_if_killed(caller)
             time.sleep(min(WAIT_POLL_S, left_s))
-            now = self._obey()
+            now = self._await_order()
             if now != order and now.mode in FORGETFUL:
-                self._tell(now, hits=1)
+                self._update_report(now, hits=1)
             order = now
         return order
 
-    def _tell(self, order: Order, *, hits: int, waits: int = 0) -> None:
+    def _update_report(self, order: Order, *, hits: int, waits: int = 0) -> None:
         with self._lock:
             self._waiting += waits
             before = self._report.hits if self._report.serial == order.serial else 0
@@ -236,7 +236,7 @@ class FaultyFolder:
         return self._folder + path
 
 
-def _let_die(thread: int) -> None:
+def _raise_if_killed(thread: int) -> None:
     """Raise EINTR if the thread has SIGKILL pending, since it cannot exit until its call returns."""
     try:
         with open(f"/proc/{thread}/status") as status:

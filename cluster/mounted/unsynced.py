@@ -16,7 +16,7 @@ Key = tuple[int, int]
 
 
 @dataclass(frozen=True, slots=True)
-class _Note:
+class _UndoRecord:
     """An undo record: the old bytes at `offset`, the old file size, and the number of bytes `written`."""
 
     offset: int
@@ -28,7 +28,7 @@ class _Note:
 @dataclass(slots=True)
 class _File:
     descriptor: int  # a duplicate owned by the undo log
-    notes: list[_Note] = field(default_factory=list)
+    notes: list[_UndoRecord] = field(default_factory=list)
 
 
 class Unsynced:
@@ -61,7 +61,7 @@ class Unsynced:
         if file is None:
             file = self._files[status.st_dev, status.st_ino] = _File(os.dup(descriptor))
         before = _read(descriptor, replaces, offset) if replaces else b""
-        file.notes.append(_Note(offset, before, status.st_size, written))
+        file.notes.append(_UndoRecord(offset, before, status.st_size, written))
 
     def synced(self, descriptor: int) -> None:
         """Mark the file's writes as durable."""

@@ -117,7 +117,7 @@ class In16Bits(Core):
             super().start(key, token, lease_ms & 0xFFFF, now)
 
 
-class InTurn(Due):
+class DueInStartOrder(Due):
     """A countdown that sorts by start order instead of by deadline."""
 
     def __lt__(self, other: tuple[Any, ...]) -> bool:
@@ -129,7 +129,7 @@ class ShortBehindLong(Core):
 
     class leases_type(Leases):
         def start(self, key: str, token: int, lease_ms: int, now: int) -> None:
-            due = self._running[token] = InTurn(now + lease_ms * MS, token, key)
+            due = self._running[token] = DueInStartOrder(now + lease_ms * MS, token, key)
             heapq.heappush(self._heap, due)
 
 

@@ -75,33 +75,33 @@ async def connect(
 class _Call:
     """A pending request and, once it arrives, its reply."""
 
-    __slots__ = ("_bell", "reply")
+    __slots__ = ("_wakeup", "reply")
 
     def __init__(self, reply: Reply | None = None) -> None:
         self.reply = reply
-        self._bell: asyncio.Future[None] | None = None
+        self._wakeup: asyncio.Future[None] | None = None
 
     def answer(self, reply: Reply) -> None:
         """Set the reply, unless there already is one."""
         if self.reply is None:
             self.reply = reply
-            self._ring()
+            self._wake()
 
     async def within(self, seconds: float) -> Reply | None:
         """Wait for the reply. Return None on timeout; the reply may still arrive later."""
         if self.reply is None:
             loop = asyncio.get_running_loop()
-            self._bell = loop.create_future()
-            timer = loop.call_later(seconds, self._ring)
+            self._wakeup = loop.create_future()
+            timer = loop.call_later(seconds, self._wake)
             try:
-                await self._bell
+                await self._wakeup
             finally:
                 timer.cancel()
         return self.reply
 
-    def _ring(self) -> None:
-        if self._bell is not None and not self._bell.done():
-            self._bell.set_result(None)
+    def _wake(self) -> None:
+        if self._wakeup is not None and not self._wakeup.done():
+            self._wakeup.set_result(None)
 
 
 class Client(asyncio.Protocol):
@@ -120,7 +120,7 @@ class Client(asyncio.Protocol):
         #: Labels subsequent acquires and releases in the nodes' applied logs (see `applied_log`).
         self.tag = ""
         #: The connection was rejected from the start, so none of its requests can have been served.
-        self._turned_away = False
+        self._rejected = False
         self._served = False
 
     # ---- calls
@@ -207,9 +207,9 @@ class Client(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._lost = self._lost or "connection-lost"
-        self._turned_away |= self._channel.holds_back
+        self._rejected |= self._channel.holds_back
         for call in self._calls.values():
-            call.answer(Reply("fail" if self._turned_away else "info", error=self._lost))
+            call.answer(Reply("fail" if self._rejected else "info", error=self._lost))
         waiting: list[asyncio.Future[Any]] = [*self._statuses.values(), *self._pongs]
         for future in waiting:
             if not future.done():
@@ -256,7 +256,7 @@ class Client(asyncio.Protocol):
         """Handle a refusal of the whole connection. If the node has neither authenticated nor answered a request yet,
         all requests on the connection definitely failed."""
         self._lost = self._lost or why
-        self._turned_away = not self._channel.proved and not self._served
+        self._rejected = not self._channel.proved and not self._served
 
     def _on_granted(self, id: int, token: int) -> None:
         """Acknowledge the grant. If the call has already returned, stay silent so that the leader revokes it."""
@@ -279,7 +279,7 @@ class Client(asyncio.Protocol):
         if trouble is not None:
             return _Call(Reply("fail", error=f"bad-request: {trouble}"))
         if self._lost is not None:
-            return _Call(Reply("fail", error=self._lost if self._turned_away else "not-connected"))
+            return _Call(Reply("fail", error=self._lost if self._rejected else "not-connected"))
         call = self._calls[request.id] = _Call()
         self._transport.write(self._channel.seal(request))
         return call

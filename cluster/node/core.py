@@ -48,13 +48,13 @@ from cluster.node.requests import Proposed, RequestHandler
 from cluster.node.sessions import Client, Sessions
 from cluster.node.snapshots import SNAPSHOT_EVERY, pack_state, unpack_owners, unpack_state
 
-COUNTERS_OF_THE_LOG = ("grants", "releases", "expiries")
+LOG_COUNTERS = ("grants", "releases", "expiries")
 
 #: The most frequent messages by far.
 REPLICATION = (Append, AppendReply)
 
 #: Commands that change the lock of a key.
-OF_A_KEY = (Grant, Release, Expire)
+KEY_COMMANDS = (Grant, Release, Expire)
 
 
 class Applied(msgspec.Struct, frozen=True):
@@ -175,7 +175,7 @@ class Core:
         elif isinstance(request, Inspect) and request.local:
             sessions.tell(client, Holder(request.id, self.table.holder(request.key), local=True))
         elif isinstance(request, Ack | Cancel):
-            self._on_word(now, client, request)
+            self._on_ack_or_cancel(now, client, request)
         elif self.handler is not None:
             sessions.ask(client, request, self.raft.term)
             self.handler.request(now, client.session, request)
@@ -187,7 +187,7 @@ class Core:
             sessions.ask(client, request, self.raft.term)
             self._forward(client, request)
 
-    def _on_word(self, now: int, client: Client, word: Ack | Cancel) -> None:
+    def _on_ack_or_cancel(self, now: int, client: Client, word: Ack | Cancel) -> None:
         """Handle an Ack or Cancel for an earlier acquire."""
         asked = client.asked.get(word.id)
         if asked is None:
@@ -300,7 +300,7 @@ class Core:
             self._applied.append(self._apply(entry, now))
         behind = raft.snapshot.index if raft.snapshot else 0
         if self.applied - behind >= self._snapshot_every:
-            counters = {name: self.counters[name] for name in COUNTERS_OF_THE_LOG}
+            counters = {name: self.counters[name] for name in LOG_COUNTERS}
             state = pack_state(self.table, counters, self.owners)
             self.raft.compact(self.applied, state, keep=self._snapshot_every // 2)
             self.counters["snapshots"] += 1
@@ -322,7 +322,7 @@ class Core:
 
     def _apply(self, entry: Entry, now: int) -> Applied:
         command = entry.command
-        held_before = self.table.holder(command.key) if isinstance(command, OF_A_KEY) else None
+        held_before = self.table.holder(command.key) if isinstance(command, KEY_COMMANDS) else None
         result = self.table.apply(command)
         self.applied = entry.index
         removed = isinstance(result, Released) or (isinstance(result, Expired) and result.existed)
@@ -373,7 +373,7 @@ class Core:
             )
         if self._term_seen != term:
             self._term_seen = term
-            self.sessions.give_up_questions(term)
+            self.sessions.fail_untracked_requests(term)
 
     # ---- sessions
 

@@ -85,7 +85,7 @@ class Connections:
         #: The connections that have not introduced themselves yet, oldest first.
         self.silent: dict[int, Connection] = {}
         self.newcomers = Newcomers(call_soon)
-        self._turned_away: set[int] = set()
+        self._rejected: set[int] = set()
 
     def admit(self, connection: Connection) -> bool:
         """Try to admit a connection and return whether it was admitted. At the limit, evict the oldest silent
@@ -93,9 +93,9 @@ class Connections:
         if len(self.open) >= self.limit:
             oldest = next(iter(self.silent.values()), None)
             if oldest is None or connection.since - oldest.since < SILENT_S_MIN:
-                if len(self._turned_away) >= TURNED_AWAY_MAX:
+                if len(self._rejected) >= TURNED_AWAY_MAX:
                     connection.abort()
-                self._turned_away.add(connection.number)
+                self._rejected.add(connection.number)
                 return False
             oldest.abort()
             self.forget(oldest)
@@ -105,7 +105,7 @@ class Connections:
     def forget(self, connection: Connection) -> None:
         self.open.pop(connection.number, None)
         self.silent.pop(connection.number, None)
-        self._turned_away.discard(connection.number)
+        self._rejected.discard(connection.number)
 
 
 class Connection(asyncio.Protocol):
@@ -117,7 +117,7 @@ class Connection(asyncio.Protocol):
         self.number = number
         self._channel = Channel(node.config.secret, opens=False, limit=REQUEST_BYTES_MAX)
         self._peer: str | None = None
-        self._spoke = self._turned_away = False
+        self._has_sent = self._rejected = False
         self.since = time.monotonic()
         self._transport: asyncio.Transport
         self._introduction: asyncio.TimerHandle
@@ -129,12 +129,12 @@ class Connection(asyncio.Protocol):
         if self._all.admit(self):
             self._introduction = self._node.call_later(INTRODUCTION_S_MAX, self._expect_introduction)
         else:
-            self._turn_away(f"{self._all.limit} connections are open, which is the limit")
+            self._reject(f"{self._all.limit} connections are open, which is the limit")
 
     @property
     def introduced(self) -> bool:
         """Whether the other side has authenticated or, if there is no secret, sent any message."""
-        return self._spoke if self._node.config.secret is None else self._channel.proved
+        return self._has_sent if self._node.config.secret is None else self._channel.proved
 
     def _expect_introduction(self) -> None:
         if self.waits:
@@ -145,23 +145,23 @@ class Connection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._introduction.cancel()
         self._all.forget(self)
-        if self._peer is None and not self._turned_away:
+        if self._peer is None and not self._rejected:
             self._node.client_gone(self.number)
 
     def data_received(self, data: bytes) -> None:
-        if self._transport.is_closing() or self._turned_away:
+        if self._transport.is_closing() or self._rejected:
             return
         if self.introduced:
-            self._hear(data)
+            self._process(data)
         else:
             self._transport.pause_reading()
             self._all.silent.pop(self.number, None)
-            self._all.newcomers.add(partial(self._hear_newcomer, data))
+            self._all.newcomers.add(partial(self._process_handshake, data))
 
-    def _hear_newcomer(self, data: bytes) -> None:
+    def _process_handshake(self, data: bytes) -> None:
         if self._transport.is_closing():
             return
-        self._hear(data)
+        self._process(data)
         if not self.introduced:
             self._all.silent[self.number] = self
         self._transport.resume_reading()
@@ -171,7 +171,7 @@ class Connection(asyncio.Protocol):
         """Whether received data is waiting in the handshake queue."""
         return not self._transport.is_reading()
 
-    def _hear(self, data: bytes) -> None:
+    def _process(self, data: bytes) -> None:
         try:
             for body in self._channel.receive(data):
                 self._take(_decoder.decode(body))
@@ -192,7 +192,7 @@ class Connection(asyncio.Protocol):
     def _take(self, message: ToNode) -> None:
         if self._transport.is_closing():
             return
-        self._spoke = True
+        self._has_sent = True
         match message:
             case Ping():
                 self.send(Pong())
@@ -226,9 +226,9 @@ class Connection(asyncio.Protocol):
             self._peer = hello.node
             self._channel.allow(FRAME_BYTES_MAX)
 
-    def _turn_away(self, why: str) -> None:
+    def _reject(self, why: str) -> None:
         """Reject the connection and discard its input."""
-        self._turned_away = True
+        self._rejected = True
         self.send(Refused(0, f"bad-request: {why}"))
         self._transport.write_eof()
         self._introduction = self._node.call_later(TURNING_AWAY_S_MAX, self.abort)

@@ -221,31 +221,31 @@ def problem(request: LockRequest) -> str | None:
     match request:
         case Acquire(key=key, tag=tag, lease_ms=lease_ms, wait_ms=wait_ms):
             if not LEASE_MS_MIN <= lease_ms <= LEASE_MS_MAX:
-                return f"the lease must be {LEASE_MS_MIN} to {LEASE_MS_MAX} ms, not {lease_ms}"
+                return f"a lease lasts {LEASE_MS_MIN} to {LEASE_MS_MAX} ms, not {lease_ms}"
             if not 0 <= wait_ms <= WAIT_MS_MAX:
-                return f"the wait must be 0 to {WAIT_MS_MAX} ms, not {wait_ms}"
-            return _problem_of_names(key, tag)
+                return f"a wait lasts 0 to {WAIT_MS_MAX} ms, not {wait_ms}"
+            return _name_problem(key, tag)
         case ReleaseToken(key=key, tag=tag, token=token):
             if not 0 <= token < TOKEN_LIMIT:
-                return f"the token must be a number from 0 to {TOKEN_LIMIT - 1}"
-            return _problem_of_names(key, tag)
+                return f"a token is a number from 0 to {TOKEN_LIMIT - 1}"
+            return _name_problem(key, tag)
         case Inspect(key=key):
-            return _problem_of_names(key)
+            return _name_problem(key)
         case AddMember(member=Member(id=node)) | RemoveMember(node=node) | MoveLeadership(node=node):
             if NODE_ID.fullmatch(node) is None:
                 return f"{node!r} is not a valid node name: use 1 to 32 letters, digits, '.', '_' or '-'"
     return None
 
 
-def _problem_of_names(key: str, tag: str = "") -> str | None:
+def _name_problem(key: str, tag: str = "") -> str | None:
     try:
         size = len(key.encode())
     except UnicodeEncodeError:
-        return "the key must be valid Unicode"
+        return "a key is Unicode text"
     if not 1 <= size <= KEY_BYTES_MAX:
-        return f"the key must be 1 to {KEY_BYTES_MAX} bytes long, not {size}"
+        return f"a key has 1 to {KEY_BYTES_MAX} bytes, this one has {size}"
     if len(tag) > TAG_LENGTH_MAX:
-        return f"the tag must be at most {TAG_LENGTH_MAX} characters long, not {len(tag)}"
+        return f"a tag has up to {TAG_LENGTH_MAX} characters, this one has {len(tag)}"
     return None
 
 

@@ -146,7 +146,7 @@ class RequestHandler:
     _releases: dict[int, Caller] = field(default_factory=dict)
     #: Grants acknowledged by local clients (rule 6), by token, and the tokens whose `Confirm` is not proposed yet.
     _confirming: dict[int, Unacknowledged] = field(default_factory=dict)
-    _unsaid: list[int] = field(default_factory=list)
+    _unproposed: list[int] = field(default_factory=list)
     _unacknowledged: dict[Caller, Unacknowledged] = field(default_factory=dict)
     _reads: deque[Read] = field(default_factory=deque)
     #: Each session's latest request id (rule 5), and the ended sessions, oldest first.
@@ -180,7 +180,7 @@ class RequestHandler:
         for waiter in [waiter for waiter in self._waiters() if waiter.deadline <= now]:
             self._leave_queue(waiter, Refused(waiter.caller.id, "timeout"))
         for grant in [grant for grant in self._unacknowledged.values() if grant.deadline <= now]:
-            self._take_back(grant, now)
+            self._revoke(grant, now)
             self._answer(grant.caller, Unknown(grant.caller.id, "not acknowledged in time"))
         times = [waiter.deadline for waiter in self._waiters()]
         times += [grant.deadline for grant in self._unacknowledged.values()]
@@ -223,7 +223,7 @@ class RequestHandler:
                     lambda: Holder(id, self.table.holder(key), local=False),
                 )
             case AddMember(member=member) if (peer := self.raft.peers.get(member.id)) is not None and peer.replaced:
-                reason = f"{member.id} has lost its data: remove it, and then add it again"
+                reason = f"{member.id} has lost what it had: remove it, and then add it again"
                 self._answer(caller, Refused(caller.id, f"bad-request: {reason}"))
             case AddMember(member=member):
                 self._change(caller, member.id, self.raft.members.with_learner(member), gone=False)
@@ -244,7 +244,7 @@ class RequestHandler:
             if caller is not None and caller.session == session:
                 self._grants[index] = None
         for grant in [g for g in self._unacknowledged.values() if g.caller.session == session]:
-            self._take_back(grant, now)
+            self._revoke(grant, now)
         for grant in [g for g in self._confirming.values() if g.caller.session == session]:
             del self._confirming[grant.token]
             self._clean_up(grant.key, grant.token, now)
@@ -284,8 +284,8 @@ class RequestHandler:
 
     def propose_confirmations(self) -> None:
         """Propose one `Confirm` for all grants acknowledged since the last call (rule 6)."""
-        unsaid, self._unsaid = self._unsaid, []
-        if tokens := tuple(token for token in unsaid if token in self._confirming):
+        unproposed, self._unproposed = self._unproposed, []
+        if tokens := tuple(token for token in unproposed if token in self._confirming):
             self._propose(Confirm(tokens))
 
     @property
@@ -370,12 +370,12 @@ class RequestHandler:
             if caller in queue:
                 self._leave_queue(queue[caller], Refused(caller.id, "cancelled"))
                 return
-        on_its_way = (
+        in_flight = (
             caller in self._grants.values()
             or caller in self._unacknowledged
             or any(read.caller == caller for read in self._reads)
         )
-        if not on_its_way:
+        if not in_flight:
             self._answer(caller, Unknown(caller.id, "not waiting"))
 
     def _acknowledge(self, now: int, caller: Caller, token: int) -> None:
@@ -388,7 +388,7 @@ class RequestHandler:
         del self._unacknowledged[caller]
         if self.owners.is_open(token) and self.holder(grant.key) == token:
             self._confirming[token] = grant
-            self._unsaid.append(token)
+            self._unproposed.append(token)
         else:
             self._confirm(grant)
 
@@ -481,7 +481,7 @@ class RequestHandler:
             if self.holder(owned.key) == token:
                 self._announce(now, Caller(owned.origin.session, owned.origin.id), owned.key, token)
 
-    def _take_back(self, grant: Unacknowledged, now: int) -> None:
+    def _revoke(self, grant: Unacknowledged, now: int) -> None:
         del self._unacknowledged[grant.caller]
         self._clean_up(grant.key, grant.token, now)
 
@@ -497,7 +497,7 @@ class RequestHandler:
         for waiter in [waiter for waiter in self._waiters() if waiter.caller.session.node == node]:
             self._leave_queue(waiter, Refused(waiter.caller.id, "node-silent"))
         for grant in [g for g in self._unacknowledged.values() if g.caller.session.node == node]:
-            self._take_back(grant, now)
+            self._revoke(grant, now)
             self._answer(grant.caller, Unknown(grant.caller.id, "node-silent"))
 
     # ---- reads and answers

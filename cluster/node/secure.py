@@ -120,7 +120,7 @@ class Channel:
             if self._secret is None or (not self._opens and self._in is None and body == _PING):
                 yield body
             elif self._in is None:
-                self._shake_hands(body)
+                self._handle_handshake(body)
             else:
                 yield self._unsealed(self._in, body)
 
@@ -138,7 +138,7 @@ class Channel:
         reply, self._reply = b"".join(self._reply), []
         return reply
 
-    def _shake_hands(self, body: bytes) -> None:
+    def _handle_handshake(self, body: bytes) -> None:
         try:
             message = _handshake.decode(body)
         except msgspec.DecodeError as error:

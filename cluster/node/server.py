@@ -196,7 +196,7 @@ class Server:
         if self._stop.done():
             return
         out = self.core.collect(self._clock())
-        if not self._write_down(out):
+        if not self._log_applied(out):
             return
         self._send(out.now)
         for number, answer in out.answers:
@@ -210,7 +210,7 @@ class Server:
             self._send(out.after_persist)
         self._log_role()
         self._follow_members()
-        if self._leaving and not (self.core.leads and self._has_company()):
+        if self._leaving and not (self.core.leads and self._has_connected_peer()):
             self._stop_with(None)
             return
         if self._timer is not None:
@@ -218,7 +218,7 @@ class Server:
         wait_ns = self.core.deadline() - self._clock()
         self._timer = asyncio.get_running_loop().call_later(max(0, wait_ns) / 1e9, self._on_timer)
 
-    def _write_down(self, out: Outputs) -> bool:
+    def _log_applied(self, out: Outputs) -> bool:
         """Write the outputs to the applied log before they are sent. On failure, stop the node and return False."""
         if self._record is None:
             return True
@@ -238,7 +238,7 @@ class Server:
             if link is not None:
                 link.send(together)
 
-    def _has_company(self) -> bool:
+    def _has_connected_peer(self) -> bool:
         """Return whether any peer is connected. When the whole cluster stops, none is left to take over."""
         return any(link.connected for link in self._links.values())
 

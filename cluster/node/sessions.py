@@ -50,7 +50,7 @@ DISOWN_EVERY = 500 * MS
 
 
 @dataclass(slots=True)
-class Asked:
+class PendingRequest:
     """A pending request.
 
     `term` is the term of the leader that received it. `result` is set once its entry is applied here. `token` is the
@@ -69,7 +69,7 @@ class Asked:
 @dataclass(slots=True)
 class Client:
     session: Session
-    asked: dict[int, Asked] = field(default_factory=dict)
+    asked: dict[int, PendingRequest] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -97,7 +97,7 @@ class Sessions:
 
     def ask(self, client: Client, request: LockRequest, term: int) -> None:
         """Record that the request is being sent to the leader of `term`."""
-        client.asked.setdefault(request.id, Asked(request, term))
+        client.asked.setdefault(request.id, PendingRequest(request, term))
 
     def knows(self, session: Session) -> bool:
         client = self.clients.get(session.number)
@@ -131,14 +131,14 @@ class Sessions:
         else:
             self._finish(client, answer)
 
-    def give_up_questions(self, term: int) -> None:
+    def fail_untracked_requests(self, term: int) -> None:
         """Finish the requests from earlier terms whose outcome the log will not identify."""
         for client, id, asked in self._asked(before=term):
             if not isinstance(asked.request, Acquire | ReleaseToken):
                 lost = Refused if isinstance(asked.request, Inspect) else Unknown
                 self._finish(client, lost(id, "leader-changed"))
 
-    def _asked(self, before: int | None = None) -> list[tuple[Client, int, Asked]]:
+    def _asked(self, before: int | None = None) -> list[tuple[Client, int, PendingRequest]]:
         """Return the pending requests, optionally only those sent in terms before `before`."""
         return [
             (client, id, asked)

@@ -236,7 +236,7 @@ class Storage:
         if data.find(MARK, end) >= 0:
             raise DamageError(f"{path} is damaged at byte {end}, before records that were on disk already; {remedy}")
         if not contents.empty and data[-ZEROS_BEHIND:] != bytes(ZEROS_BEHIND):
-            raise DamageError(f"{path} is damaged: it was truncated to {len(data)} bytes; {remedy}")
+            raise DamageError(f"{path} is damaged: it was cut short, to {len(data)} bytes; {remedy}")
         return contents, end
 
     @staticmethod
@@ -252,7 +252,7 @@ class Storage:
                 self._hard_state = batch.hard_state
                 records.append(pack(batch.hard_state))
             if batch.compaction is not None:
-                self._begin_anew(batch.compaction)
+                self._replace_log(batch.compaction)
                 records.clear()
             records.extend(map(pack, batch.entries))
         if records:
@@ -275,7 +275,7 @@ class Storage:
             owner = contents.node
             raise StorageError(f"{self._path} belongs to node {owner}, not to {self._node}; give each its own folder")
 
-    def _begin_anew(self, compaction: Compaction) -> None:
+    def _replace_log(self, compaction: Compaction) -> None:
         """Replace the log file atomically: a crash leaves either the old or the new file intact."""
         records = log_anew(self._node, self._hard_state, compaction)
         beside = self._folder / f"{LOG_NAME}.new"

@@ -104,7 +104,7 @@ def load(name: str) -> PlaceFactory:
     """Return the factory for a built-in place or a user's `package.module:Class`. Raises UnknownNameError."""
     factory: PlaceFactory = resolve("place", _BUILTIN, name)
     if not callable(factory) or not hasattr(factory, "capabilities"):
-        raise UnknownNameError(f"place {name!r} is no place: it can't be called, or states no capabilities")
+        raise UnknownNameError(f"place {name!r} is invalid: it must be callable and declare its capabilities")
     return factory
 
 

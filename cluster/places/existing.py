@@ -48,7 +48,7 @@ class ExistingPlace:
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         if self._doors is None:
-            raise PlaceError("clients have no way of their own that could be cut")
+            raise PlaceError("cannot partition the clients: they have no separate route")
         self._doors.shut(nodes)
 
     async def state(self, node: str) -> ProcessState:
@@ -56,7 +56,7 @@ class ExistingPlace:
         return ProcessState.RUNNING
 
     async def account(self, node: str) -> str:
-        return f"{node} is at {self.address(node)}, and gives no answer that says it serves clients"
+        return f"{node} is at {self.address(node)}, and did not pass the readiness probe"
 
     async def close(self) -> None:
         if self._doors is not None:
@@ -88,4 +88,4 @@ class ExistingPlace:
 
 
 def _not_ours(node: str) -> PlaceError:
-    return PlaceError(f"{node} runs already, and is none of ours to start, stop or cut off")
+    return PlaceError(f"{node} is an existing server, which Fencepost does not start, stop or partition")

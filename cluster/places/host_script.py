@@ -264,7 +264,7 @@ def unmount(run: str) -> list[str]:
                 os.rmdir(point)
                 os.rename(os.path.join(os.path.dirname(point), "behind"), point)
             except OSError as problem:
-                return [point + " could not be " + ("filled: " if done else "unmounted: ") + str(problem)]
+                return [point + " could not be " + ("restored: " if done else "unmounted: ") + str(problem)]
     return []
 
 

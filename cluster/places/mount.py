@@ -61,7 +61,7 @@ def unsupported(*, hosts: bool = False) -> str | None:
     if (helper := shutil.which("fusermount3")) is None:
         return "there is no fusermount3: apt-get install fuse3"
     if not os.stat(helper).st_mode & stat.S_ISUID or rights["NoNewPrivs"] or not rights["CapBnd"] & SYS_ADMIN:
-        return f"this user may not mount: {helper} needs root's rights (chmod u+s), and a container SYS_ADMIN"
+        return f"this user may not mount: {helper} must be setuid root (chmod u+s), and a container needs SYS_ADMIN"
     return None
 
 
@@ -111,7 +111,7 @@ class Mount:
         line = await self._line(START_BUDGET_S)
         if line != "ready":
             await self.end()
-            said = self._log.read_text(errors="replace").strip().splitlines() or ["no word from FUSE"]
+            said = self._log.read_text(errors="replace").strip().splitlines() or ["FUSE printed no error"]
             # Prefer FUSE's own message to the error number that follows it.
             why = next((line for line in said if line.startswith("fuse")), said[-1])
             raise PlaceError(f"{self._data} could not be mounted: {why}")

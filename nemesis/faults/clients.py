@@ -122,7 +122,7 @@ class ClientPauses(ClientFaults):
 
     async def apply(self, fault: Fault) -> str:
         told = self._take(fault)
-        await self._show_stopped(fault.targets)
+        await self._verify_stopped(fault.targets)
         return f"{', '.join(fault.targets)} began nothing more and learnt nothing; {told}"
 
     async def undo(self, fault: Fault) -> None:
@@ -135,7 +135,7 @@ class ClientPauses(ClientFaults):
         for process in self._processes(map(client_name, threads)):
             process.pause()
 
-    async def _show_stopped(self, names: Sequence[str]) -> None:
+    async def _verify_stopped(self, names: Sequence[str]) -> None:
         """Wait until the kernel reports the processes as stopped. Raises Skipped on timeout."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + STOP_BUDGET_S
@@ -184,7 +184,7 @@ class ClientPartitions:
 
     async def apply(self, fault: Fault) -> str:
         self._active[fault.id] = fault.targets
-        await _abilities(self._place).cut_clients(self._cut())
+        await _capable(self._place).cut_clients(self._cut())
         if leaks := await self._reached(fault.targets, CUT_TIMEOUT_S):
             raise Skipped(f"a client still reaches {', '.join(leaks)}")
         nodes = ", ".join(fault.targets)
@@ -194,7 +194,7 @@ class ClientPartitions:
         if (cut := self._active.pop(fault.id, None)) is None:
             return
         try:
-            await _abilities(self._place).cut_clients(self._cut())
+            await _capable(self._place).cut_clients(self._cut())
         except BaseException:
             self._active[fault.id] = cut  # so that healing can be retried
             raise
@@ -218,11 +218,11 @@ class ClientPartitions:
         return frozenset(node for nodes in self._active.values() for node in nodes)
 
     async def _reached(self, nodes: Sequence[str], timeout_s: float) -> list[str]:
-        system, place = self._place.system, _abilities(self._place)
+        system, place = self._place.system, _capable(self._place)
         answers = await asyncio.gather(*(system.probe(place.client_address(node), timeout_s) for node in nodes))
         return [node for node, answered in zip(nodes, answers, strict=True) if answered]
 
 
-def _abilities(place: Place) -> CutsClients:
-    assert isinstance(place, CutsClients), "a scenario that asks for this is refused at such a place"
+def _capable(place: Place) -> CutsClients:
+    assert isinstance(place, CutsClients), "validation rejects this fault for this place"
     return place

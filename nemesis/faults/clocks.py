@@ -120,7 +120,7 @@ class Clocks:
         self._nodes = tuple(nodes)
         self._bound = bound
         self._background = Background()
-        self._turned: dict[tuple[str, Clock], str] = {}
+        self._skewed: dict[tuple[str, Clock], str] = {}
         self._before: dict[str, dict[str, Reading]] = {}
 
     async def prepare(self, planned: Planned) -> Fault:
@@ -132,7 +132,7 @@ class Clocks:
         candidates = [
             node
             for node, state in states.items()
-            if state is ProcessState.RUNNING and (node, clock) not in self._turned
+            if state is ProcessState.RUNNING and (node, clock) not in self._skewed
         ]
         candidates = [*await playing(self._place, target, candidates)]
         try:
@@ -155,14 +155,14 @@ class Clocks:
         clock, spec = _clock(fault), fault.explicit
         options = spec.given()
         before = self._before[fault.id] = await self._read_all(fault.targets, clock)
-        self._turned |= {(node, clock): fault.id for node in fault.targets}
+        self._skewed |= {(node, clock): fault.id for node in fault.targets}
         if "rate" in options:
             rate = spec.number("rate")
             await self._turn(fault, ClockSetting(rate=rate))
-            return await self._shown_rate(fault, rate)
+            return await self._verify_rate(fault, rate)
         step_ns = int(spec.number("jump" if "jump" in options else "strobe"))
         await self._turn(fault, ClockSetting(step_ns))
-        evidence = await self._shown_step(fault, before, step_ns)
+        evidence = await self._verify_step(fault, before, step_ns)
         if "strobe" in options:
             self._background.start(fault.id, self._strobe(fault, step_ns))
         return evidence
@@ -175,17 +175,17 @@ class Clocks:
             await self._turn(fault, ClockSetting(step_ns))
 
     async def _turn(self, fault: Fault, setting: ClockSetting) -> None:
-        place, clock = _abilities(self._place), _clock(fault)
+        place, clock = _capable(self._place), _clock(fault)
         await all_of(place.skew_clock(node, clock, setting) for node in fault.targets)
 
     async def _read_all(self, nodes: Sequence[str], clock: Clock) -> dict[str, Reading]:
         readings = await asyncio.gather(*(read_closely(self._place, node, clock) for node in nodes))
         return dict(zip(nodes, readings, strict=True))
 
-    async def _shown_step(self, fault: Fault, before: Mapping[str, Reading], step_ns: int) -> str:
+    async def _verify_step(self, fault: Fault, before: Mapping[str, Reading], step_ns: int) -> str:
         clock = _clock(fault)
         if step_ns < 0 and clock is Clock.LEASE:
-            return await self._shown_rate(fault, 0.0, min(RATE_WINDOW_S, -step_ns / 2e9))
+            return await self._verify_rate(fault, 0.0, min(RATE_WINDOW_S, -step_ns / 2e9))
         after = await self._read_all(fault.targets, clock)
         told = []
         for node, reading in after.items():
@@ -196,7 +196,7 @@ class Clocks:
             told.append(f"{node} by {_s(moved_ns)}")
         return f"the {clock} clock moved, {after[fault.targets[0]].source}: {', '.join(told)}"
 
-    async def _shown_rate(self, fault: Fault, rate: float, window_s: float = RATE_WINDOW_S) -> str:
+    async def _verify_rate(self, fault: Fault, rate: float, window_s: float = RATE_WINDOW_S) -> str:
         clock = _clock(fault)
         first = await self._read_all(fault.targets, clock)
         await asyncio.sleep(window_s)
@@ -214,11 +214,11 @@ class Clocks:
 
     async def undo(self, fault: Fault) -> None:
         await self._background.stop(fault.id)
-        place, clock = _abilities(self._place), _clock(fault)
-        mine = [node for (node, turned), by in self._turned.items() if turned is clock and by == fault.id]
+        place, clock = _capable(self._place), _clock(fault)
+        mine = [node for (node, turned), by in self._skewed.items() if turned is clock and by == fault.id]
         await all_of(place.reset_clock(node, clock) for node in mine)
         for node in mine:
-            del self._turned[node, clock]
+            del self._skewed[node, clock]
 
     async def confirm(self, fault: Fault) -> str:
         before = self._before.pop(fault.id, {})
@@ -226,7 +226,7 @@ class Clocks:
         if not running:
             return "its nodes are down"
         try:
-            told = await self._shown_rate(replace(fault, targets=tuple(running)), 1.0)
+            told = await self._verify_rate(replace(fault, targets=tuple(running)), 1.0)
             if _clock(fault) is Clock.LEASE:
                 return f"{told}; what it is ahead stays, as no monotonic clock goes back"
             return f"{told}; {await self._shown_back(running, before)}"
@@ -246,8 +246,8 @@ class Clocks:
         return "and it says what it would have said"
 
 
-def _abilities(place: Place) -> SupportsClockSkew:
-    assert isinstance(place, SupportsClockSkew), "a scenario that asks for this is refused at such a place"
+def _capable(place: Place) -> SupportsClockSkew:
+    assert isinstance(place, SupportsClockSkew), "validation rejects this fault for this place"
     return place
 
 

@@ -57,14 +57,14 @@ class Damages(ProcessFaults):
         """Return the corrupted contents and a description of the change."""
 
     async def apply(self, fault: Fault) -> str:
-        await self._bring(fault, self._place.kill_node, ProcessState.DEAD)
+        await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
         done = await all_of(self._change(fault, node) for node in fault.targets)
         await all_of(map(self._place.start_node, fault.targets))
-        taken = await all_of(map(self._took, fault.targets))
+        taken = await all_of(map(self._await_reaction, fault.targets))
         return "; ".join(f"{what}; {how}" for what, how in zip(done, taken, strict=True))
 
     async def _change(self, fault: Fault, node: str) -> str:
-        place, spec = _abilities(self._place), fault.explicit
+        place, spec = _capable(self._place), fault.explicit
         files = await place.read_data(node)
         pattern = str(spec.given()["file"])
         used = {name: len(data.rstrip(b"\0")) for name, data in sorted(files.items()) if fnmatchcase(name, pattern)}
@@ -77,18 +77,18 @@ class Damages(ProcessFaults):
         await place.replace_data(node, {**files, name: damaged})
         return f"{node}: {words} of {name} (sha256 {_digest(files[name])} became {_digest(damaged)})"
 
-    async def _took(self, node: str) -> str:
+    async def _await_reaction(self, node: str) -> str:
         """Wait for the node to start or exit, and describe its reaction."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + TAKE_BUDGET_S
         while clock() < deadline:
-            if (how := await self._taken(node)) is not None:
+            if (how := await self._reaction(node)) is not None:
                 return how
             await asyncio.sleep(TAKE_POLL_S)
         self._later[node] = f"{node} neither ended nor answered"
         return f"{node} neither ended nor answered within {TAKE_BUDGET_S:g} s"
 
-    async def _taken(self, node: str) -> str | None:
+    async def _reaction(self, node: str) -> str | None:
         """Describe the node's reaction, or return None if there is none yet. A node that starts keeps its data."""
         if await self._place.state(node) is ProcessState.DEAD:
             how, _, log = (await self._place.account(node)).partition(";")
@@ -101,13 +101,13 @@ class Damages(ProcessFaults):
         return f"{node} started with it all the same"
 
     async def _heal_node(self, node: str) -> None:
-        how = await self._taken(node)
+        how = await self._reaction(node)
         if node in self._later and how is not None:
             self._later[node] = how
         kept = self._kept.get(node)
         if kept is not None:
             await self._place.kill_node(node)
-            await _abilities(self._place).replace_data(node, kept)
+            await _capable(self._place).replace_data(node, kept)
             del self._kept[node]
         await self._place.start_node(node)
 
@@ -159,7 +159,7 @@ class Restores(ProcessFaults):
             self._complaints[planned.id] = str(problem)
 
     async def _copy(self, node: str) -> Files:
-        place = _abilities(self._place)
+        place = _capable(self._place)
         if node in self._kept:
             return self._kept[node]
         if await self._place.state(node) is not ProcessState.RUNNING:
@@ -179,7 +179,7 @@ class Restores(ProcessFaults):
         return replace(fault, detail={**fault.detail, "age_ms": age_ms}, explicit=explicit)
 
     async def apply(self, fault: Fault) -> str:
-        await self._bring(fault, self._place.kill_node, ProcessState.DEAD)
+        await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
         copies = self._copies.pop(fault.id)
         words = await all_of(put_in_place(self._place, node, copies[node]) for node in fault.targets)
         if not any(words):
@@ -197,7 +197,7 @@ class Wipes(ProcessFaults):
     _changes = frozenset({ProcessState.RUNNING, ProcessState.PAUSED})
 
     async def apply(self, fault: Fault) -> str:
-        await self._bring(fault, self._place.kill_node, ProcessState.DEAD)
+        await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
         words = await all_of(put_in_place(self._place, node, {}) for node in fault.targets)
         if not any(words):
             raise Skipped(f"{', '.join(fault.targets)} had no data")
@@ -209,10 +209,10 @@ class Wipes(ProcessFaults):
 
 async def put_in_place(place: Place, node: str, files: Files) -> str:
     """Replace a dead node's data with `files`. Describe the change, or return "" if there is none."""
-    now = await _abilities(place).read_data(node)
+    now = await _capable(place).read_data(node)
     if now == files:
         return ""
-    await _abilities(place).replace_data(node, files)
+    await _capable(place).replace_data(node, files)
     return f"{node} has {_sum(files)} in place of {_sum(now)}"
 
 
@@ -230,6 +230,6 @@ def _digest(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()[:DIGEST_DIGITS]
 
 
-def _abilities(place: Place) -> SupportsDataAccess:
-    assert isinstance(place, SupportsDataAccess), "a scenario that asks for this is refused at such a place"
+def _capable(place: Place) -> SupportsDataAccess:
+    assert isinstance(place, SupportsDataAccess), "validation rejects this fault for this place"
     return place

@@ -73,7 +73,7 @@ class Disks(ProcessFaults):
 
     async def _slow_down(self, fault: Fault, targets: Sequence[str]) -> str:
         """Slow down all targets' disks, including idle ones, which may write later."""
-        disks, slow_ms = _abilities(self._place), fault.explicit.span_ms("slow")[1]
+        disks, slow_ms = _capable(self._place), fault.explicit.span_ms("slow")[1]
         await all_of(disks.break_disk(node, MODES[self.kind], slow_ms) for node in targets)
         wrote = [node for node, met in zip(targets, await all_of(map(self._writes, targets)), strict=True) if met]
         if not wrote:
@@ -82,14 +82,14 @@ class Disks(ProcessFaults):
 
     async def _writes(self, node: str) -> bool:
         try:
-            await self._met(node, lambda report: report.hits > 0)
+            await self._await_report(node, lambda report: report.hits > 0)
         except Skipped:
             return False
         return True
 
     async def _lose(self, fault: Fault, targets: Sequence[str]) -> str:
         """Kill all targets concurrently. One that stops writing because the others died is killed anyway."""
-        disks, slow_ms = _abilities(self._place), fault.explicit.span_ms("slow")[1]
+        disks, slow_ms = _capable(self._place), fault.explicit.span_ms("slow")[1]
         await all_of(disks.break_disk(node, MODES[self.kind], slow_ms) for node in targets)
         begun = asyncio.Event()
         lost = dict(zip(targets, await all_of(self._kill_dirty(fault, node, begun) for node in targets), strict=True))
@@ -101,7 +101,7 @@ class Disks(ProcessFaults):
 
     async def _kill_dirty(self, fault: Fault, node: str, begun: asyncio.Event) -> int:
         """Kill the node, if possible while it has unsynced data. Return the bytes lost."""
-        disks = _abilities(self._place)
+        disks = _capable(self._place)
         if await self._dirty(node, begun):
             # Block syncs, because a kill through a container engine takes longer than a sync.
             await disks.break_disk(node, DiskMode.HELD)
@@ -115,7 +115,7 @@ class Disks(ProcessFaults):
         """Wait for unsynced data, only briefly once the kills have `begun`. Return whether there is any."""
         clock = asyncio.get_running_loop().time
         deadline, alone_since = clock() + WRITE_BUDGET_S, None
-        while not (await _abilities(self._place).disk_report(node)).unsynced_bytes:
+        while not (await _capable(self._place).disk_report(node)).unsynced_bytes:
             if begun.is_set() and alone_since is None:
                 alone_since = clock()
                 deadline = min(deadline, alone_since + STRAGGLER_BUDGET_S)
@@ -125,18 +125,18 @@ class Disks(ProcessFaults):
         return True
 
     async def _break(self, fault: Fault, node: str) -> str:
-        await _abilities(self._place).break_disk(node, MODES[self.kind])
-        report = await self._met(node, lambda report: report.hits > 0)
+        await _capable(self._place).break_disk(node, MODES[self.kind])
+        report = await self._await_report(node, lambda report: report.hits > 0)
         if self.kind == DISK_STALL:
             return f"a write of {node} waits"
         self._holds.take(node, fault)
         return f"{counted(report.hits, 'write')} of {node} failed; {await self._end_of(node)}"
 
-    async def _met(self, node: str, shown: Callable[[DiskReport], bool]) -> DiskReport:
+    async def _await_report(self, node: str, shown: Callable[[DiskReport], bool]) -> DiskReport:
         clock = asyncio.get_running_loop().time
         deadline = clock() + WRITE_BUDGET_S
         while clock() < deadline:
-            report = await _abilities(self._place).disk_report(node)
+            report = await _capable(self._place).disk_report(node)
             if shown(report):
                 return report
             await asyncio.sleep(WRITE_POLL_S)
@@ -151,7 +151,7 @@ class Disks(ProcessFaults):
 
     async def undo(self, fault: Fault) -> None:
         mine = [node for node, by in self._broken.items() if by == fault.id]
-        await all_of(_abilities(self._place).break_disk(node, None) for node in mine)
+        await all_of(_capable(self._place).break_disk(node, None) for node in mine)
         for node in mine:
             del self._broken[node]
         await super().undo(fault)
@@ -168,13 +168,13 @@ class Disks(ProcessFaults):
         clock = asyncio.get_running_loop().time
         deadline = clock() + WRITE_BUDGET_S
         while clock() < deadline:
-            reports = await asyncio.gather(*map(_abilities(self._place).disk_report, fault.targets))
+            reports = await asyncio.gather(*map(_capable(self._place).disk_report, fault.targets))
             if not any(report.waiting for report in reports):
                 return f"no write of {', '.join(fault.targets)} waits any more"
             await asyncio.sleep(WRITE_POLL_S)
         return f"undone, but a write still waited {WRITE_BUDGET_S:g} s later"
 
 
-def _abilities(place: Place) -> SupportsDiskFaults:
-    assert isinstance(place, SupportsDiskFaults), "a scenario that asks for this is refused at such a place"
+def _capable(place: Place) -> SupportsDiskFaults:
+    assert isinstance(place, SupportsDiskFaults), "validation rejects this fault for this place"
     return place

@@ -34,8 +34,8 @@ TRAFFIC_BUDGET_S = 3.0
 TRAFFIC_POLL_S = 0.02
 
 
-def _abilities(place: Place) -> ShapesLinks:
-    assert isinstance(place, ShapesLinks), "a scenario that asks for this is refused at such a place"
+def _capable(place: Place) -> ShapesLinks:
+    assert isinstance(place, ShapesLinks), "validation rejects this fault for this place"
     return place
 
 
@@ -64,7 +64,7 @@ class Shapings:
         for links, shaping in self._active.values():
             for link in links:
                 merged[link] = merged.get(link, Shaping()) | shaping
-        await _abilities(self._place).shape_links(merged)
+        await _capable(self._place).shape_links(merged)
 
 
 def _shaping(spec: FaultSpec) -> Shaping:
@@ -144,7 +144,7 @@ class ShapedLinks:
         )
 
     async def _measure(self, links: Collection[Link], effect: Callable[[LinkCounts], int]) -> dict[Link, int]:
-        counts = await asyncio.gather(*map(_abilities(self._place).link_counts, links))
+        counts = await asyncio.gather(*map(_capable(self._place).link_counts, links))
         return {link: effect(count) for link, count in zip(links, counts, strict=True)}
 
     async def _grown(self, before: dict[Link, int], effect: Callable[[LinkCounts], int]) -> dict[Link, int]:
@@ -186,7 +186,7 @@ class Resets:
 
     async def apply(self, fault: Fault) -> str:
         links = links_of(fault.detail["cuts"])
-        count = self._counts[fault.id] = await _abilities(self._place).reset_links(links)
+        count = self._counts[fault.id] = await _capable(self._place).reset_links(links)
         if count == 0:
             raise Skipped(f"no connection through its {counted(len(links), 'link')}")
         self._background.start(fault.id, self._reset(fault))
@@ -196,7 +196,7 @@ class Resets:
         draws = random.Random(f"{fault.id}/{fault.explicit}")
         while True:
             await rest(fault.explicit.span_ms("interval"), draws)
-            self._counts[fault.id] += await _abilities(self._place).reset_links(links_of(fault.detail["cuts"]))
+            self._counts[fault.id] += await _capable(self._place).reset_links(links_of(fault.detail["cuts"]))
 
     async def undo(self, fault: Fault) -> None:
         await self._background.stop(fault.id)

@@ -170,10 +170,10 @@ class Memberships:
         await _data(self._place).wipe_node(node)
 
     async def undo(self, fault: Fault) -> None:
-        await all_of(self._bring_back(fault, node) for node in sorted(self._out.get(fault.id, ())))
+        await all_of(self._rejoin(fault, node) for node in sorted(self._out.get(fault.id, ())))
         self._out.pop(fault.id, None)
 
-    async def _bring_back(self, fault: Fault, node: str) -> None:
+    async def _rejoin(self, fault: Fault, node: str) -> None:
         if self._holds.holder(node) == fault.id:
             await self._place.start_node(node)
             self._holds.release([node])
@@ -198,10 +198,10 @@ def _plain(target: str | Sequence[str]) -> str | list[str]:
 
 
 def _system(place: Place) -> ChangesMembers:
-    assert isinstance(place.system, ChangesMembers), "a scenario that asks for this is refused with such a system"
+    assert isinstance(place.system, ChangesMembers), "validation rejects this fault for this system"
     return place.system
 
 
 def _data(place: Place) -> SupportsDataAccess:
-    assert isinstance(place, SupportsDataAccess), "a scenario that asks for this is refused at such a place"
+    assert isinstance(place, SupportsDataAccess), "validation rejects this fault for this place"
     return place

@@ -60,7 +60,7 @@ class Probes:
     async def _passes(self, link: Link, timeout_s: float, port: str | None) -> bool:
         if port is None:
             return await self._place.probe_link(link, timeout_s)
-        assert isinstance(self._place, CutsPorts), "a scenario that asks for this is refused at such a place"
+        assert isinstance(self._place, CutsPorts), "validation rejects this fault for this place"
         return await self._place.probe_port(PortCut(link, port), timeout_s)
 
     async def say_mended(self, links: Collection[Link], port: str | None = None) -> str:

@@ -95,7 +95,7 @@ class ProcessFaults(ABC):
             told.append(f"{node} is {state}" + (f" by {holder}" if holder else ""))
         return ", ".join(told)
 
-    async def _bring(self, fault: Fault, step: Callable[[str], Awaitable[None]], state: ProcessState) -> None:
+    async def _drive_to_state(self, fault: Fault, step: Callable[[str], Awaitable[None]], state: ProcessState) -> None:
         """Hold all targets and apply `step` to each. Raises Skipped unless all then have `state`."""
         for node in fault.targets:
             self._holds.take(node, fault)
@@ -129,7 +129,7 @@ class Kills(ProcessFaults):
     _changes = frozenset({ProcessState.RUNNING, ProcessState.PAUSED})
 
     async def apply(self, fault: Fault) -> str:
-        await self._bring(fault, self._place.kill_node, ProcessState.DEAD)
+        await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
         return f"the process of {', '.join(fault.targets)} is gone"
 
     async def _heal_nodes(self, fault: Fault, nodes: Sequence[str]) -> None:
@@ -154,7 +154,7 @@ class Stops(ProcessFaults):
     _changes = frozenset({ProcessState.RUNNING})
 
     async def apply(self, fault: Fault) -> str:
-        await self._bring(fault, self._place.stop_node, ProcessState.DEAD)
+        await self._drive_to_state(fault, self._place.stop_node, ProcessState.DEAD)
         accounts = await asyncio.gather(*map(self._place.account, fault.targets))
         return "; ".join(account.partition(";")[0] for account in accounts)
 
@@ -210,7 +210,7 @@ class Pauses(ProcessFaults):
     _changes = frozenset({ProcessState.RUNNING})
 
     async def apply(self, fault: Fault) -> str:
-        await self._bring(fault, self._place.pause_node, ProcessState.PAUSED)
+        await self._drive_to_state(fault, self._place.pause_node, ProcessState.PAUSED)
         answered = await asyncio.gather(*map(self._answers, fault.targets))
         if talking := [node for node, answer in zip(fault.targets, answered, strict=True) if answer]:
             raise Skipped(f"{', '.join(talking)} still answers")

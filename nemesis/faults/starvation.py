@@ -62,14 +62,14 @@ class Starvations:
         self._active[fault.id] = fault.targets, limits
         await self._set(fault.targets)
         if limits.cpu is not None:
-            return await self._shown_slow(fault, before)
+            return await self._verify_cpu_limit(fault, before)
         usages = await self._usages(fault.targets)
         if free := [node for node, usage in usages.items() if usage.limits.memory is None]:
             raise Skipped(f"{', '.join(free)} has no limit of memory after all")
         told = ", ".join(f"{node} may use {usage.limits.memory} bytes" for node, usage in usages.items())
         return f"as read back: {told}"
 
-    async def _shown_slow(self, fault: Fault, before: dict[str, float]) -> str:
+    async def _verify_cpu_limit(self, fault: Fault, before: dict[str, float]) -> str:
         usages = await self._usages(fault.targets)
         since = await self._rates(fault.targets, SINCE_S)
         told = []
@@ -102,11 +102,11 @@ class Starvations:
         return dict(zip(nodes, await asyncio.gather(*map(self._usage, nodes)), strict=True))
 
     async def _usage(self, node: str) -> Usage:
-        return await _abilities(self._place).usage(node)
+        return await _capable(self._place).usage(node)
 
     async def _set(self, nodes: Sequence[str]) -> None:
         """Apply the combined limits of all active faults to the nodes."""
-        await all_of(_abilities(self._place).starve_node(node, self._least(node)) for node in nodes)
+        await all_of(_capable(self._place).starve_node(node, self._least(node)) for node in nodes)
 
     def _least(self, node: str) -> Limits:
         all_limits = [limits for targets, limits in self._active.values() if node in targets]
@@ -150,6 +150,6 @@ def _limits(spec: FaultSpec) -> Limits:
     )
 
 
-def _abilities(place: Place) -> SupportsResourceLimits:
-    assert isinstance(place, SupportsResourceLimits), "a scenario that asks for this is refused at such a place"
+def _capable(place: Place) -> SupportsResourceLimits:
+    assert isinstance(place, SupportsResourceLimits), "validation rejects this fault for this place"
     return place

@@ -79,7 +79,7 @@ class Transfers:
         took_ms = (clock() - started_s) * 1000
         self._moves[fault.id] = 1
         if "interval" in fault.explicit.given():
-            self._background.start(fault.id, self._go_on(fault))
+            self._background.start(fault.id, self._repeat(fault))
         return f"{before.node} led term {before.term}, and {took_ms:.0f} ms later {after.node} led term {after.term}"
 
     async def _move(self, before: Leader, to: str) -> Leader:
@@ -98,7 +98,7 @@ class Transfers:
             await asyncio.sleep(POLL_S)
         raise Skipped(f"nobody but {before.node} led within {MOVE_BUDGET_S:g} s; asked to hand over, it said {said}")
 
-    async def _go_on(self, fault: Fault) -> None:
+    async def _repeat(self, fault: Fault) -> None:
         draws = random.Random(f"{fault.id}/{fault.explicit}")
         target = fault.explicit.target
         assert target is not None
@@ -121,5 +121,5 @@ class Transfers:
 
 
 def _system(place: Place) -> MovesLeadership:
-    assert isinstance(place.system, MovesLeadership), "a scenario that asks for this is refused with such a system"
+    assert isinstance(place.system, MovesLeadership), "validation rejects this fault for this system"
     return place.system

@@ -74,13 +74,13 @@ def test_what_people_write_is_read_as_they_mean_it(
     [
         (parse_duration_ns, "1:30", "may be hours or minutes"),
         (parse_duration_ns, "1M", "M may be minutes or months"),
-        (parse_duration_ns, "1,5s", "a comma may begin decimals or thousands"),
-        (parse_range_ms, "1,5s..2s", "a comma may begin decimals or thousands"),
-        (parse_rate, "1,000/s", "a comma may begin decimals or thousands"),
+        (parse_duration_ns, "1,5s", "a comma is ambiguous"),
+        (parse_range_ms, "1,5s..2s", "a comma is ambiguous"),
+        (parse_rate, "1,000/s", "a comma is ambiguous"),
         (parse_size, "64M", "M may count by 1000 or by 1024"),
         (parse_size, "64 MB", "MB may count by 1000 or by 1024"),
         (parse_speed, "20kb/s", "kb may be bits or bytes"),
-        (parse_share, "1,5%", "a comma may begin decimals or thousands"),
+        (parse_share, "1,5%", "a comma is ambiguous"),
     ],
 )
 def test_what_has_several_meanings_is_refused_with_the_cause(
@@ -132,7 +132,7 @@ def test_one_duration_is_a_range() -> None:
 
 @pytest.mark.parametrize("text", ["", "..", "1ms..", "..1ms", "2ms..1ms", "1us..2us", "1ms..2ms..3ms", "1..2"])
 def test_what_is_no_range_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match=r"^a (duration in whole milliseconds|range that goes upwards)"):
+    with pytest.raises(ValueError, match=r"^(a duration in whole milliseconds|an ascending range)"):
         parse_range_ms(text)
 
 

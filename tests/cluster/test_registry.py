@@ -48,7 +48,7 @@ def test_a_mutant_that_there_is_not_is_said() -> None:
 
 
 def test_what_is_no_place_is_refused() -> None:
-    with pytest.raises(UnknownNameError, match="is no place"):
+    with pytest.raises(UnknownNameError, match="is invalid"):
         places.load("tests.cluster.standin:Standin")
 
 

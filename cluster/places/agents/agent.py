@@ -152,7 +152,7 @@ class Agent:
             case "blocked":
                 return self._blocked.plain()
             case "lost":
-                thins = self._thinning()
+                thins = self._loss_filter()
                 return thins.lost(await run_step(thins.tell_lost()), request["from"])
             case "links":
                 return await self._open_links(request)
@@ -164,13 +164,13 @@ class Agent:
             case "counts":
                 return list(self._shaped.counts(Link(*request["link"])))
             case unknown:
-                raise AgentError(f"no request {unknown!r}")
+                raise AgentError(f"unknown request {unknown!r}")
 
     async def _block(self, blocked: Blocked, seconds: float) -> None:
         if self._filter is None:
             raise AgentError("no packet filter may be used here")
         if blocked.thinned:
-            self._thinning()
+            self._loss_filter()
         async with self._changing:
             await run_steps(self._filter.replace(blocked, seconds))
             self._blocked = blocked
@@ -180,16 +180,16 @@ class Agent:
             if blocked:
                 self._expiry = asyncio.get_running_loop().call_later(seconds, self._expire)
 
-    def _thinning(self) -> SupportsPacketLoss:
+    def _loss_filter(self) -> SupportsPacketLoss:
         """Return the filter. Raises AgentError unless it supports random packet loss."""
         if not isinstance(self._filter, SupportsPacketLoss):
             used = "no packet filter" if self._filter is None else self._filter.name
-            raise AgentError(f"a share of the packets can be lost by nft alone, and {used} is used here")
+            raise AgentError(f"random packet loss requires nft, but {used} is used here")
         return self._filter
 
     def _expire(self) -> None:
         """Remove blocks that were not renewed. With nft they have already timed out."""
-        print("the blocks were not renewed: they end", file=sys.stderr, flush=True)
+        print("removing the blocks, which were not renewed", file=sys.stderr, flush=True)
         self._expiring = asyncio.get_running_loop().create_task(self._block(Blocked(), 0))
 
     @property

@@ -91,7 +91,7 @@ async def relay(dial: Callable[[], Awaitable[Streams]]) -> AsyncIterator[Address
 
 async def pipe(here: Streams, there: Streams) -> None:
     """Relay in both directions until either ends, then reset `there`."""
-    ways = [asyncio.create_task(_pass_on(*way)) for way in ((here[0], there[1]), (there[0], here[1]))]
+    ways = [asyncio.create_task(_copy(*way)) for way in ((here[0], there[1]), (there[0], here[1]))]
     try:
         await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
     finally:
@@ -100,7 +100,7 @@ async def pipe(here: Streams, there: Streams) -> None:
         there[1].transport.abort()
 
 
-async def _pass_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with contextlib.suppress(OSError):
         while piece := await reader.read(PIECE_BYTES):
             writer.write(piece)

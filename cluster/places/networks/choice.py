@@ -27,7 +27,7 @@ class Choice(NamedTuple):
         if self.name == NAMESPACES:
             return f"{self.name}: each node has an address of its own, and links are cut in the kernel"
         return f"{self.name}: links are cut by proxies between ports of this machine" + (
-            "" if self.why is None else f", as there can be no namespaces: {self.why}"
+            "" if self.why is None else f", because namespaces are unavailable: {self.why}"
         )
 
     def make(self, ports: Sequence[str], equipment: Collection[Capability], outside: Collection[Address]) -> Network:
@@ -43,9 +43,9 @@ def choose(wanted: str | None = None) -> Choice:
         return Choice(PROXIES)
     why = privileges.unsupported()
     if why is None and not privileges.held():
-        why = "this process has no right to make them; root has, and `fencepost run`"
+        why = "this process lacks the privileges to create them; run as root or use `fencepost run`"
     if why is None:
         return Choice(NAMESPACES)
     if wanted == NAMESPACES:
-        raise PlaceError(f"there can be no namespaces here: {why}")
+        raise PlaceError(f"namespaces are unavailable: {why}")
     return Choice(PROXIES, why)

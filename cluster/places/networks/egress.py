@@ -54,7 +54,7 @@ class Outside:
                 way = ProxyListener(found, *whole, partial(self._socket, family))
                 await way.open(listener)
             except (AgentError, OSError) as problem:
-                raise PlaceError(f"{host.name} can't have a way to {server}: {problem}") from problem
+                raise PlaceError(f"cannot route from {host.name} to {server}: {problem}") from problem
             self._ways.append(way)
 
     async def _socket(self, family: int) -> socket.socket:
@@ -71,7 +71,7 @@ def _look_up(server: Address) -> Address:
         ways = socket.getaddrinfo(server.host, server.port, type=socket.SOCK_STREAM)
         found = min(ways, key=lambda way: way[0] is not socket.AF_INET)[4][0]
     except OSError as problem:
-        raise PlaceError(f"{server.host} is not known: {problem}") from problem
+        raise PlaceError(f"cannot resolve {server.host}: {problem}") from problem
     if ipaddress.ip_address(found) in _OURS:
-        raise PlaceError(f"{server} is outside, and {_OURS} are the addresses of the run's own hosts")
+        raise PlaceError(f"the external server {server} is within {_OURS}, which is reserved for the run's own hosts")
     return Address(str(found), server.port)

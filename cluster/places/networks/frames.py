@@ -56,7 +56,7 @@ class FrameLinks:
         try:
             await proxies.open()
         except OSError as problem:
-            raise PlaceError(f"there can be no proxies between frames: {problem}") from problem
+            raise PlaceError(f"cannot start the frame proxies: {problem}") from problem
         for node in nodes:
             ways = [(targets[port][to], proxy) for port in ports for to, proxy in proxies.peers(node, port).items()]
             rules = "".join(

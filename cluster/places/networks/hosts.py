@@ -48,8 +48,8 @@ HOSTS_MAX = 250 * 250
 
 #: The init process of the PID namespace. It prints "ready", reaps orphans, and exits when its stdin closes. The
 #: parent-death signal kills it even if a fork of this process still holds the pipe.
-_FIRST = ("setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--fork", "--kill-child=KILL")
-_FIRST_DOES = "exec 3<&0; echo ready; { read -r _ <&3; } & wait $!"
+_INIT = ("setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--fork", "--kill-child=KILL")
+_INIT_SCRIPT = "exec 3<&0; echo ready; { read -r _ <&3; } & wait $!"
 
 #: Tools normally take milliseconds; this allows for a loaded machine.
 TOOL_BUDGET_S = 20.0
@@ -92,7 +92,7 @@ class Host:
     async def converse(self, *argv: str, mounts: bool = False, **options: Any) -> TalkingProcess:
         """Start a process with its stdin and stdout connected to us. With `mounts`, it may mount file systems. Raises
         OSError."""
-        start = self._popen_with_rights if mounts else self._popen
+        start = self._popen_privileged if mounts else self._popen
         return await TalkingProcess.start(partial(self.do, start, argv), **options)
 
     def _popen(self, argv: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
@@ -100,8 +100,8 @@ class Host:
         self._started = [one for one in self._started if one.returncode is None] + [process]
         return process
 
-    def _popen_with_rights(self, argv: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
-        with namespaces.rights_handed_on():
+    def _popen_privileged(self, argv: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
+        with namespaces.mount_capabilities():
             return self._popen(argv, **options)
 
     def _reap(self) -> None:
@@ -109,13 +109,13 @@ class Host:
         for process in self._started:
             process.wait(END_BUDGET_S)
 
-    def _move_in(self, processes: int) -> None:
+    def _enter_namespaces(self, processes: int) -> None:
         namespaces.leave(Kind.FILES | Kind.MOUNTS | Kind.NAME | Kind.NETWORK)
         socket.sethostname(self.name)
         namespaces.enter(processes, Kind.PROCESSES)
         self._network = namespaces.network()
 
-    def _furnish(self, folder: Path) -> None:
+    def _configure(self, folder: Path) -> None:
         temporary = folder.resolve() / "tmp"
         temporary.mkdir(parents=True, exist_ok=True)
         temporary.chmod(0o1777)
@@ -134,8 +134,8 @@ class Host:
         )
         done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, timeout=TOOL_BUDGET_S, check=False)
         if done.returncode != 0:
-            raise HostError(f"the host {self.name} could not be made: {done.stderr.strip()}")
-        namespaces.hand_on_no_rights()
+            raise HostError(f"cannot create host {self.name}: {done.stderr.strip()}")
+        namespaces.clear_ambient_capabilities()
 
     def _close(self) -> None:
         if self._network >= 0:
@@ -168,14 +168,14 @@ class Hosts(Mapping[str, Host]):
         """Create the network and the hosts, and move this thread into the network."""
         try:
             self._home = namespaces.network()
-            self._start_first()
+            self._start_init()
             namespaces.leave(Kind.NETWORK)
             setup = ["link set lo up", "link add hosts type bridge", "link set hosts up"]
             await _run(["ip", "-batch", "-"], "\n".join([*setup, f"addr add {GATEWAY}/{PREFIX} dev hosts", ""]))
             await self.add(homes)
         except OSError as problem:
             await self.close()
-            raise HostError(f"there can be no hosts here: {problem}") from problem
+            raise HostError(f"cannot create namespaced hosts: {problem}") from problem
         except BaseException:
             await self.close()
             raise
@@ -185,12 +185,12 @@ class Hosts(Mapping[str, Host]):
         new = []
         for name in homes:
             if name in self._hosts or len(self._hosts) >= HOSTS_MAX:
-                raise HostError(f"there is a host {name} already" if name in self._hosts else "too many hosts")
+                raise HostError(f"host {name} already exists" if name in self._hosts else "too many hosts")
             self._hosts[name] = host = Host(name, len(self._hosts))
             new.append(host)
         known = {**self._others, "localhost": "127.0.0.1", **{name: host.address for name, host in self._hosts.items()}}
         lines = [*(f"{address} {name}" for name, address in known.items()), ""]
-        await all_of(host.do(host._move_in, self._processes) for host in new)
+        await all_of(host.do(host._enter_namespaces, self._processes) for host in new)
         cables = []
         for host in new:
             port = port_of(host)
@@ -199,13 +199,13 @@ class Hosts(Mapping[str, Host]):
                 f"link set {port} master hosts up",
             ]
         await _run(["ip", "-batch", "-"], "\n".join([*cables, ""]))
-        await all_of(host.do(host._furnish, homes[host.name]) for host in new)
+        await all_of(host.do(host._configure, homes[host.name]) for host in new)
         for host in self._hosts.values():
             host.names.write_text("\n".join(lines))  # in place: it is mounted
 
-    def _start_first(self) -> None:
+    def _start_init(self) -> None:
         self._first = first = subprocess.Popen(
-            [*_FIRST, "sh", "-c", _FIRST_DOES],
+            [*_INIT, "sh", "-c", _INIT_SCRIPT],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -214,7 +214,7 @@ class Hosts(Mapping[str, Host]):
         assert first.stdout is not None
         assert first.stderr is not None
         if first.stdout.readline().strip() != b"ready":
-            raise HostError(f"there can be no hosts here: {first.stderr.read().decode(errors='replace').strip()}")
+            raise HostError(f"cannot create namespaced hosts: {first.stderr.read().decode(errors='replace').strip()}")
         children = Path(f"/proc/{first.pid}/task/{first.pid}/children").read_text().split()
         self._processes = os.open(f"/proc/{children[0]}/ns/pid", os.O_RDONLY | os.O_CLOEXEC)
 

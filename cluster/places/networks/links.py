@@ -136,7 +136,7 @@ class HostLinks:
         self._packets.close()
         self._frames.close()
 
-    def way_past(self, name: str) -> AbstractAsyncContextManager[Address]:
+    def bypass_address(self, name: str) -> AbstractAsyncContextManager[Address]:
         """Open a relay that connects to the node from its own host, bypassing all cuts."""
         return self._way(name, self._ports[name][MAIN_PORT])
 

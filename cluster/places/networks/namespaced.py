@@ -33,7 +33,7 @@ class HostNetwork:
         self._hosts = Hosts(self._outside.names)
         self.links = HostLinks(self._hosts, NODE_PORT)
         self._nodes: tuple[str, ...] = ()
-        self._ways_past = contextlib.AsyncExitStack()
+        self._bypasses = contextlib.AsyncExitStack()
         self._asked_at: dict[str, Address] = {}
 
     async def open(self, nodes: Mapping[str, Path]) -> None:
@@ -48,7 +48,7 @@ class HostNetwork:
         if Capability.CUT_CLIENTS in self._equipment:
             # Connections from a node's own host bypass client partitions.
             for node in nodes:
-                self._asked_at[node] = await self._ways_past.enter_async_context(self.links.way_past(node))
+                self._asked_at[node] = await self._bypasses.enter_async_context(self.links.bypass_address(node))
 
     def _listen(self, node: str, name: str = MAIN_PORT) -> Address:
         return Address(self._hosts[node].address, self._numbers[name])
@@ -85,11 +85,11 @@ class HostNetwork:
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         if strangers := [node for node in nodes if node not in self._asked_at]:
-            raise PlaceError(f"clients of {', '.join(strangers)} have no way of their own that could be cut")
+            raise PlaceError(f"cannot partition the clients of {', '.join(strangers)}: they have no separate route")
         await self.links.cut_clients(nodes, self._hosts.keys() - set(self._nodes))
 
     async def close(self) -> None:
-        await self._ways_past.aclose()
+        await self._bypasses.aclose()
         self._outside.close()
         self.links.close()
         await self._hosts.close()

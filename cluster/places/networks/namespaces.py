@@ -73,14 +73,14 @@ def end_with(parent: int) -> None:
         os.kill(os.getpid(), signal.SIGKILL)
 
 
-def hand_on_no_rights() -> None:
+def clear_ambient_capabilities() -> None:
     """Clear the ambient capabilities, so that this thread's future children are unprivileged unless they run as root.
     Raises OSError."""
     _call("prctl", _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0)
 
 
 @contextlib.contextmanager
-def rights_handed_on() -> Iterator[None]:
+def mount_capabilities() -> Iterator[None]:
     """Let processes that this thread starts in the context mount file systems. Raises OSError."""
     if os.geteuid() != 0:
         for right in (_CAP_DAC_OVERRIDE, _CAP_SYS_ADMIN):
@@ -88,7 +88,7 @@ def rights_handed_on() -> Iterator[None]:
     try:
         yield
     finally:
-        hand_on_no_rights()
+        clear_ambient_capabilities()
 
 
 def pidfd_open(pid: int) -> int:

@@ -67,7 +67,7 @@ class PacketLinks:
             for source in {link.source for link in wanted} - self._taps.keys():
                 self._taps[source] = _Tap(port_of(self._hosts[source]))
         except OSError as problem:
-            raise PlaceError(f"packets can't be held up here: {problem}") from problem
+            raise PlaceError(f"cannot capture packets for shaping: {problem}") from problem
         for link, shaped in self._links.items():
             if link in wanted:
                 shaped.shape(wanted[link])
@@ -154,7 +154,7 @@ class _ShapedLink:
         shaping, size = self._shaping, len(packet) - _VNET_BYTES - _ETHERNET_BYTES
         header, carried = _payload(packet)
         stalled = self._stalled(packet, header)
-        if header and _helps_a_probe(packet, header, carried):
+        if header and _is_probe_overhead(packet, header, carried):
             self._send(packet)
             return
         if stalled or (shaping.largest is not None and carried > shaping.largest):
@@ -228,7 +228,7 @@ def _payload(packet: bytes) -> tuple[int, int]:
     return transport, len(packet) - transport - (packet[transport + 12] >> 4) * 4
 
 
-def _helps_a_probe(packet: bytes, header: int, carried: int) -> bool:
+def _is_probe_overhead(packet: bytes, header: int, carried: int) -> bool:
     """Return whether this is a probe's handshake or reply. These bypass shaping, so that a probe measures a single
     one-way trip."""
     source, target = (int.from_bytes(packet[at : at + 2], "big") for at in (header, header + 2))

@@ -55,7 +55,7 @@ def held() -> bool:
 def unsupported() -> str | None:
     """Return why namespaced hosts are unavailable on this machine, with a remedy, or None if they work."""
     if not sys.platform.startswith("linux"):
-        return "there are no namespaces: Linux has them"
+        return "namespaces require Linux"
     enter = ("unshare", "--net") if held() else ("unshare", "--user", "--map-current-user", "--keep-caps", "--net")
     try:
         trial = subprocess.run(
@@ -69,7 +69,7 @@ def unsupported() -> str | None:
     except FileNotFoundError:
         return "unshare is missing: apt-get install util-linux"
     except (OSError, subprocess.TimeoutExpired) as problem:
-        return f"namespaces could not be tried out: {problem}"
+        return f"could not test for namespace support: {problem}"
     if trial.returncode == 0:
         return None
     complaint = (trial.stderr.strip().splitlines() or [f"exit code {trial.returncode}"])[-1]
@@ -92,7 +92,7 @@ def _explained(complaint: str) -> str:
             continue
         if value == forbids:
             setting = file.removeprefix("/proc/sys/").replace("/", ".")
-            return f"users may make none: sysctl -w {setting}={allows} as root, or run as root"
+            return f"unprivileged user namespaces are disabled: sysctl -w {setting}={allows} as root, or run as root"
     return f"{complaint}: run as root; in a container, with --privileged"
 
 

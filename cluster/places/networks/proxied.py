@@ -133,7 +133,7 @@ class ProxiedNetwork:
         try:
             self.proxies.shut_doors(nodes)
         except KeyError as problem:
-            raise PlaceError(f"clients of {problem} have no way of their own that could be cut") from None
+            raise PlaceError(f"cannot partition the clients of {problem}: they have no separate route") from None
 
     async def close(self) -> None:
         for sock in self._held:
@@ -201,5 +201,5 @@ def _allow_files(count: int) -> None:
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != resource.RLIM_INFINITY and soft < count:
         if hard != resource.RLIM_INFINITY and hard < count:
-            raise PlaceError(f"so many nodes need {count} open files, and the limit (ulimit -Hn) is {hard}")
+            raise PlaceError(f"this cluster needs {count} open files, but the limit (ulimit -Hn) is {hard}")
         resource.setrlimit(resource.RLIMIT_NOFILE, (count, hard))

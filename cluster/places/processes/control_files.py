@@ -89,10 +89,10 @@ class Controls:
 
     def _clock(self, node: str) -> ControlledClock:
         if node not in self._clocks:
-            raise PlaceError(f"the clock of {node}'s leases can't be turned: it runs on its own")
+            raise PlaceError(f"cannot skew the lease clock of {node}: it was started without a clock file")
         return self._clocks[node]
 
     def _disk(self, node: str) -> ControlFile:
         if node not in self._disks:
-            raise PlaceError(f"the disk of {node} is none that could fail on demand")
+            raise PlaceError(f"cannot inject disk faults on {node}: it was started without a faulty disk")
         return self._disks[node]

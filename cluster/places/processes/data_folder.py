@@ -51,4 +51,4 @@ def replace(folder: Path, files: Mapping[str, bytes]) -> None:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
     except OSError as problem:
-        raise PlaceError(f"{folder} could not be filled: {problem.strerror}") from problem
+        raise PlaceError(f"cannot replace the contents of {folder}: {problem.strerror}") from problem

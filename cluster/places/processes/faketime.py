@@ -95,7 +95,7 @@ class FaketimeClock:
         """Shift the clock by `step_ns`."""
         if rate != 1.0:
             raise PlaceError(
-                "libfaketime moves a clock by steps; for rates the process' memory would have to be written"
+                "libfaketime can only step a clock; changing its rate needs write access to the process's memory"
             )
         self._set(self._ahead_ns + step_ns)
 
@@ -108,5 +108,5 @@ class FaketimeClock:
             draft.write_text(f"{ahead_ns / 1e9:+.6f}\n")
             draft.replace(self._file)
         except OSError as problem:
-            raise PlaceError(f"the wall clock can't be turned: {self._file}: {problem.strerror}") from problem
+            raise PlaceError(f"the wall clock can't be skewed: {self._file}: {problem.strerror}") from problem
         self._ahead_ns = ahead_ns

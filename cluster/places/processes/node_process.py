@@ -57,7 +57,7 @@ class NodeProcess:
         self._options = options
         self._process: Process | None = None
         self._identity: psutil.Process | None = None
-        self._doomed = False  # signalled to exit, but possibly still alive
+        self._terminating = False  # signalled to exit, but possibly still alive
         self._wall: TreeClock | None = None  # of the current process, once it was shifted
         self._detached: list[psutil.Process] = []  # paused descendants that have left the process group
         self._paused = False
@@ -81,7 +81,7 @@ class NodeProcess:
         """Start the node if it is dead, with the command from `launch()`, and pass the process to `started`. It gets
         only `environment` and the command's own variables."""
         async with self._lock:
-            if self._doomed:
+            if self._terminating:
                 # A stop was interrupted. Finish it, so that a dying process is not mistaken for a running one.
                 await self._kill()
             if self.state() is not ProcessState.DEAD:
@@ -93,7 +93,7 @@ class NodeProcess:
                 preload = self._faketime.environment
             self.log.begin()
             with self.log.path.open("ab") as log:
-                self._doomed, self._wall, self._paused, self._halted = False, None, False, False
+                self._terminating, self._wall, self._paused, self._halted = False, None, False, False
                 self._limits, self._address_space = replace(self._limits, memory=None), None
                 try:
                     await to_its_end(
@@ -126,7 +126,7 @@ class NodeProcess:
 
     async def stop(self) -> None:
         async with self._lock:
-            self._doomed = True
+            self._terminating = True
             # A stopped process handles SIGTERM only after it resumes.
             self._paused = self._halted = False
             self.signal(signal.SIGTERM)
@@ -156,7 +156,7 @@ class NodeProcess:
         async with self._lock:
             self._paused = self._halted = False
             self.signal(signal.SIGCONT)
-            await self._until(lambda: self.state() is not ProcessState.PAUSED, "did not go on on SIGCONT")
+            await self._until(lambda: self.state() is not ProcessState.PAUSED, "did not resume on SIGCONT")
 
     @contextlib.asynccontextmanager
     async def kept_down(self) -> AsyncIterator[None]:
@@ -183,7 +183,7 @@ class NodeProcess:
         if self.state() is ProcessState.DEAD:
             # The kernel shows the exit slightly before we receive the exit code.
             await self.ended(SIGNAL_BUDGET_S)
-        return f"{self._node} {self._fate()}; {self.log.tail()}"
+        return f"{self._node} {self._describe_state()}; {self.log.tail()}"
 
     async def ended(self, budget_s: float) -> bool:
         """Wait up to `budget_s` for the process to exit. Return whether it did."""
@@ -257,7 +257,7 @@ class NodeProcess:
             before = self._address_space
             limited = before is not None and psutil.Process(self._process.pid).rlimit(psutil.RLIMIT_AS)[0] != before[0]
         except (OSError, psutil.Error) as problem:
-            raise PlaceError(f"{self._node} can't be looked at: {problem}") from problem
+            raise PlaceError(f"cannot measure the resource usage of {self._node}: {problem}") from problem
         return Usage(used, replace(self._limits, memory=self._limits.memory if limited else None))
 
     def _limit_memory(self, memory: int | None) -> None:
@@ -299,7 +299,7 @@ class NodeProcess:
             self._halted = False
 
     async def _kill(self) -> None:
-        self._doomed = True
+        self._terminating = True
         self._paused = self._halted = False
         self.signal(signal.SIGKILL)
         if not await self.ended(SIGNAL_BUDGET_S):
@@ -312,7 +312,7 @@ class NodeProcess:
                 raise PlaceError(f"{self._node} {complaint} within {SIGNAL_BUDGET_S:g}s")
             await asyncio.sleep(STATE_POLL_S)
 
-    def _fate(self) -> str:
+    def _describe_state(self) -> str:
         if self._process is None:
             return "was never started"
         code = self._process.returncode

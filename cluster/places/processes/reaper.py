@@ -98,7 +98,7 @@ class Reaper:
 
 def kill_marked(variable: str, mark: str) -> int:
     """Kill every process with the marker in its environment, which children inherit. Return the count."""
-    marked = [process for process in _suspects(mark) if _bears(process, variable, mark)]
+    marked = [process for process in _suspects(mark) if _has_marker(process, variable, mark)]
     for process in marked:
         _kill(process)
     return len(marked)
@@ -112,7 +112,7 @@ def _suspects(mark: str) -> Iterator[psutil.Process]:
                 yield psutil.Process(pid)
 
 
-def _bears(process: psutil.Process, variable: str, mark: str) -> bool:
+def _has_marker(process: psutil.Process, variable: str, mark: str) -> bool:
     try:
         return process.environ().get(variable) == mark
     except (psutil.Error, OSError):

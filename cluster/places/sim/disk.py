@@ -34,11 +34,11 @@ class SimDisk:
     def __init__(self, node: str, storage_type: type[Storage], draws: random.Random) -> None:
         self._node, self._storage_type, self._draws = node, storage_type, draws
         #: Writes that are not encoded yet, with None for each sync.
-        self._handed: list[Sequence[Batch] | None] = []
+        self._pending: list[Sequence[Batch] | None] = []
         self._image = bytearray()
         self._unsynced: list[_Write] = []
         self._hard_state = HardState(0, None)
-        self._cut_short = False
+        self._truncated = False
         self.torn_bytes = 0
 
     def recover(self) -> Persistent:
@@ -54,20 +54,20 @@ class SimDisk:
 
     def write(self, batches: Sequence[Batch]) -> None:
         """Write the batches without syncing."""
-        self._handed.append(batches)
+        self._pending.append(batches)
 
     def sync(self) -> None:
-        self._handed.append(None)
+        self._pending.append(None)
 
-    def _make_bytes(self) -> None:
-        for batches in self._handed:
+    def _encode_pending(self) -> None:
+        for batches in self._pending:
             if batches is None:
                 for write in self._unsynced:
                     self._put(write)
                 self._unsynced.clear()
             else:
                 self._write(batches)
-        self._handed.clear()
+        self._pending.clear()
 
     def _write(self, batches: Sequence[Batch]) -> None:
         records: list[bytes] = []
@@ -85,24 +85,24 @@ class SimDisk:
 
     @property
     def unsynced_bytes(self) -> int:
-        self._make_bytes()
+        self._encode_pending()
         return sum(len(write.data) for write in self._unsynced)
 
     def read(self) -> bytes:
         """Return the log file's bytes, with the minimum of trailing zeros."""
-        self._make_bytes()
-        return bytes(self._image) + bytes(0 if self._cut_short or not self._image else ZEROS_BEHIND)
+        self._encode_pending()
+        return bytes(self._image) + bytes(0 if self._truncated or not self._image else ZEROS_BEHIND)
 
     def replace(self, data: bytes) -> None:
         """Replace the log with arbitrary bytes."""
-        self._handed.clear()
-        self._cut_short = data != b"" and not data.endswith(bytes(ZEROS_BEHIND))
-        self._image = bytearray(data if self._cut_short else data[:-ZEROS_BEHIND])
+        self._pending.clear()
+        self._truncated = data != b"" and not data.endswith(bytes(ZEROS_BEHIND))
+        self._image = bytearray(data if self._truncated else data[:-ZEROS_BEHIND])
         self._unsynced.clear()
 
     def crash(self, *, keep_nothing: bool = False) -> None:
         """Keep, tear or drop each unsynced write. Everything after a torn or dropped write is lost."""
-        self._make_bytes()
+        self._encode_pending()
         for write in self._unsynced:
             fate = 1.0 if keep_nothing else self._draws.random()
             if fate < 0.4:

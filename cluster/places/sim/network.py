@@ -118,7 +118,7 @@ class SimLink:
         self._latency, self._draws = latency, draws
         self._last = 0
         self._reset_at = -RECONNECT_NS
-        self._cut = self._swallows = False
+        self._cut = self._drops = False
         self._held: deque[tuple[Any, Callable[[], None] | None]] = deque()
         self._shaping = PLAIN
         self._stalled = self._stuck = False
@@ -128,7 +128,7 @@ class SimLink:
 
     def send(self, message: Any) -> None:
         if self._cut or self._stalled or self._stuck:
-            if not self._swallows and len(self._held) < HELD_MAX:
+            if not self._drops and len(self._held) < HELD_MAX:
                 self._held.append((message, None))
         elif self._missing:
             self._held.append((message, None))
@@ -136,21 +136,21 @@ class SimLink:
             self._held.append((message, None))
             self._lost += 1
             self._missing = self._lost
-            self._loop.after(RETRANSMISSION_NS, self._send_again, self._missing, 2 * RETRANSMISSION_NS)
+            self._loop.after(RETRANSMISSION_NS, self._retransmit, self._missing, 2 * RETRANSMISSION_NS)
         else:
             self._transmit(message)
 
-    def _send_again(self, missing: int, wait_ns: int) -> None:
+    def _retransmit(self, missing: int, wait_ns: int) -> None:
         """Retransmit with exponential backoff, like TCP. The backoff is capped so that a link recovers soon after a
         long cut."""
         if missing != self._missing:
             return  # the connection was reset
         if self._cut or self._draws.random() < self._shaping.loss:
             self._lost += 1
-            self._loop.after(wait_ns, self._send_again, missing, min(2 * wait_ns, RETRANSMISSION_NS_MAX))
+            self._loop.after(wait_ns, self._retransmit, missing, min(2 * wait_ns, RETRANSMISSION_NS_MAX))
             return
         self._missing = 0
-        self._let_go()
+        self._flush_held()
 
     def probe(self, arrived: Callable[[], None]) -> None:
         """Send a probe that calls `arrived` on delivery, whatever the node's state. A probe has its own connection, so
@@ -162,10 +162,10 @@ class SimLink:
 
     def set_cut(self, cut: bool) -> None:
         if cut and not self._cut:
-            self._swallows = self._draws.random() < 0.5
+            self._drops = self._draws.random() < 0.5
         elif self._cut and not cut:
             self._cut = False
-            self._let_go()
+            self._flush_held()
         self._cut = cut
 
     def shape(self, shaping: Shaping) -> None:
@@ -177,7 +177,7 @@ class SimLink:
         if shaping.stall != self._stalled:
             self._stalled = shaping.stall
             if not shaping.stall and not self._cut:
-                self._let_go()
+                self._flush_held()
         self._shaping = shaping
 
     def reset(self) -> None:
@@ -192,7 +192,7 @@ class SimLink:
         waiting = len(self._held) + waiting_ns * (self._shaping.rate or 0) // (1_000 * MS)
         return LinkCounts(self._sent, waiting, self._duplicated, self._reordered, self._corrupted, self._lost)
 
-    def _let_go(self) -> None:
+    def _flush_held(self) -> None:
         if self._missing:
             return
         held, self._held = self._held, deque()

@@ -151,14 +151,16 @@ class SimNode:
                 **more,
             )
         except DamageError as problem:  # refusing damaged data is correct
-            self._say(f"event=refused reason={str(problem)!r}")
+            self._log_event(f"event=refused reason={str(problem)!r}")
             return
         except StorageError as problem:
-            self._say(f"event=failed reason={str(problem)!r}")
+            self._log_event(f"event=failed reason={str(problem)!r}")
             self.failures.append(f"{self.id} could not start: {problem}")
             return
         torn = self._disk.torn_bytes
-        self._say(f"event=started term={self.core.raft.term} last={self.core.raft.log.last_index} torn_bytes={torn}")
+        self._log_event(
+            f"event=started term={self.core.raft.term} last={self.core.raft.log.last_index} torn_bytes={torn}"
+        )
         self._timer_at = 0
         if self._paused is None:
             self._flush(self.core, now)
@@ -182,7 +184,7 @@ class SimNode:
         connections, self._connections = self._connections, {}
         for connection in connections.values():
             connection.drop()
-        self._say(f"event={why}")
+        self._log_event(f"event={why}")
 
     def stop(self) -> None:
         """Complete a graceful stop, syncing pending writes."""
@@ -383,7 +385,7 @@ class SimNode:
         if raft.leader != self._leader or raft.role is not self._role or raft.term != self._term:
             self._role, self._term, self._leader = raft.role, raft.term, raft.leader
             where = f"role={raft.role} term={raft.term} leader={raft.leader}"
-            self._say(f"event=role {where} commit={raft.commit} last={raft.log.last_index}")
+            self._log_event(f"event=role {where} commit={raft.commit} last={raft.log.last_index}")
             if core.leads:
                 self._elections.leads(self.id, raft.term, raft.members)
         self._set_timer(core)
@@ -399,7 +401,7 @@ class SimNode:
             self._timer_at, self._timer_reading = at, reading
             loop.at(at, self._on_timer, self.life, at)
 
-    def _say(self, words: str) -> None:
+    def _log_event(self, words: str) -> None:
         self.log.append(f"{self._loop.now / 1e9:.6f} node={self.id} {words}")
 
     # ---- disk
@@ -469,13 +471,13 @@ class SimNode:
 
     def skew_clock(self, clock: Clock, setting: ClockSetting) -> None:
         self._clocks[clock].turn(setting, self._loop.now)
-        self._clock_turned()
+        self._clock_changed()
 
     def reset_clock(self, clock: Clock) -> None:
         self._clocks[clock].make_true(self._loop.now)
-        self._clock_turned()
+        self._clock_changed()
 
-    def _clock_turned(self) -> None:
+    def _clock_changed(self) -> None:
         """Reschedule the timer, because the deadline may now come earlier."""
         self._timer_at = 0
         if self.core is not None:

@@ -248,7 +248,7 @@ class SimPlace:
 
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
         if self._node(node).state is ProcessState.DEAD:
-            raise PlaceError(f"cannot skew the clock of {node}: it isn't running")
+            raise PlaceError(f"{node} isn't running: it has no clock to turn")
         self._node(node).skew_clock(clock, setting)
 
     async def reset_clock(self, node: str, clock: Clock) -> None:

@@ -119,7 +119,7 @@ class HostAgent(Agent):
     async def _watch(self) -> None:
         while time.monotonic() - self._heard_at < ORPHANED_AFTER_S:
             await asyncio.sleep(ORPHAN_POLL_S)
-        print(f"nobody has asked for {ORPHANED_AFTER_S:g} s: the node is ended", file=sys.stderr, flush=True)
+        print(f"no request for {ORPHANED_AFTER_S:g} s: stopping the node", file=sys.stderr, flush=True)
         self._ended.set()
 
     async def _do(self, request: dict[str, Any]) -> Any:
@@ -263,7 +263,7 @@ def main() -> None:
         os._exit(0)
     os.close(told)
     with os.fdopen(answer) as lines:
-        print(lines.readline().strip() or json.dumps({"error": "it ended at once"}))
+        print(lines.readline().strip() or json.dumps({"error": "it exited immediately"}))
 
 
 if __name__ == "__main__":

@@ -145,7 +145,7 @@ class Connection:
         if self._lost:
             self._lost = False
             self._say(
-                f"the SSH connection to {self.host} was lost, and made again within {time.monotonic() - began:.1f} s"
+                f"the SSH connection to {self.host} was lost, and restored within {time.monotonic() - began:.1f} s"
             )
         transport = self._client.get_transport()
         assert transport is not None
@@ -209,8 +209,8 @@ class Connection:
             return f"{host}: the key {host.key or 'in ~/.ssh'} {locked}; give it to an SSH agent (ssh-add)"
         tried = f"the key {host.key}" if host.key is not None else "the keys of an SSH agent and those in ~/.ssh"
         return (
-            f"{host.address} did not let {host.user} in with {tried}: name the right `user` and `key`, or add the key"
-            " to ~/.ssh/authorized_keys there (ssh-copy-id)"
+            f"{host.address} rejected the login of {host.user} with {tried}: set the right `user` and `key`, or add "
+            "the key to ~/.ssh/authorized_keys there (ssh-copy-id)"
         )
 
     def _drop(self) -> None:
@@ -259,7 +259,7 @@ class Connection:
                 raise EOFError("the connection ended")
             left = deadline - time.monotonic()
             if left <= 0:
-                raise PlaceError(f"{self.host}: not done within {budget_s:g} s: {shlex.join(command)[:80]}")
+                raise PlaceError(f"{self.host}: the command timed out after {budget_s:g} s: {shlex.join(command)[:80]}")
             # An exit status does not make the channel readable, so poll for it.
             readable.poll(1000 * min(left, EXIT_POLL_S))
         # Drain what arrived between the last read and the exit status.

@@ -45,9 +45,9 @@ class Forward:
                 sock, _ = self._listener.accept()
             except OSError:
                 return
-            threading.Thread(target=self._lead_on, args=(sock,), daemon=True).start()
+            threading.Thread(target=self._forward, args=(sock,), daemon=True).start()
 
-    def _lead_on(self, sock: socket.socket) -> None:
+    def _forward(self, sock: socket.socket) -> None:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         whole = False
         try:

@@ -38,14 +38,14 @@ def lacks(host: Host, found: HostInfo, *, root: bool = False) -> list[str]:
     problems = []
     if not found.free:
         problems.append(
-            f"{host}: port {host.node_port} is in use, perhaps by what another run has left (`fencepost clean --hosts"
-            " FILE` removes that); `node_port` in the hosts file names another one"
+            f"{host}: port {host.node_port} is in use, perhaps by leftovers of another run (remove them with "
+            "`fencepost clean --hosts FILE`); set `node_port` in the hosts file to use another port"
         )
     if root and found.rights:
         remedy = "log in as root, or let the user use sudo without a password (NOPASSWD in /etc/sudoers.d)"
         problems.append(f"{host}: cuts and wall clocks need root: {found.rights}; {remedy}")
     elif root and not found.filters:
-        problems.append(f"{host}: no tool of a packet filter is there: apt-get install nftables (or iptables)")
+        problems.append(f"{host}: no packet filter is installed: apt-get install nftables (or iptables)")
     return problems
 
 
@@ -56,8 +56,8 @@ def describe(found: HostInfo) -> str:
         f"Python {'.'.join(map(str, found.python))} on {found.machine}, Linux {found.release}",
         rights,
         f"packet filter: {', '.join(found.filters) or 'none'}",
-        wall_clock(found) or "wall clocks can be turned",
-        "the agent is a unit of systemd" if found.systemd else "",
+        wall_clock(found) or "wall clocks can be skewed",
+        "the agent runs as a systemd unit" if found.systemd else "",
     ]
     return "; ".join(filter(None, parts))
 
@@ -65,8 +65,8 @@ def describe(found: HostInfo) -> str:
 def wall_clock(found: HostInfo) -> str:
     """Return why wall clocks cannot be skewed on the host, or "" if they can."""
     if found.target.machine not in vdso.MACHINES:
-        return f"wall clocks can't be turned on {found.machine}"
-    return f"wall clocks can't be turned: /proc/PID/mem: {found.memory}" if found.memory else ""
+        return f"wall clocks can't be skewed on {found.machine}"
+    return f"wall clocks can't be skewed: /proc/PID/mem: {found.memory}" if found.memory else ""
 
 
 def prepare(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:

@@ -61,7 +61,10 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
         if not self._accept_new:
             why = "is unknown"
             if self._known.authorities:
-                why = f"is known by an authority alone ({self._known.authorities[0]}), whose word can't be checked here"
+                why = (
+                    f"is covered only by a certificate authority ({self._known.authorities[0]}), and host "
+                    "certificates are not supported"
+                )
             raise PlaceError(
                 f"the host key of {self._host} {why} ({fingerprint(shown)}). If it is the host's, add this line to"
                 f" {self._host.known_hosts}, or accept keys of new hosts with --accept-new-host-keys:\n{entry}"
@@ -72,9 +75,9 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
         line = min(self._known.keys, key=lambda line: line.type != _type(shown))
         name = known_hosts.called(self._host.address, self._host.port)
         return PlaceError(
-            f"the host key of {self._host} has changed: known is {fingerprint(line.key)} ({line}), and it shows"
-            f" {fingerprint(shown)}. Somebody may be in between. If the host was set up anew, forget the old key:"
-            f" ssh-keygen -f {line.path} -R '{name}'"
+            f"the host key of {self._host} has changed: expected {fingerprint(line.key)} ({line}), got "
+            f"{fingerprint(shown)}. This could be a man-in-the-middle attack. If the host was reinstalled, remove the "
+            f"old key: ssh-keygen -f {line.path} -R '{name}'"
         )
 
 
@@ -86,7 +89,7 @@ def private(path: Path) -> tuple[paramiko.PKey | None, str]:
     except TypeError:
         why = "has a passphrase"
     except UnsupportedAlgorithm as problem:  # such as ed25519-sk, whose secret is in a security key
-        why = f"can't be used by its file alone ({problem})"
+        why = f"cannot be used from its file alone ({problem})"
     except (OSError, ValueError, paramiko.SSHException, UnknownKeyType) as problem:
         raise PlaceError(f"{path} can't be read as a private key: {problem}") from problem
     held = _held(path)

@@ -133,7 +133,7 @@ class SshPlace(Linked):
         self._equipment = usable(self.capabilities, system)
         self._direct = False
         self._kept = False
-        self._heart: asyncio.Task[None] | None = None
+        self._heartbeat: asyncio.Task[None] | None = None
         self._tell: Callable[[str], object] = lambda _: None
 
     def equip(self, capabilities: Collection[Capability]) -> None:
@@ -177,13 +177,13 @@ class SshPlace(Linked):
         for node, port in zip(made, ports, strict=True):
             way = await self._forward(node, port)
             self._agents.add(node.name, way.address, self._inner(node.name), self._inner_ports(node.name))
-        self._heart = asyncio.create_task(self._beat())
+        self._heartbeat = asyncio.create_task(self._beat())
         self._direct = await self._reachable()
         for node in made:
             node.view = await self._view(node)
             if not self._direct or Capability.CUT_CLIENTS in self._equipment:
                 node.ways[MAIN_PORT] = await self._forward(node, self._hosts[node.name].node_port)
-        logger.info("clients reach nodes %s", "directly" if self._direct else "through SSH: there is no other way")
+        logger.info("clients reach nodes %s", "directly" if self._direct else "through SSH: there is no direct route")
 
     def _connect(self, name: str, host: Host) -> _Node:
         connection, remote = _connect(host, partial(self._heard, name))
@@ -199,7 +199,9 @@ class SshPlace(Linked):
         for name, node in self._nodes.items():
             problems += inspection.lacks(node.remote.host, node.look, root=bool(self._equipment & FOR_ROOT))
             if Capability.CUT_LINKS in self._equipment and self._hosts[name].node_address in ours:
-                problems.append(f"{node.remote.host} is this machine: cuts would cut us off as well; use another one")
+                problems.append(
+                    f"{node.remote.host} is this machine: partitions would also cut off the harness; use another host"
+                )
         if problems:
             raise PlaceError("; ".join(problems))
 
@@ -267,7 +269,7 @@ class SshPlace(Linked):
         try:
             # Check twice, because a busy host may just have been slow.
             if problems := await self._agents.unreached() and await self._agents.unreached():
-                remedy = "a firewall? `node_port` and `node_address` in the hosts file name other ways"
+                remedy = "check for a firewall, or change `node_port` or `node_address` in the hosts file"
                 raise PlaceError(f"{'; '.join(problems)}: {remedy}")
             async with asyncio.timeout(DIRECT_BUDGET_S):
                 for node in self.nodes:
@@ -295,7 +297,7 @@ class SshPlace(Linked):
     def _heard(self, node: str, words: str) -> None:
         """Report a reconnect. May be called from any thread."""
         logger.warning("%s: %s", node, words)
-        loop = self._heart.get_loop() if self._heart is not None else None
+        loop = self._heartbeat.get_loop() if self._heartbeat is not None else None
         if loop is not None and not loop.is_closed():
             loop.call_soon_threadsafe(self._tell, f"{node}: {words}")
 
@@ -310,7 +312,7 @@ class SshPlace(Linked):
 
     async def start_node(self, node: str) -> None:
         view = self._node(node).view
-        assert view is not None, "nodes are started when all is laid out"
+        assert view is not None, "nodes start only after setup"
         launch = self.system.launch(view)
         await self._agents.ask(node, "start", argv=[*launch.argv], env={**launch.env})
 
@@ -347,7 +349,7 @@ class SshPlace(Linked):
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         if not self._direct or Capability.CUT_CLIENTS not in self._equipment:
-            raise PlaceError("the way of clients can't be told from ours: only SSH leads to the hosts from here")
+            raise PlaceError("cannot partition clients: the hosts are reachable from here only through SSH")
         await self._agents.cut_clients({node: self._node(node).look.harness for node in nodes})
 
     # ---- clocks, disks, data and logs
@@ -393,13 +395,13 @@ class SshPlace(Linked):
         ]
         if not gone:
             return None
-        return f"a host can't be reached any more, or was started again, or somebody ended its agent: {', '.join(gone)}"
+        return f"a host can't be reached any more, has rebooted, or its agent was killed: {', '.join(gone)}"
 
     # ---- teardown
 
     async def close(self) -> None:
-        if self._heart is not None:
-            self._heart.cancel()
+        if self._heartbeat is not None:
+            self._heartbeat.cancel()
         await self._agents.close()
         problems: list[str] = []
         try:
@@ -436,7 +438,7 @@ class SshPlace(Linked):
         try:
             return resources.clear(node.remote, self._resources, node.name, node.folder)
         except PlaceError as problem:
-            return [], [f"{node.name}: {problem}; `fencepost heal` undoes what is left there"]
+            return [], [f"{node.name}: {problem}; run `fencepost heal` to clean up the host"]
 
     # ---- helpers
 

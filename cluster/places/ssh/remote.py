@@ -53,9 +53,7 @@ class Remote:
             again=True,
         )
         wanted = ".".join(map(str, PYTHON_MIN))
-        remedy = (
-            f"install Python {wanted} or newer there; `python` in the hosts file names a command other than python3"
-        )
+        remedy = f"install Python {wanted} or newer there, or set `python` in the hosts file to another interpreter"
         if done.code == _NOT_FOUND:
             raise PlaceError(f"{host} has no {host.python}: {remedy}")
         if "SyntaxError" in done.complaint:
@@ -64,9 +62,9 @@ class Remote:
             says = json.loads(done.output)
         except ValueError:
             said = done.complaint.strip().splitlines() or [repr(done.output[:200])]
-            raise PlaceError(f"{host}: {host.python} gave no answer that is one: {said[-1]}") from None
+            raise PlaceError(f"{host}: unexpected output from {host.python}: {said[-1]}") from None
         if says.pop("platform") != "linux":
-            raise PlaceError(f"{host} is no Linux; nodes on hosts need it")
+            raise PlaceError(f"{host} does not run Linux, which SSH hosts require")
         if host.systemd is False:
             says["systemd"] = ""
         lists: dict[str, Any] = {name: tuple(value) for name, value in says.items() if isinstance(value, list)}

@@ -70,7 +70,7 @@ def keep(left: RunResources) -> None:
             temporary.write_text(left.dump())
             temporary.replace(path)
         except OSError as problem:
-            raise PlaceError(f"{path}: what the run has on hosts can't be recorded: {problem.strerror}") from problem
+            raise PlaceError(f"{path}: cannot record the run's hosts: {problem.strerror}") from problem
 
 
 def forget(left: RunResources) -> None:
@@ -109,14 +109,14 @@ def remove(left: RunResources) -> list[str]:
     Return what could not be collected. If anything remains on a host, keep the record and raise PlaceError with the
     details.
     """
-    outcomes = _at_all(left.hosts, lambda node, host: _remove(left, node, host))
+    outcomes = _for_each_host(left.hosts, lambda node, host: _remove(left, node, host))
     stays = [problem for _, problems in outcomes for problem in problems]
     if stays:
         done = [node for node, (_, problems) in zip(left.hosts, outcomes, strict=True) if not problems]
         undone = f"; nothing is left of {', '.join(done)}" if done else ""
         records = " and ".join(map(str, _files(left)))
         raise PlaceError(
-            f"{'; '.join(stays)}{undone}. Again when the host can be reached; if it is gone for good, remove {records}"
+            f"{'; '.join(stays)}{undone}. Retry when the host can be reached; if it is gone for good, remove {records}"
         )
     forget(left)
     return [lost for unsaved, _ in outcomes for lost in unsaved]
@@ -160,7 +160,9 @@ def left_on(hosts: Sequence[Host]) -> tuple[list[RunResources], list[str]]:
     """Return the leftovers of all runs on these hosts, whoever started them, and the errors from querying hosts."""
     found: dict[str, RunResources] = {}
     problems: list[str] = []
-    for host, (runs, problem) in zip(hosts, _at_all({str(n): host for n, host in enumerate(hosts)}, _ask), strict=True):
+    for host, (runs, problem) in zip(
+        hosts, _for_each_host({str(n): host for n, host in enumerate(hosts)}, _ask), strict=True
+    ):
         problems += problem
         for about in runs:
             run, folder = str(about["run"]), about.get("folder")
@@ -185,7 +187,7 @@ def _ask(_: str, host: Host) -> tuple[list[dict[str, Any]], list[str]]:
         connection.close()
 
 
-def _at_all(hosts: dict[str, Host], work: Callable[[str, Host], Any]) -> list[Any]:
+def _for_each_host(hosts: dict[str, Host], work: Callable[[str, Host], Any]) -> list[Any]:
     """Run `work` for all hosts in parallel. Return the results in order."""
     with ThreadPoolExecutor(THREADS) as threads:
         return list(threads.map(lambda one: work(*one), hosts.items()))

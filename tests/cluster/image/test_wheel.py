@@ -22,7 +22,7 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
         patch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
         said: list[str] = []
         path = wheel.cached(Target.here(), said.append)
-        assert said == [f"{path.name} is made now, once"]
+        assert said == [f"building {path.name} (first use only)"]
         before = path.stat()
         assert wheel.cached(Target.here(), said.append) == path
         assert (path.stat().st_ino, len(said)) == (before.st_ino, 1), "it is there"

@@ -292,9 +292,9 @@ async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.Monk
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [
-        (["release", "a", "99999999999999999999999"], 254, "the token must be a number from 0 to"),
-        (["acquire", "k" * 100_000, "--lease", "1s"], 254, "the key must be 1 to 512 bytes long, not 100000"),
-        (["acquire", b"\xff\xfe", "--lease", "1s"], 254, "the key must be valid Unicode"),
+        (["release", "a", "99999999999999999999999"], 254, "a token is a number from 0 to"),
+        (["acquire", "k" * 100_000, "--lease", "1s"], 254, "a key has 1 to 512 bytes, this one has 100000"),
+        (["acquire", b"\xff\xfe", "--lease", "1s"], 254, "a key is Unicode text"),
         (["members", "remove", "nx"], 254, "nx is no member of this cluster"),
     ],
 )

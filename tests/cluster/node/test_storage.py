@@ -97,7 +97,7 @@ def test_a_file_that_was_cut_short_stops_the_node(tmp_path: Path, records: int, 
     fill(tmp_path, *(Batch(HardState(i, None), (Entry(i, 1, Grant("k" * 400, 1000)),)) for i in range(1, records + 1)))
     used = len((tmp_path / "log").read_bytes().rstrip(b"\0"))
     os.truncate(tmp_path / "log", int(used * kept))
-    with pytest.raises(StorageError, match="was truncated"):
+    with pytest.raises(StorageError, match="was cut short"):
         reopen(tmp_path)
 
 

@@ -283,7 +283,7 @@ async def test_who_is_cancelled_while_a_process_ends_stays_cancelled(tmp_path: P
 async def test_a_cluster_beyond_the_limit_of_open_files_is_refused(tmp_path: Path) -> None:
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     too_many = node_names(999)
-    with pytest.raises(PlaceError, match=r"need \d+ open files, and the limit \(ulimit -Hn\) is"):
+    with pytest.raises(PlaceError, match=r"needs \d+ open files, but the limit \(ulimit -Hn\) is"):
         await LocalPlace(Standin(), too_many, tmp_path, network=PROXIES).start()
     assert resource.getrlimit(resource.RLIMIT_NOFILE) == limits
 

@@ -116,7 +116,7 @@ def lose_connections(lasting: Lasting, lab: Lab) -> None:
     """The run goes on, and its history says so."""
     for number in range(3):
         lab.drop_connections(number)
-    until(lambda: history_has(lasting.cwd, '"place"', "was lost, and made again within"), "it is told", 60)
+    until(lambda: history_has(lasting.cwd, '"place"', "was lost, and restored within"), "it is told", 60)
     assert lasting.process.poll() is None
 
 

@@ -26,10 +26,10 @@ def test_proxies_take_over_and_say_what_to_set() -> None:
     inside = ("unshare", "--user", "--map-current-user", "--keep-caps", "sh", "-euc", FORBIDDEN, "sh")
     command = [*become, *inside, script, "-c", PROGRAM]
     done = subprocess.run(command, capture_output=True, text=True, cwd="/", check=False)
-    why = "users may make none: sysctl -w user.max_user_namespaces=10000 as root, or run as root"
+    why = "unprivileged user namespaces are disabled: sysctl -w user.max_user_namespaces=10000 as root, or run as root"
     proxies = "proxies: links are cut by proxies between ports of this machine"
     assert done.stdout.splitlines() == [
-        f"{proxies}, as there can be no namespaces: {why}",
-        f"there can be no namespaces here: {why}",
+        f"{proxies}, because namespaces are unavailable: {why}",
+        f"namespaces are unavailable: {why}",
         proxies,
     ], done.stderr

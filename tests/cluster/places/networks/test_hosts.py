@@ -158,7 +158,7 @@ async def test_closing_ends_what_runs_there_and_brings_this_thread_back(tmp_path
 
 @needs_rights
 async def test_what_cannot_be_a_host_is_told(hosts: Hosts, tmp_path: Path) -> None:
-    with pytest.raises(HostError, match="there is a host n1 already"):
+    with pytest.raises(HostError, match="host n1 already exists"):
         await hosts.add({"n1": tmp_path})
 
 

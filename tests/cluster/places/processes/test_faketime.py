@@ -82,7 +82,7 @@ def test_a_clock_is_moved_to_and_fro_while_its_process_runs(
 
 
 def test_a_rate_is_refused(clock: FaketimeClock) -> None:
-    with pytest.raises(PlaceError, match="by steps"):
+    with pytest.raises(PlaceError, match="can only step a clock"):
         clock.turn(0, 1.5)
 
 
@@ -112,7 +112,7 @@ async def test_a_node_whose_memory_cannot_be_written_has_its_clock_turned_so(
         await place.skew_clock("n1", Clock.WALL, ClockSetting(-HOUR_NS))
         assert await ahead("n1") - before == pytest.approx(-3600, abs=1)
         assert await ahead("n2") - other == pytest.approx(0, abs=1)
-        with pytest.raises(PlaceError, match="by steps"):
+        with pytest.raises(PlaceError, match="can only step a clock"):
             await place.skew_clock("n1", Clock.WALL, ClockSetting(rate=2.0))
         await place.kill_node("n1")
         await place.start_node("n1")

@@ -109,14 +109,16 @@ def test_a_host_is_judged_by_all_that_is_known(tmp_path: Path, port: int) -> Non
     assert judge(path, KEYS[1], port, accept_new=True).startswith(
         f"the host key of me@lab1{':2222' * (port > 22)} was revoked ({path}, line 2)"
     )
-    assert "has changed: known is ecdsa-sha2-nistp256 SHA256:" in judge(path, KEYS[2], port, accept_new=True)
-    assert "has changed: known is ecdsa-sha2-nistp256 SHA256:" in judge(path, RSA, port)
+    assert "has changed: expected ecdsa-sha2-nistp256 SHA256:" in judge(path, KEYS[2], port, accept_new=True)
+    assert "has changed: expected ecdsa-sha2-nistp256 SHA256:" in judge(path, RSA, port)
 
 
 def test_who_is_known_by_an_authority_alone_gets_the_line_to_add(tmp_path: Path) -> None:
     path = file(tmp_path / "known", f"@cert-authority lab* {THIRD}")
     told = judge(path, KEYS[0], 2222)
-    assert f"is known by an authority alone ({path}, line 1), whose word can't be checked here" in told
+    assert (
+        f"is covered only by a certificate authority ({path}, line 1), and host certificates are not supported" in told
+    )
     assert told.splitlines()[-1] == f"[lab1]:2222 {MINE}"
     assert judge(path, KEYS[0], 2222, accept_new=True) == judge(path, KEYS[0], 2222) == ""
 
@@ -162,7 +164,7 @@ def test_a_key_that_a_security_key_holds_is_left_to_an_agent(tmp_path: Path) -> 
     assert by_ssh.stdout.startswith("sk-ssh-ed25519@openssh.com ")
     key, why = keys.private(path)
     assert key is None
-    assert why.startswith("can't be used by its file alone (")
+    assert why.startswith("cannot be used from its file alone (")
 
 
 @needs_program("ssh-agent")

@@ -303,9 +303,7 @@ async def test_a_lost_connection_is_made_again_and_told(place: SshPlace, lab: La
     await until_cut(place, set())
     assert await incarnation(place, "n1") == before
     (words,) = told
-    assert re.fullmatch(
-        rf"n1: the SSH connection to {ADMIN}@[\d.]+:2222 was lost, and made again within [\d.]+ s", words
-    )
+    assert re.fullmatch(rf"n1: the SSH connection to {ADMIN}@[\d.]+:2222 was lost, and restored within [\d.]+ s", words)
 
 
 async def test_a_host_that_is_gone_is_named(place: SshPlace, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -370,7 +368,7 @@ async def test_a_host_that_shows_another_key_is_always_refused(lab: Lab, tmp_pat
     before = f"[{host.address}]:2222 {other.get_name()} {other.get_base64()}\n"
     host.known_hosts.write_text(before)
     told = refusal(host)
-    assert f"the host key of {host} has changed: known is ecdsa-sha2-nistp256 SHA256:" in told
+    assert f"the host key of {host} has changed: expected ecdsa-sha2-nistp256 SHA256:" in told
     assert f"ssh-keygen -f {host.known_hosts} -R '[{host.address}]:2222'" in told
     with pytest.raises(PlaceError, match="has changed"):
         Connection(host, accept_new=True).connect()
@@ -394,14 +392,14 @@ async def test_hosts_are_known_as_ssh_knows_them(lab: Lab, tmp_path: Path) -> No
     host.known_hosts.write_text(f"{signs}@revoked * {shown}\n* {shown}\n")
     assert f"was revoked ({host.known_hosts}, line 2)" in refusal(host)
     host.known_hosts.write_text(signs)
-    assert f"is known by an authority alone ({host.known_hosts}, line 1)" in refusal(host)
+    assert f"is covered only by a certificate authority ({host.known_hosts}, line 1)" in refusal(host)
 
 
 async def test_who_is_not_let_in_is_told_how_to_be(lab: Lab, tmp_path: Path) -> None:
     paramiko.ECDSAKey.generate().write_private_key_file(str(tmp_path / "other"))
     told = refusal(replace(lab.hosts[0], key=tmp_path / "other"))
-    assert f"did not let {ADMIN} in with the key {tmp_path / 'other'}: name the right `user` and `key`" in told
-    assert "did not let nobody-there in" in refusal(replace(lab.hosts[0], user="nobody-there"))
+    assert f"rejected the login of {ADMIN} with the key {tmp_path / 'other'}: set the right `user` and `key`" in told
+    assert "rejected the login of nobody-there" in refusal(replace(lab.hosts[0], user="nobody-there"))
     paramiko.ECDSAKey.generate().write_private_key_file(str(tmp_path / "locked"), password="secret")
     assert "has a passphrase; give it to an SSH agent" in refusal(replace(lab.hosts[0], key=tmp_path / "locked"))
     assert "can't be reached: Connection refused" in refusal(replace(lab.hosts[0], port=2223))

@@ -110,7 +110,7 @@ async def test_a_host_may_keep_systemd_out_of_it(lab: Lab, tmp_path: Path) -> No
         assert "fencepost" not in lab.run(0, "systemctl list-units --all --no-legend 'fencepost-*'")
         place._nodes["n1"].connection._drop()
         await until(lambda: "serve --id n1" not in lab.run(0, "ps -ww -eo args"))
-        assert "somebody ended its agent: n1" in str(await place.lost())
+        assert "its agent was killed: n1" in str(await place.lost())
     finally:
         with contextlib.suppress(PlaceError):  # its agent is gone
             await place.close()
