@@ -1,7 +1,6 @@
-"""Leadership is moved: to one node, once, or to another one again and again.
+"""Leadership transfers, once or repeatedly.
 
-The evidence is another leader in a higher term. Who leads then may be another node than the one that was asked for:
-one that begins an election can lose it.
+The evidence is a different leader in a higher term. It need not be the requested node, which can lose its election.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from nemesis.kinds import TRANSFER
 from nemesis.schedule import Planned
 from nemesis.targets import Leader, NoTargetError, ask_all, choose, find_leader
 
-#: Moving it takes two round trips; a leader gives it up after an election's time-out, and may be asked again.
+#: A transfer takes two round trips. A leader abandons it after an election timeout, and is then asked again.
 MOVE_BUDGET_S = 4.0
 ASK_AGAIN_S = 1.0
 ASK_TIMEOUT_S = 0.5
@@ -42,12 +41,12 @@ class Transfers:
         assert spec.target is not None
         leader, to = await self._choose(spec.target, planned.draws())
         detail = {"leader": {"node": leader.node, "term": leader.term}, "to": to}
-        # Again and again is to whom it is drawn each time.
+        # A repeating transfer draws a new target each time.
         explicit = spec if "interval" in spec.given() else replace(spec, target=(to,))
         return Fault(planned.id, self.kind, (to,), detail, explicit, f"{self.kind} from {leader.node} to {to}")
 
     async def _choose(self, target: str | Sequence[str], draws: random.Random) -> tuple[Leader, str]:
-        """Who leads, and who shall. Raises Skipped."""
+        """Return the current leader and the transfer's target. Raises Skipped."""
         leader = await find_leader(self._place, self._nodes)
         if leader is None:
             raise Skipped("no node leads")
@@ -65,7 +64,7 @@ class Transfers:
         return leader, chosen[0]
 
     async def _voters(self, leader: Leader) -> list[str]:
-        """As the leader lists them; where it doesn't, all."""
+        """Return the voters that the leader reports, or all nodes if it reports none."""
         for status in await ask_all(self._place, [leader.node]):
             if status.members is not None:
                 return [node for node in self._nodes if node in status.members and status.members[node].votes]
@@ -83,7 +82,7 @@ class Transfers:
         return f"{before.node} led term {before.term}, and {took_ms:.0f} ms later {after.node} led term {after.term}"
 
     async def _move(self, before: Leader, to: str) -> Leader:
-        """The new leader. Raises Skipped when there is none."""
+        """Request the transfer and return the new leader. Raises Skipped if there is none."""
         clock = asyncio.get_running_loop().time
         deadline, ask_at, said = clock() + MOVE_BUDGET_S, clock(), "nothing"
         while clock() < deadline:

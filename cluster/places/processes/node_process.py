@@ -58,7 +58,7 @@ class NodeProcess:
         self._process: Process | None = None
         self._identity: psutil.Process | None = None
         self._terminating = False  # signalled to exit, but possibly still alive
-        self._wall: TreeClock | None = None  # of the current process, once it was shifted
+        self._wall: TreeClock | None = None  # set once the current process's clock is shifted
         self._detached: list[psutil.Process] = []  # paused descendants that have left the process group
         self._paused = False
         self._halted = False  # stopped by its CPU quota

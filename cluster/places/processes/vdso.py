@@ -69,7 +69,7 @@ _JUMP = struct.Struct("<Bi")
 _JUMP_OPCODE = 0xE9
 
 #: Explains the EIO that Linux 6.12 and later can be configured to return.
-_PROTECTED = "this kernel protects code from it, unless it is started with proc_mem.force_override=always"
+_PROTECTED = "this kernel protects code pages unless it is booted with proc_mem.force_override=always"
 
 #: The architectures that have a payload.
 MACHINES = ("x86_64",)
@@ -201,7 +201,9 @@ class VdsoClock:
                     yield
                     return
             time.sleep(STOP_POLL_S)
-        raise VdsoError(f"a thread of process {self.pid} stood in its clock function {ATTEMPTS_MAX} times")
+        raise VdsoError(
+            f"a thread of process {self.pid} was inside a clock function on all {ATTEMPTS_MAX} attempts to patch it"
+        )
 
     @contextlib.contextmanager
     def _signalled(self) -> Iterator[None]:
@@ -233,7 +235,7 @@ class VdsoClock:
                     f"the memory of process {self.pid} can't be written: {problem.strerror}{protected}"
                 ) from problem
             if written != len(data):
-                raise VdsoError(f"the memory of process {self.pid} was written in part")
+                raise VdsoError(f"a write to the memory of process {self.pid} was incomplete")
 
     def _read(self, address: int, size: int) -> bytes:
         with _memory(self.pid) as memory:
@@ -268,7 +270,7 @@ def _memory(pid: int) -> Iterator[int]:
     try:
         memory = os.open(f"/proc/{pid}/mem", os.O_RDWR | os.O_CLOEXEC)
     except OSError as problem:
-        remedy = "its owner, or root, may (and kernel.yama.ptrace_scope may forbid it)"
+        remedy = "this needs its owner or root (and kernel.yama.ptrace_scope may forbid it)"
         raise VdsoError(f"the memory of process {pid} can't be opened: {problem.strerror}; {remedy}") from problem
     try:
         yield memory
@@ -284,7 +286,7 @@ def _image(pid: int) -> tuple[int, bytes]:
         with open(f"/proc/{pid}/maps") as maps:
             line = next((line for line in maps if line.rstrip().endswith("[vdso]")), None)
     except OSError as problem:
-        raise VdsoError(f"process {pid} can't be looked at: {problem.strerror}") from problem
+        raise VdsoError(f"cannot read the memory map of process {pid}: {problem.strerror}") from problem
     if line is None:
         raise VdsoError(f"process {pid} has no vDSO (a kernel thread, or one that has ended?)")
     start, end = (int(part, 16) for part in line.split()[0].split("-"))
@@ -323,7 +325,7 @@ def _functions(image: bytes) -> dict[str, int]:
     sections = [struct.unpack_from("<IIQQQQIIQQ", image, sections_at + size * number) for number in range(count)]
     symbols = next((section for section in sections if section[1] == 11), None)  # SHT_DYNSYM
     if symbols is None:
-        raise VdsoError("the vDSO of this kernel names no functions")
+        raise VdsoError("the vDSO of this kernel has no symbol table")
     names_at = sections[symbols[6]][4]
     found: dict[str, int] = {}
     for at in range(symbols[4], symbols[4] + symbols[5], 24):

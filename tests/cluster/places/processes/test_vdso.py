@@ -232,6 +232,5 @@ def test_that_code_can_be_written_is_tried(monkeypatch: pytest.MonkeyPatch) -> N
     vdso.refusal.cache_clear()
     assert refused is not None
     assert refused.endswith(
-        "Input/output error; this kernel protects code from it, unless it is started with"
-        " proc_mem.force_override=always"
+        "Input/output error; this kernel protects code pages unless it is booted with proc_mem.force_override=always"
     )
