@@ -100,6 +100,8 @@ def write(path: str | os.PathLike[str], certificate: Certificate) -> None:
 def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     if claim in UNPROVABLE:
         raise NoProofError(UNPROVABLE[claim])
+    if claim not in verifier.CLAIMS:
+        raise NoProofError("certificates do not cover this claim")
     if result.verdict is Verdict.UNKNOWN:
         raise NoProofError("the verdict is unknown")
     if result.verdict is Verdict.NOT_PROMISED:

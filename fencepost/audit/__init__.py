@@ -1,1 +1,1 @@
-"""A release that can be signed off: what was tested, what was not, and the evidence for it."""
+"""Release audits: what was tested, what was not, and evidence that others can verify."""

@@ -49,7 +49,9 @@ def explain(
     if found is None:
         make_console(as_json).print(f"{run}: no claim was violated", markup=False)
         raise Finished(Exit.VALID)
-    told = story.tell(*found, events, clock_error_of(RunFolder.context_of(run)), log.read(RunFolder(run).wire))
+    told = story.tell(
+        *found, events, clock_error_of(RunFolder.context_of(run)), log.read(RunFolder.context_of(run).wire)
+    )
     if as_json:
         print_json(asdict(told))
         raise Finished(Exit.VIOLATED)

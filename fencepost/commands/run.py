@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated
@@ -24,10 +25,12 @@ from fencepost.commands.app import (
 )
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.run_folder import RunFolder
-from fencepost.runs import runner, tables
+from fencepost.runs import provenance, runner, tables
 from fencepost.runs.outcome import Outcome
 from fencepost.runs.repetition import Repetition
+from fencepost.scenario import adapters, artefacts
 from fencepost.store import index
+from fencepost.terminal import harmless
 
 app = typer.Typer()
 
@@ -86,6 +89,9 @@ def repro(
     place: Annotated[str | None, typer.Option(metavar="NAME", help="Instead of the file's place.")] = None,
     network: NetworkOption = None,
     times: Annotated[int, typer.Option(min=1, help="Run it so many times and print how often it was violated.")] = 1,
+    subject: Annotated[
+        str | None, typer.Option(metavar="PATH|IMAGE", help="Test this wheel, sdist, folder, program or image instead.")
+    ] = None,
     bisect: Annotated[
         bool,
         typer.Option(
@@ -104,7 +110,13 @@ def repro(
     as bad in a bisection, and 254 and 255 end it, `--bisect` makes them 125, "cannot be tested".
     """
     console = make_console(as_json, quiet=quiet, verbose=verbose)
-    plan = runner.load(scenario, place=place, network=network)
+    file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
+    plan = runner.load(file, place=place, network=network)
+    if subject is not None:
+        plan = artefacts.substituted(plan, artefacts.identify(subject)[1])
+    if bisect and adapters.uses_stored_code(plan):
+        print(f"{file} would test its stored code, not this commit; add --subject .", file=sys.stderr)
+        raise Finished(BISECT_SKIP)
     outcomes: list[Outcome] = []
     stopped = None
     for number in range(times):
@@ -130,6 +142,8 @@ def repro(
         print_json(result.to_dict())
     elif quiet:
         print(result.words())
+        for warning in provenance.differences(plan, outcomes[0].folder):
+            print(harmless(f"warning: {warning}"), file=sys.stderr)
     if bisect and result.exit not in (Exit.VALID, Exit.VIOLATED):
         raise Finished(BISECT_SKIP)
     raise Finished(result.exit)

@@ -22,6 +22,7 @@ from fencepost.files import write_text
 from fencepost.report import sequence, story
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
+from fencepost.scenario import adapters
 from fencepost.search import shrink as shrinking
 from fencepost.search import shrink_candidates as simpler
 from fencepost.search.trials import SHRINKING, Trials
@@ -113,8 +114,15 @@ def shrink(
     finally:
         if shrinker.pool is not None:
             executors.abandon(shrinker.pool)
+    rate = None
+    if trials is not None:
+        try:
+            with terminable():
+                best, rate = trials.confirm(shrinker.accepted)
+        except KeyboardInterrupt:
+            rate = "not measured: interrupted"
     small = best.scenario if best.results is None else best.scenario.as_regression_test(best.results)
-    write_file(target, partial(write_text, text=scenarios.dump(small)))
+    write_file(target, partial(write_text, text=scenarios.dump(adapters.moved(small, target))))
     finding = simpler.finding(best)
     assert finding is not None
     for suffix, draw in pictures.items():
@@ -126,11 +134,6 @@ def shrink(
     console.print(f"written     {target}, {beside}", markup=False, soft_wrap=True)
     if quiet:
         print(target)
-    if trials is not None:
-        try:
-            with terminable():
-                rate = trials.rate(small)
-        except KeyboardInterrupt:
-            rate = "not measured: interrupted"
+    if rate is not None:
         console.print(f"rate        {rate}", markup=False, highlight=False, soft_wrap=True)
     raise Finished(Exit.VALID)

@@ -207,7 +207,7 @@ def _keep(run: RunFolder, events: Sequence[Event], told: story.Story, target: Ru
     target.path.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as name:
         draft = RunFolder(Path(name))
-        for file in filter(Path.is_file, (run.repro, run.issue, run.versions, run.requirements)):
+        for file in filter(Path.is_file, (run.repro, run.issue, run.versions, run.requirements, run.wire)):
             shutil.copy(file, draft.path)
         if run.code.is_dir():
             shutil.copytree(run.code, draft.code)

@@ -84,7 +84,9 @@ def about(outcome: Outcome) -> report.About:
     scenario = outcome.scenario
     promises = adapters.promises(scenario)
     leased = promises is None or promises.lease != "never"
+    subject = outcome.folder.subject()
     facts = {
+        **({} if subject is None else {"subject": subject.label}),
         **({} if scenario.library is None else {"library": scenario.library}),
         "system": scenario.system + (f", mutant {scenario.mutant}" if scenario.mutant else ""),
         "place": scenario.place,

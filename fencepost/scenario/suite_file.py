@@ -24,7 +24,7 @@ from cluster import places
 from cluster.places.networks.choice import NAMES as NETWORKS
 from cluster.quantities import A_DURATION, A_RANGE, parse_duration_ns, parse_numbers
 from fencepost import scenario as scenarios
-from fencepost.scenario import shipped, values
+from fencepost.scenario import artefacts, shipped, values
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import NODES_MAX, for_test
 from fencepost.scenario.values import SEED_MAX
@@ -58,12 +58,16 @@ class SuiteEntry:
     version: str | None = None
     network: str | None = None
     weight: int = 1
+    #: Whether the suite lists it under `planted`.
+    planted: bool = False
+    #: An audit's `--subject`.
+    subject: str | None = None
     #: The adapter and settings of a `test:` entry, whose `file` is the suite's.
     test: tuple[str, LockTestSpec] | None = None
 
     def load(self) -> scenarios.Scenario:
         """The scenario as the suite wants it. Raises ScenarioError."""
-        return scenarios.override(
+        scenario = scenarios.override(
             scenarios.load(self.file) if self.test is None else for_test(*self.test, self.file),
             place=self.place,
             network=self.network,
@@ -72,6 +76,7 @@ class SuiteEntry:
             time_limit_ns=self.time_limit_ns,
             version=self.version,
         )
+        return artefacts.substituted(scenario, self.subject)
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +106,7 @@ def load(path: Path) -> Suite:
             fields.get("suite", lambda item: item.text("the suite's name"), path.stem),
             fields.get("description", lambda item: item.text("some words"), ""),
             fields.need("scenarios", lambda item: _entries(item, path), (), "a list of scenario files"),
-            fields.get("planted", lambda item: _entries(item, path), ()),
+            fields.get("planted", lambda item: tuple(replace(one, planted=True) for one in _entries(item, path)), ()),
         )
     except InvalidValueError as wrong:
         raise scenarios.ScenarioError([scenarios.Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None

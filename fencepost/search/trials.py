@@ -79,13 +79,33 @@ class Trials:
         self.say(f"{_rate_words(runs, claim)}; candidates run {shrinker.repeats} times at most")
         return shrinker.reduce(failing[0])
 
-    def rate(self, scenario: Scenario) -> str:
-        """How often the claim that it is expected to violate is violated, in words."""
-        runs = self._sample(scenario, least=0)
-        return _rate_words(runs, scenario.expect.invalid[0]) if runs else "not measured: the time was up"
+    def confirm(self, accepted: Sequence[Simulated]) -> tuple[Simulated, str]:
+        """Return the smallest of a shrinker's results that still reproduces, and its rate in words.
+
+        After a result that does not, go back halfway to the original, which was measured at the start.
+        """
+        position = last = len(accepted) - 1
+        while position > 0:
+            scenario = accepted[position].scenario
+            claim, runs = scenario.expect.invalid[0], self._sample(scenario, least=0)
+            if any(claim in run.violated for run in runs):
+                return accepted[position], _rate_words(runs, claim)
+            if runs:
+                self.say(f"discarded a smaller scenario: {_rate_words(runs, claim)}")
+            elif position == last:
+                return accepted[last], "not measured: the time was up; it failed twice during the search"
+            position //= 2
+        return accepted[0], "as measured at the start: no smaller scenario reproduced, so this is the original"
 
     def attempt(self, candidate: Attempt) -> tuple[Simulated | None, int]:
-        """As `shrink.attempt`. Only the claim in question counts, so a run may end when that is violated."""
+        """Like `shrink.attempt`, but the candidate must fail twice: one failure may be due to a busy machine."""
+        run, tried = self._until_failure(candidate)
+        if run is None:
+            return None, tried
+        again, more = self._until_failure(candidate)
+        return again, tried + more
+
+    def _until_failure(self, candidate: Attempt) -> tuple[Simulated | None, int]:
         for tried, seed in enumerate(candidate.seeds):
             if self._over():
                 return None, tried

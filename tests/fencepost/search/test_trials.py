@@ -90,11 +90,21 @@ def test_no_run_begins_when_the_time_is_up(monkeypatch: pytest.MonkeyPatch, tmp_
     shrinker = Shrinker(None, lambda _: None, PATIENCE_S, try_out=trials.attempt)
     if fails:
         best = trials.shrink(shrinker, plan)
-        assert trials.rate(best.scenario) == "not measured: the time was up"
+        assert trials.confirm([best, best])[1].startswith("not measured: the time was up")
     else:
         with pytest.raises(NothingToShrinkError, match="in 3 runs of released-twice; then the time was up"):
             trials.shrink(shrinker, plan)
     assert len(begun) == 3
+
+
+@pytest.mark.parametrize(("repeating", "kept"), [({0, 1, 2}, 2), ({0, 1}, 1), ({0}, 0)])
+def test_a_result_that_no_longer_reproduces_is_not_kept(monkeypatch, tmp_path, repeating, kept):
+    (tmp_path / "s.yaml").write_text(TWICE.format(mutant="release-ignores-token", place="sim"))
+    failing = simulate(replace(runner.load(tmp_path / "s.yaml"), expect=Expectation(("linearizable",))))
+    clean = simulate(replace(failing.scenario, mutant=None))
+    accepted = [replace(failing, scenario=replace(failing.scenario, seed=seed)) for seed in range(3)]
+    monkeypatch.setattr(Trials, "_run", lambda _, scenario, **__: failing if scenario.seed in repeating else clean)
+    assert Trials(tmp_path, print).confirm(accepted)[0] is accepted[kept]
 
 
 def test_a_result_stands_though_measuring_its_rate_is_interrupted(
@@ -105,7 +115,7 @@ def test_a_result_stands_though_measuring_its_rate_is_interrupted(
     best = simulate(replace(runner.load(plan, place="sim"), expect=Expectation(("linearizable",))))
     assert "linearizable" in best.violated
     monkeypatch.setattr(Trials, "shrink", lambda *_: best)
-    monkeypatch.setattr(Trials, "rate", mock.Mock(side_effect=KeyboardInterrupt))
+    monkeypatch.setattr(Trials, "confirm", mock.Mock(side_effect=KeyboardInterrupt))
     with pytest.raises(Finished) as finished:
         shrink_command.shrink(plan, place="local", out=out)
     assert (finished.value.code, out.exists()) == (Exit.VALID, True)

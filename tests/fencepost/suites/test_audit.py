@@ -1,12 +1,15 @@
-"""A release with a planted bug is told from the one before, and no byte of the evidence can be changed unseen."""
+"""Audits: their statements, signatures and verification."""
 
 from __future__ import annotations
 
+import base64
 import json
+import shutil
 import subprocess
 
 import pytest
 
+from fencepost.audit import evidence
 from tests.fencepost.typed import fencepost
 
 CALM = """
@@ -20,7 +23,7 @@ checks: [mutual-exclusion]
 
 @pytest.fixture(scope="module")
 def audits(tmp_path_factory):
-    """Of a good release, and of one with a bug."""
+    """Signed audits of a correct and of a broken lockd."""
     folder = tmp_path_factory.mktemp("audits")
     (folder / "release.whl").write_bytes(b"what is shipped")
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / "key"], check=True)
@@ -38,8 +41,8 @@ def test_a_planted_bug_got_worse_and_is_named(audits):
     assert statement["subject"][0]["name"] == "release.whl"
     assert (statement["predicate"]["result"], statement["predicate"]["gotWorse"]) == ("FAILED", ["load"])
     page = (audits / "bad" / "audit.html").read_text()
-    assert "<h1>release.whl got worse in 1 of 1 scenarios</h1>" in page
-    assert "faults of partitions" in page, "what was not tested"
+    assert "<h1>release.whl is not tied to the runs; the code that ran got worse in 1 of 1 scenarios</h1>" in page
+    assert "network partitions" in page, "what was not tested"
     [ran] = statement["predicate"]["ran"]
     assert ran.startswith("lockd (every-node-grants)")
     assert ran.endswith("at sim")
@@ -59,9 +62,62 @@ def test_an_audit_is_whole_until_a_byte_changes(audits):
     assert fencepost("audit", "verify", audits / "good").returncode == 0
 
 
-def test_only_those_who_may_sign_do(audits):
+def test_the_signer_is_checked_only_against_a_list_of_signers(audits):
+    assert "signer      not checked" in fencepost("audit", "verify", audits / "good").stdout
     key = (audits / "key.pub").read_text()
     (audits / "signers").write_text(f"release@example.org {key}")
     arguments = ["audit", "verify", audits / "good", "--signers", audits / "signers", "--identity"]
     assert fencepost(*arguments, "release@example.org").returncode == 0
     assert fencepost(*arguments, "somebody@example.org").returncode == 1
+
+
+def test_the_envelope_signs_the_statement_as_dsse_specifies(audits, tmp_path):
+    envelope = json.loads((audits / "good/statement.dsse.json").read_text())
+    payload = base64.b64decode(envelope["payload"])
+    assert payload == (audits / "good/statement.json").read_bytes()
+    (tmp_path / "sig").write_bytes(base64.b64decode(envelope["signatures"][0]["sig"]))
+    signed = f"DSSEv1 28 {envelope['payloadType']} {len(payload)} ".encode() + payload
+    command = ["ssh-keygen", "-Y", "check-novalidate", "-n", "fencepost-audit", "-s", tmp_path / "sig"]
+    subprocess.run(command, input=signed, check=True)
+
+
+@pytest.mark.parametrize("edit", ["none", "result", "tie", "history", "history without proof", "no run", "no list"])
+def test_an_edited_audit_fails_even_with_fresh_checksums(audits, tmp_path, edit):
+    copy = shutil.copytree(audits / "good", tmp_path / "a", ignore=shutil.ignore_patterns("*.sig", "*.dsse.json"))
+    statement = json.loads((copy / "statement.json").read_text())
+    predicate = statement["predicate"]
+    assert (predicate["result"], predicate["subjectTied"]) == ("WARNED", False)
+    run = copy / "runs" / predicate["runs"][0]["folder"]
+    predicate |= {"result": {"result": "PASSED"}, "tie": {"subjectTied": True}, "no list": {"runs": None}}.get(edit, {})
+    if "history" in edit:
+        shutil.copy(next(audits.glob("bad/runs/*/*/history.jsonl")), run)
+    if "without proof" in edit:
+        (run / "proof.json").unlink()
+    if edit == "no run":
+        shutil.rmtree(run)
+    predicate["configuration"][0]["digest"]["sha256"] = evidence.write_sums(copy)
+    (copy / "statement.json").write_text(json.dumps(statement))
+    done = fencepost("audit", "verify", copy)
+    assert (done.returncode, "subject     release.whl" in done.stdout) == (int(edit != "none"), True), done.stdout
+
+
+def test_an_audit_in_which_nothing_ran_has_failed(audits, tmp_path):
+    assert fencepost(
+        "audit",
+        tmp_path / "gone.yaml",
+        audits / "key.pub",
+        "--subject",
+        audits / "release.whl",
+        "--out",
+        tmp_path / "a",
+    ).returncode
+    predicate = json.loads((tmp_path / "a/statement.json").read_text())["predicate"]
+    assert (predicate["result"], predicate["warnedTests"]) == ("FAILED", [])
+    assert fencepost("audit", "verify", tmp_path / "a").returncode == 0
+
+
+@pytest.mark.parametrize("option", ["--baseline", "--sign", "--subject"])
+def test_a_missing_input_is_refused_before_anything_runs(audits, tmp_path, option):
+    arguments = ["--subject", audits / "release.whl", "--out", tmp_path / "a", option, tmp_path / "nowhere"]
+    done = fencepost("audit", audits / "load.yaml", *arguments)
+    assert (done.returncode, option in done.stderr, (tmp_path / "a").exists()) == (254, True, False)

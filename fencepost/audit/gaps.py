@@ -1,0 +1,61 @@
+"""What an audit did not test, among the claims and faults that apply to its lock."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import checker
+from checker.claims.coverage import FAULT_KINDS
+from checker.promises import missing
+from checker.verdict import Verdict
+from fencepost.runs.entry import Entry
+from fencepost.scenario import Scenario, adapters, fault_plan
+from nemesis import kinds
+
+_FAULT_NAMES = {
+    "partitions": "network partitions",
+    "kills": "server kills",
+    "pauses": "server pauses",
+    "stops": "graceful server restarts",
+    "links": "slow or lossy links",
+    "clocks": "server clock faults",
+    "starvations": "resource starvation",
+    "disks": "disk faults",
+    "files": "damaged data files",
+    "transfers": "leadership transfers",
+    "members": "membership changes",
+    "clients": "client faults",
+}
+
+
+def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
+    """Return the applicable claims that no run decided, and the groups of faults of which none took effect."""
+    results = [entry.results for entry in entries if entry.results is not None]
+    decided = {
+        name
+        for one in results
+        for name, claim in (one.get("claims") or {}).items()
+        if claim.get("verdict") in (Verdict.VALID, Verdict.INVALID)
+    }
+    injected = {name for one in results for name, count in (one.get("coverage") or {}).items() if count}
+    claims = {claim for scenario in scenarios for claim in _claims(scenario)}
+    faults = {group for scenario in scenarios for group in _fault_groups(scenario)}
+    return [
+        *(f"the claim {name}" for name in sorted(claims - decided)),
+        *sorted(_FAULT_NAMES.get(group, group) for group in faults - injected),
+    ]
+
+
+def _claims(scenario: Scenario) -> list[str]:
+    adapter, promises = adapters.of(scenario), adapters.promises(scenario) or checker.Promises()
+    if adapter is not None:
+        return [claim for claim in adapters.CLAIMS if adapters.unjudged(claim, adapter, promises) is None]
+    return [claim for claim in (*checker.DEFAULT_CLAIMS, *scenario.checks) if missing(claim, promises) is None]
+
+
+def _fault_groups(scenario: Scenario) -> Iterator[str]:
+    possible = {None, *fault_plan.capabilities(scenario)}
+    for group, names in FAULT_KINDS.items():
+        # Any server has a wall clock, even if its lease clock cannot be skewed.
+        if any(kinds.needs(name, options) in possible for name in names for options in ({}, {"clock": "wall"})):
+            yield group

@@ -1,0 +1,114 @@
+"""The result of an audit as a function of its runs. `audit` and `audit verify` both derive it here."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from cluster.plurals import counted
+from fencepost.run_folder import RunFolder
+from fencepost.runs.entry import Entry
+from fencepost.runs.outcome import Status
+from fencepost.suites import sanity_checks
+
+#: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.
+PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
+
+
+@dataclass(frozen=True, slots=True)
+class AuditedRun:
+    """`planted`: its bug is deliberate, to show that the suite finds bugs. `tied`: it ran the audit's subject."""
+
+    entry: Entry
+    planted: bool
+    tied: bool
+
+    @staticmethod
+    def of(entry: Entry, sha256: str, *, planted: bool) -> AuditedRun:
+        components = [] if entry.folder is None else RunFolder(entry.folder).components()
+        return AuditedRun(entry, planted and entry.planted, any(one.sha256 == sha256 for one in components))
+
+    @property
+    def folder(self) -> str | None:
+        """Its directory within the audit's store."""
+        return None if self.entry.folder is None else "/".join(self.entry.folder.parts[-2:])
+
+    @property
+    def open_bug(self) -> bool:
+        """Whether it showed a real violation that its scenario expects."""
+        return self.entry.planted and not self.planted and self.entry.status is Status.PASSED
+
+    @property
+    def result(self) -> str:
+        if self.entry.status is not Status.PASSED:
+            return FAILED
+        return PASSED if self.planted or (self.tied and not self.open_bug) else WARNED
+
+    def to_dict(self) -> dict[str, Any]:
+        status = str(self.entry.status)
+        return {
+            "name": self.entry.name,
+            "folder": self.folder,
+            "status": status,
+            "planted": self.planted,
+            "tied": self.tied,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Result:
+    runs: Sequence[AuditedRun]
+
+    @property
+    def distrust(self) -> list[str]:
+        reasons = [*sanity_checks.doubts([run.entry for run in self.runs])]
+        return reasons or ([] if self._real else ["only planted bugs were run"])
+
+    @property
+    def value(self) -> str:
+        return FAILED if self.distrust else _worst(self.runs)
+
+    @property
+    def open_bugs(self) -> list[str]:
+        return sorted({run.entry.name for run in self.runs if run.open_bug})
+
+    @property
+    def tied(self) -> bool:
+        return bool(self._real) and all(run.tied for run in self._real)
+
+    def headline(self, subject: str, regression: str | None = None) -> str:
+        if any(run.entry.status is Status.VIOLATION for run in self.runs):
+            outcome = regression or "failed"
+        elif self.value == FAILED:
+            outcome = "did not pass: the evidence is incomplete"
+        elif self.open_bugs:
+            outcome = f"showed {counted(len(self.open_bugs), 'known open bug')} and no other violation"
+        else:
+            outcome = "passed"
+        tied = sum(run.tied for run in self._real)
+        if not tied:
+            return f"{subject} is not tied to the runs; the code that ran {outcome}"
+        return f"{subject} {outcome}" + ("" if self.tied else f"; it is tied to only {tied} of {len(self._real)} runs")
+
+    def predicate(self) -> dict[str, Any]:
+        """Return the fields of the statement that follow from the runs. A scenario counts as its worst run."""
+        names = sorted({run.entry.name for run in self.runs})
+        worst = {name: _worst([run for run in self.runs if run.entry.name == name]) for name in names}
+        return {
+            "result": self.value,
+            **{
+                f"{value.lower()}Tests": [name for name in names if worst[name] == value]
+                for value in (PASSED, WARNED, FAILED)
+            },
+            "subjectTied": self.tied,
+            "openBugs": self.open_bugs,
+        }
+
+    @property
+    def _real(self) -> list[AuditedRun]:
+        return [run for run in self.runs if not run.planted]
+
+
+def _worst(runs: Sequence[AuditedRun]) -> str:
+    return max((run.result for run in runs), key=(PASSED, WARNED, FAILED).index, default=FAILED)

@@ -1,0 +1,112 @@
+"""Run a suite against a release artefact and write the audit."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from rich.console import Console
+
+import checker
+from checker.history import HistoryError
+from cluster.subject import Subject
+from fencepost.audit import evidence, gaps, signing
+from fencepost.audit.report import Audit
+from fencepost.audit.result import AuditedRun, Result
+from fencepost.exits import UserError
+from fencepost.files import write_json, write_text
+from fencepost.histories import certificates
+from fencepost.run_folder import RunFolder
+from fencepost.runs.entry import Entry
+from fencepost.runs.stored import StoredRun
+from fencepost.scenario import Scenario, ScenarioError, artefacts
+from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.store import index
+from fencepost.suites import comparison, runner, suite
+from fencepost.suites.journal import Journal
+from fencepost.suites.planning import Plan
+
+
+def run(
+    paths: Sequence[Path],
+    artefact: str,
+    out: Path,
+    console: Console,
+    *,
+    baseline: Path | None,
+    jobs: int,
+    seed: int,
+    key: Path | None,
+) -> Audit:
+    """Raises UserError and ScenarioError; for bad arguments, before anything is written."""
+    if out.exists() and (not out.is_dir() or any(out.iterdir())):
+        raise UserError(f"{out}: already exists; an audit needs a new or empty directory")
+    if key is not None and not (key.is_file() and shutil.which("ssh-keygen")):
+        raise UserError(f"--sign: {key} must be an SSH key file, and ssh-keygen must be installed")
+    subject, reference = artefacts.identify(artefact)
+    before = [] if baseline is None else _baseline(baseline)
+    # A planted bug may be an old, broken release, which the subject must not replace.
+    planned = [one if one.planted else replace(one, subject=reference) for one in suite.collect(paths, seed)]
+    scenarios = _scenarios(planned)
+    planted = {one.file for one in planned if one.planted} | {file for file, one in scenarios.items() if one.mutant}
+    store = out / evidence.RUNS
+    try:
+        store.mkdir(parents=True)
+    except OSError as problem:
+        raise UserError(f"{out}: cannot be created: {problem.strerror or problem}") from None
+    entries = runner.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs)
+    (store / "latest").unlink(missing_ok=True)
+    subject = _as_built(subject, entries)
+    result = Result([AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries])
+    real = [one.entry for one in result.runs if not one.planted]
+    after = index.runs(store, keep=False)
+    audit = Audit(
+        subject,
+        suite.Summary(suite.title(paths), tuple(entries), tuple(result.distrust)),
+        result,
+        comparison.compare(before, after) if before else [],
+        None if baseline is None else f"{baseline} ({'; '.join(comparison.labels(before))})",
+        seed,
+        sorted({f"{one.label} at {one.place}" for one in after if one.label}),
+        gaps.untested([scenarios[file] for file in scenarios.keys() & {entry.file for entry in real}], real),
+    )
+    for one in after:
+        _certify(RunFolder(store / one.folder))
+    write_text(out / evidence.PAGE, audit.page())
+    write_json(out / evidence.STATEMENT, audit.statement(evidence.write_sums(out)))
+    if key is not None:
+        signing.sign(out, key)
+    return audit
+
+
+def _baseline(path: Path) -> list[index.Run]:
+    runs = index.runs(path / evidence.RUNS if (path / evidence.RUNS).is_dir() else path, keep=False)
+    if not runs:
+        found = "has no runs" if path.exists() else "does not exist"
+        raise UserError(f"--baseline: {path} {found}; expected an earlier audit or a store")
+    return runs
+
+
+def _scenarios(planned: Sequence[SuiteEntry]) -> dict[Path, Scenario]:
+    found = {}
+    for file, one in {one.file: one for one in planned}.items():
+        with contextlib.suppress(ScenarioError):  # its run reports the error
+            found[file] = one.load()
+    return found
+
+
+def _as_built(subject: Subject, entries: Sequence[Entry]) -> Subject:
+    """Identify a project folder by the package that the runs built from it."""
+    runs = (RunFolder(entry.folder) for entry in entries if entry.folder is not None and subject.kind == "folder")
+    return next((run.subject() for run in runs if run.section("library").get("substitute")), None) or subject
+
+
+def _certify(run: RunFolder) -> None:
+    """Write a certificate if any verdict can be proved. Verification checks the others again."""
+    with contextlib.suppress(HistoryError, ScenarioError, UserError):
+        stored = StoredRun.of(run)
+        results = checker.check_file(run.history, stored.claims, stored.options)
+        certificates.write(run.history, run.path / evidence.PROOF, results, stored.options)

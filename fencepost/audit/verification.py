@@ -1,0 +1,185 @@
+"""`audit verify`: derive an audit's result again from its histories, and compare it with the statement.
+
+Every history is checked again, and where a certificate exists, the independent verifier must reach the same verdicts.
+No code stored in the audit is run. That the histories are genuine rests on the signature alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Annotated, Any
+
+import msgspec
+
+import checker
+from checker import verifier
+from checker.certificates.write import seal
+from checker.history import HistoryError
+from fencepost.audit import evidence, signing
+from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
+from fencepost.exits import UserError
+from fencepost.files import document
+from fencepost.run_folder import RunFolder
+from fencepost.runs.entry import Entry
+from fencepost.runs.outcome import Outcome, Status
+from fencepost.runs.stored import StoredRun
+from fencepost.scenario import ScenarioError
+from fencepost.store import index
+from fencepost.suites.suite import entry_of
+
+
+class _Resource(msgspec.Struct):
+    name: str
+    digest: dict[str, str]
+
+
+class _ListedRun(msgspec.Struct):
+    name: str
+    folder: str | None
+    status: Status
+    planted: bool
+
+
+class _Predicate(msgspec.Struct, rename="camel"):
+    result: str
+    configuration: list[_Resource]
+    warned_tests: list[str]
+    failed_tests: list[str]
+    distrust: list[str]
+    #: None in the first format, which did not tie its subject to the runs.
+    runs: list[_ListedRun] | None = None
+
+
+class _Statement(msgspec.Struct):
+    subject: Annotated[list[_Resource], msgspec.Meta(min_length=1, max_length=1)]
+    predicate: _Predicate
+
+
+@dataclass
+class Verification:
+    """The audit verifies if there are no `problems`. `facts` are labelled lines for the reader."""
+
+    problems: list[str] = field(default_factory=list)
+    facts: list[tuple[str, str]] = field(default_factory=list)
+    signed: bool = False
+    certified: int = 0
+
+
+def verify(folder: Path, signers: Path | None = None, identity: str | None = None) -> Verification:
+    found = Verification()
+    try:
+        statement = msgspec.json.decode((folder / evidence.STATEMENT).read_bytes(), type=_Statement)
+        digests = {one.name: one.digest.get("sha256") for one in statement.predicate.configuration}
+        found.problems += evidence.changes(folder, digests.get(evidence.SUMS))
+    except (OSError, ValueError, msgspec.DecodeError) as problem:
+        return Verification([f"{folder}: is not a complete audit ({problem})"])
+    subject = statement.subject[0]
+    found.facts.append(("subject", f"{subject.name} sha256:{subject.digest.get('sha256')}"))
+    if not found.problems:  # otherwise these are not the histories that the statement is about
+        _derive(folder, statement, found)
+    try:
+        key = signing.signer(folder, signers, identity)
+    except UserError as problem:
+        found.problems.append(str(problem))
+        return found
+    found.signed = key is not None
+    unchecked = f"not checked: key {key} could be anyone's; use --signers and --identity"
+    found.facts.append(
+        ("signer", "none" if key is None else unchecked if signers is None else f"{identity}, key {key}")
+    )
+    return found
+
+
+def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
+    store, stated, subject = folder / evidence.RUNS, statement.predicate, statement.subject[0]
+    runs = index.runs(store, keep=False)
+    entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, found) for run in runs}
+    found.facts += [("what ran", label) for label in sorted({run.label for run in runs if run.label})]
+    found.facts.append(
+        ("evidence", f"runs checked again: {len(runs)}; verdicts proved by certificate: {found.certified}")
+    )
+    if stated.runs is None:
+        if any(RunFolder(store / run.folder).subject() for run in runs):
+            found.problems.append(f"{evidence.STATEMENT}: its list of runs is missing")
+        derived = {"result": _legacy_result(stated, runs, entries, found)}
+        found.facts.append(
+            ("result", f"{derived['result']}: in this older format, the subject is not tied to the runs")
+        )
+    else:
+        audited = []
+        for listed in stated.runs:
+            entry = entries.pop(listed.folder or "", None) or Entry(Path(), listed.name, Status.NOT_RUN)
+            if entry.status is not listed.status and {entry.status, listed.status} & {Status.PASSED, Status.VIOLATION}:
+                found.problems.append(
+                    f"{listed.name}: the statement says {listed.status}, but its run gives {entry.status}"
+                )
+            audited.append(AuditedRun.of(entry, subject.digest.get("sha256", ""), planted=listed.planted))
+        # Only a run without a verdict is ever retried, and so left out of the list.
+        found.problems += [
+            f"{name}: the statement omits this run ({entry.status})"
+            for name, entry in entries.items()
+            if entry.status is not Status.UNKNOWN and entry.results is not None
+        ]
+        result = Result(audited)
+        derived = result.predicate()
+        found.facts += [("planted", run.entry.name) for run in audited if run.planted]
+        found.facts += [("open bug", name) for name in result.open_bugs]
+        found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
+    predicate = document(folder / evidence.STATEMENT)["predicate"]
+    found.problems += [
+        f"the runs contradict the statement: it gives {name} as {predicate.get(name)}, but they give {value}"
+        for name, value in derived.items()
+        if predicate.get(name) != value
+    ]
+
+
+def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[str, Entry], found: Verification) -> str:
+    """Apply the first format's rules, in which WARNED meant inconclusive. Later coverage demands are only noted."""
+    for run in runs:
+        entry = entries[run.folder]
+        if entry.status is not Status.PASSED and run.expected:
+            found.facts.append(("note", f"{run.scenario} is {entry.status} under the current rules: {entry.message}"))
+        elif entry.planted:
+            found.facts.append(("note", f"{run.scenario} expects a violation, of a planted or an open bug"))
+    if any(entries[run.folder].status is Status.VIOLATION or run.violated for run in runs):
+        return FAILED
+    complete = runs and all(run.expected for run in runs)
+    return PASSED if complete and not (stated.warned_tests or stated.failed_tests or stated.distrust) else WARNED
+
+
+def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
+    """Return a run's entry as its history gives it. Only a failure or an interruption is taken from its results."""
+    results = document(run.results)
+    recorded: dict[str, Any] = about if isinstance(about := results.get("run"), dict) else {}
+    if recorded.get("failure") or not results.get("claims"):
+        located = {"run": {"folder": str(run.path)}} if results else None
+        return Entry(run.scenario, name, Status.HARNESS, results=located)
+    try:
+        stored = StoredRun.of(run)
+        checked = checker.check(checker.read(run.history), stored.claims, stored.options)
+        for claim, verdict in _proved(run).items():
+            found.certified += 1
+            again = checked.claims[claim].verdict if claim in checked.claims else None
+            if (verdict == "invalid") != (again == "invalid"):
+                found.problems.append(
+                    f"{name}: its certificate proves {claim} {verdict}, but its history gives {again}"
+                )
+    except (HistoryError, OSError, ScenarioError, UserError, ValueError, verifier.Rejected) as problem:
+        found.problems.append(f"{run.path}: cannot be verified: {problem}")
+        return Entry(run.scenario, name, Status.HARNESS)
+    outcome = Outcome(replace(stored.scenario, name=name), run, checked, interrupted=recorded.get("interrupted"))
+    return entry_of(run.scenario, outcome, 0.0)
+
+
+def _proved(run: RunFolder) -> dict[str, str]:
+    """Return the verdicts that a run's certificate proves. Raises Rejected, HistoryError."""
+    if not (run.path / evidence.PROOF).exists():
+        return {}
+    certificate = verifier.load(run.path / evidence.PROOF)
+    # Earlier versions also listed empty proofs of claims that the verifier does not know.
+    proofs = {claim: proof for claim, proof in certificate.proofs.items() if claim in verifier.CLAIMS}
+    if proofs != certificate.proofs:
+        certificate = seal(msgspec.structs.replace(certificate, proofs=proofs))
+    return verifier.verify(run.history, certificate) if proofs else {}

@@ -1,0 +1,1 @@
+"""`fencepost new ci`: a nightly job for the user's own repository."""

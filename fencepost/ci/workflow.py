@@ -1,0 +1,118 @@
+"""A suite of a repository's scenarios, and a workflow that runs it every night."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import os
+import shlex
+import sys
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import jinja2
+import yaml
+
+from cluster import systems
+from cluster.subject import repository_of, source_files
+from fencepost import invocation
+from fencepost.ci import distribution
+from fencepost.exits import UserError
+from fencepost.scenario import Scenario, ScenarioError, adapters, load, suite_file
+from fencepost.scenario.yaml_file import open_yaml
+
+SUITE = Path("ci/fencepost.yaml")
+WORKFLOWS = {"github": Path(".github/workflows/fencepost.yml"), "gitlab": Path(".gitlab-ci.yml")}
+#: Used if the repository already has a pipeline.
+_GITLAB_INCLUDE = Path("ci/fencepost.gitlab-ci.yml")
+_MINUTES_MIN = 10
+#: A generous allowance for starting, recovering and checking one run.
+_OVERHEAD_S = 60
+
+
+def write(provider: str | None, folder: Path) -> list[str]:
+    """Write the files into the repository that contains `folder`, and return lines for the user.
+
+    An existing suite is kept, and decides what the workflow installs. Raises UserError, ScenarioError.
+    """
+    if not folder.is_dir():
+        raise UserError(f"new ci: {folder} is not a directory")
+    folder = folder.resolve()
+    root = repository_of(folder) or folder
+    provider = (provider or ("gitlab" if (root / WORKFLOWS["gitlab"]).exists() else "github")).lower()
+    if provider not in WORKFLOWS:
+        raise UserError(f"new ci: found {provider!r}; expected {' or '.join(WORKFLOWS)}")
+    with contextlib.chdir(root):  # the job resolves adapters from here too
+        files, notes = _files(provider, folder)
+    try:
+        for name, content in files.items():
+            (root / name).parent.mkdir(parents=True, exist_ok=True)
+            (root / name).write_bytes(content)
+    except OSError as problem:
+        raise UserError(f"new ci: {problem.filename}: {problem.strerror}") from None
+    command = invocation.command(["suite", os.path.relpath(root / SUITE)])
+    written = ", ".join(os.path.relpath(root / name) for name in files)
+    return [f"wrote {written}", *notes, "try the suite, then commit these files:", f"  {command}"]
+
+
+def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
+    target, files, notes = WORKFLOWS[provider], {}, []
+    if provider == "gitlab":
+        notes.append("create a nightly pipeline schedule in GitLab")
+        if target.exists() and str(SUITE).encode() not in target.read_bytes():
+            notes.append(f"add `include: {_GITLAB_INCLUDE}` to {target}")
+            target = _GITLAB_INCLUDE
+    if target.exists():
+        raise UserError(f"new ci: {target} already exists; nothing was written")
+    if SUITE.exists():
+        suite = suite_file.load(SUITE)
+        scenarios = [entry.load() for entry in (*suite.entries, *suite.planted)]
+    else:
+        found = list(_scenario_files(folder))
+        if not found:
+            raise UserError(f"new ci: there are no scenarios in {folder}; `fencepost new library NAME` writes one")
+        scenarios = [load(file) for file in found]
+        listed = {"suite": "nightly", "scenarios": [os.path.relpath(file, SUITE.parent) for file in found]}
+        files[SUITE] = yaml.safe_dump(listed, sort_keys=False, allow_unicode=True).encode()
+    if (source := distribution.url()) is None:
+        name, content = distribution.wheel()
+        files[SUITE.parent / name] = content
+        source = f"./{SUITE.parent / name}"
+    files[target] = _render(provider, scenarios, source).encode()
+    return files, notes
+
+
+def _scenario_files(folder: Path) -> Iterator[Path]:
+    for file in source_files(folder):
+        if file.suffix in (".yaml", ".yml") and not file.with_name("versions.json").exists():
+            with contextlib.suppress(ScenarioError):
+                document = open_yaml(file, "a scenario")
+                if document.has_field("workload") and document.has_field("time_limit"):
+                    yield file
+
+
+def _render(provider: str, scenarios: Sequence[Scenario], source: str) -> str:
+    packages, pythons = {"iproute2", "nftables"}, set()
+    for scenario in scenarios:
+        if scenario.place == "local":
+            packages |= set(getattr(systems.create(scenario.system), "packages", ()))
+        if scenario.place == "docker":
+            packages |= {"mmdebstrap", "debian-archive-keyring"}
+        if (adapter := adapters.of(scenario)) is not None and (python := scenario.python or adapter.python):
+            pythons.add(python)
+    seconds = sum(scenario.time_limit_ns / 1e9 + _OVERHEAD_S for scenario in scenarios)
+    environment = jinja2.Environment(
+        loader=jinja2.PackageLoader("fencepost", "templates/new"),
+        variable_start_string="<<",  # GitHub has its own use for braces
+        variable_end_string=">>",
+        trim_blocks=True,
+        keep_trailing_newline=True,
+    )
+    return environment.get_template(f"{provider}.yml.txt").render(
+        python=f"{sys.version_info.major}.{sys.version_info.minor}",
+        packages=shlex.join(sorted(packages)),
+        pythons=shlex.join(sorted(pythons)),
+        source=shlex.quote(source),
+        suite=SUITE,
+        minutes=max(_MINUTES_MIN, math.ceil(seconds / 60)),
+    )

@@ -1,0 +1,52 @@
+"""A maintainer's three uses of an installed Fencepost, in their own repository."""
+
+import json
+import shutil
+import subprocess
+import sys
+
+from uv import find_uv_bin
+
+from fencepost.ci import distribution
+from tests.fencepost.releases.repository import git, make, wheel_of
+from tests.needed import needs_program
+from tests.wheels import offline
+
+
+@needs_program("redis-server")
+def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
+    name, content = distribution.wheel()
+    (tmp_path / name).write_bytes(content)
+    subprocess.run([find_uv_bin(), "venv", "-q", "-p", sys.executable, tmp_path / "env"], check=True)
+    subprocess.run([find_uv_bin(), "pip", "install", "-q", "-p", tmp_path / "env", tmp_path / name], check=True)
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    offline(monkeypatch, tmp_path)
+    repository = make(tmp_path / "latch", "1.0")
+
+    def fencepost(code, *arguments, cwd=repository):
+        done = subprocess.run([tmp_path / "env/bin/fencepost", *arguments], cwd=cwd, capture_output=True, text=True)
+        assert done.returncode == code, done.stdout + done.stderr
+        return done.stdout
+
+    for version, code, text in [("1.0", 0, "1 passed"), ("1.1", 1, "  new  "), ("1.2", 0, "  not seen  ")]:
+        git(repository, "checkout", "-q", f"v{version}")
+        assert text in fencepost(code, "suite", "chaos/load.yaml", "--fail-on", "new")
+    broken = f"latch 1.1 ({git(repository, 'rev-parse', 'v1.1')[:7]})"
+    compared = fencepost(1, "diff", "1.0", "v1.1")
+    assert all(text in compared for text in ("latch 1.0", broken, "got worse"))
+
+    git(repository, "checkout", "-q", "v1.0")
+    for version, code, result in [("1.1", 1, "FAILED"), ("1.2", 0, "PASSED")]:
+        out, wheel = tmp_path / f"audit-{version}", wheel_of(tmp_path, version)
+        assert f"latch {version}" in fencepost(code, "audit", "chaos/load.yaml", "--subject", wheel, "--out", out)
+        assert json.loads((out / "statement.json").read_text())["predicate"]["subjectTied"]
+        assert f"{result}: {wheel.name}" in fencepost(0, "audit", "verify", out, cwd=tmp_path)
+
+    [finding] = (repository / "store/findings").iterdir()
+    shutil.copytree(finding, tmp_path / "report")
+    shutil.rmtree(repository)
+    shutil.rmtree(tmp_path / "cache")
+    assert broken in (tmp_path / "report/issue.md").read_text()
+    repeated = fencepost(1, "repro", "report/repro.yaml", cwd=tmp_path)
+    assert broken in repeated
+    assert "differs" not in repeated
