@@ -1,8 +1,8 @@
-"""Text in one of Windows' code pages, which no file names.
+"""Detects the Windows code page of a text.
 
-Nearly any bytes are letters in each of them, but seldom words in more than one: Russian that is read as Western has
-nothing but accents, German that is read as Russian mixes scripts within a word. A text is read where just one code page
-makes words of it. That can still be the neighbour of the right one (Western for Polish), so whoever reads is told.
+Almost any bytes decode in every code page, but they rarely form words in more than one: Russian read as Western is all
+accents, and German read as Russian mixes scripts. A text is decoded only if exactly one code page gives words. That
+may still be a related one (Western for Polish), so the user is warned.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ _PUNCTUATION = r"\xa0\xa3\xa7\xa9\xab\xae\xb0\xb5\xbb\u2013\u2014\u2018-\u201e\u
 _WIDE = r"\u3000-\u301f\uff01-\uff5e"
 _HAN, _KANA, _CYRILLIC = r"\u4e00-\u9fff", r"\u3040-\u30ff", r"\u0401-\u045f\u0490\u0491"
 
-#: Of each: the letters that it is for, and what words in them don't have.
+#: For each code page: its letters, and sequences that its words do not contain.
 _WORDS = {
     "Windows-1252": (r"\xa1\xbf-\xff\u0152\u0153", r"[\xa1\xbf-\xff]{3}|(?<![A-Za-z])[^\0-\x7f]{2}(?![A-Za-z])"),
     "Windows-1251": (
@@ -28,7 +28,7 @@ _WORDS = {
 
 
 def decoded(data: bytes, name: str) -> str | None:
-    """What the file `name` says, which is not UTF-8, with a warning about how it was read; None if nobody can tell."""
+    """Decode a file that is not UTF-8, with a warning. Return None if the code page is ambiguous."""
     lines = [line for line in data.splitlines() if not line.isascii()]
     if any(_read(line, "utf-8") is not None for line in lines):  # damaged, or put together from two files
         return None

@@ -1,7 +1,7 @@
-"""Which format a history has.
+"""Detects a history's format.
 
 jsonl       ours: one JSON object a line
-json        the same events as others write them: a line each or in one array, with plain values
+json        other tools' events or call/return records, one per line or in an array
 edn         Jepsen's history.edn: one map a line, or one vector of maps
 jepsen-log  Jepsen's history.txt, its jepsen.log, and lines of its log as Porcupine's test data has them
 kv-log      Porcupine's key-value logs: {:process 0, :type :invoke, :f :get, :key "7", :value nil}
@@ -16,6 +16,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from checker.events import HistoryError
+from checker.formats.layout import is_operation
 
 
 class Format(StrEnum):
@@ -27,19 +28,19 @@ class Format(StrEnum):
     KV_LOG = "kv-log"
 
 
-#: Bytes at the start of a file that tell its format.
+#: Bytes at the start of a file that detection reads.
 HEAD_BYTES = 1 << 16
 
-#: What a file in Jepsen's own binary format begins with.
+#: The signature of Jepsen's binary format.
 _JEPSEN = b"JEPSEN"
 
 
 def detect(path: str | os.PathLike[str]) -> Format:
-    """By the first lines that say anything. Raises HistoryError for a file that can't be read, or is none of these."""
+    """Return the format of the first significant lines. Raises HistoryError if it is unreadable or unknown."""
     data = bytes_of(path, HEAD_BYTES)
     if data.startswith(_JEPSEN):
         raise HistoryError(
-            "Jepsen's binary format, which is not read; history.edn beside it says the same", path=str(path)
+            "Jepsen's binary format, which is not supported; use the history.edn beside it", path=str(path)
         )
     text = data.decode("utf-8-sig", "replace")
     if len(data) < HEAD_BYTES and not text.strip():
@@ -62,19 +63,22 @@ def detect(path: str | os.PathLike[str]) -> Format:
 
 
 def _is_ours(text: str) -> bool:
-    """Whether the events are numbered and timed, and their values have names. What is no event is left to our reader,
-    which says what is wrong with it."""
+    """Return whether the events have integer indexes and times and object values. Malformed lines count as ours."""
     for line in text.splitlines()[:-1] or [text]:
         try:
             event = json.loads(line) if line.strip() else {}
         except (ValueError, RecursionError):
             return not text.lstrip().startswith("[")
-        if not isinstance(event, dict):
+        if not isinstance(event, dict) or is_operation(event):
+            return False
+        if event and event.keys().isdisjoint(("index", "type", "f")):
             return False
         if "type" in event and "f" in event:
             numbered = type(event.get("index")) is int and type(event.get("time")) is int
             typed = any(word != word.strip().lower() for word in (event["type"], event["f"]) if isinstance(word, str))
             if typed or not numbered or not isinstance(event.get("value"), dict | None):
+                return False
+            if isinstance(event.get("process"), float) or isinstance((event.get("value") or {}).get("token"), float):
                 return False
     return True
 
@@ -91,8 +95,10 @@ _TYPE = re.compile(r"\s:(invoke|ok|fail|info)\s+")
 
 
 def logged(line: str) -> tuple[str, str, str] | None:
-    """The process, the type and the rest of a line that is an operation; None for all other lines, which are other
-    people's. Before the process there is nothing (history.txt), or the name of one of Jepsen's loggers."""
+    """Return the process, the type and the rest of an operation's line, or None for any other line.
+
+    The process is preceded by nothing (history.txt) or by the name of a Jepsen logger.
+    """
     match = _TYPE.search(line)
     if match is None:
         return None

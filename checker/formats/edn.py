@@ -61,7 +61,7 @@ _DISCARD = object()
 
 
 class Lines:
-    """From positions in a text to lines, counted from 1."""
+    """Maps positions in a text to lines, counted from 1."""
 
     def __init__(self, text: str) -> None:
         self._starts = [match.end() for match in re.finditer("\n", text)]
@@ -71,7 +71,7 @@ class Lines:
 
 
 def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
-    """The values in a text, each with the line where it starts. Raises HistoryError, with the line.
+    """Yield the values in a text, each with the line where it starts. Raises HistoryError, with the line.
 
     `unwrap` takes the outermost vectors and lists away, so that what is in them comes one by one.
     """
@@ -122,7 +122,7 @@ def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
                 )
             value = _collection(opened, items, lines.at(where))
         elif kind == "keyword":
-            # A history has few, again and again.
+            # A history repeats a few keywords, so they are shared.
             value = keywords.get(token) or keywords.setdefault(token, Keyword(token[1:]))
         else:
             value = _scalar(kind, token, lines.at(here) if kind == "number" else 0)
@@ -197,7 +197,7 @@ def _of_base(text: str) -> int:
 
 
 def write(value: Any) -> str:
-    """A value on one line. Strings are strings; wrap them in Keyword for keywords."""
+    """Return a value as one line of EDN. Wrap a string in Keyword to write a keyword."""
     if value is None:
         return "nil"
     if isinstance(value, bool):

@@ -54,7 +54,7 @@ def _jsonl(history: History) -> Iterator[str]:
 
 
 def _edn(history: History) -> Iterator[str]:
-    """One map a line, as Jepsen reads it back."""
+    """Yield one EDN map per line, as Jepsen reads them."""
     nemesis = _Nemesis()
     for event in history.events:
         record: dict[str, Any] = {
@@ -70,8 +70,8 @@ def _edn(history: History) -> Iterator[str]:
 
 
 class _Nemesis:
-    """Jepsen takes two events of one nemesis for the call and the return of one operation. So only the two of one step
-    of a fault are `:nemesis`, one step after the other; what is told by a single event has a process of its own."""
+    """Assigns processes to nemesis events. Jepsen pairs two events of a process as a call and its return, so only the
+    two events of a fault's step get `:nemesis`. Single events get a process of their own."""
 
     #: The events that begin a step of a fault, with those that end it.
     STEPS: ClassVar[dict[str, tuple[str, ...]]] = {"inject": ("injected", "skipped"), "heal": ("healed",)}
@@ -96,7 +96,7 @@ _KEYWORD = re.compile(r"[A-Za-z*+!_?<>=.$&%-][\w*+!?<>=.$&%#:-]*", re.ASCII)
 
 
 def _name(text: str) -> str:
-    """A keyword where it can be one."""
+    """Return a keyword if the text is a valid one, and otherwise the text."""
     return Keyword(text) if _KEYWORD.fullmatch(text) else text
 
 

@@ -1,4 +1,4 @@
-"""Files as people have them: compressed, in UTF-16, from a pipe. Readers get plain UTF-8 that can be read again."""
+"""Turns compressed, UTF-16 or piped input into a plain UTF-8 file that can be read repeatedly."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ def _gzip(file: IO[bytes]) -> Any:
     return gzip.GzipFile(fileobj=file)
 
 
-#: What compressed files begin with, and what reads them.
+#: Readers of compressed files, by signature.
 _COMPRESSED: dict[bytes, Callable[[IO[bytes]], Any]] = {
     b"\x1f\x8b": _gzip,
     b"BZh": bz2.BZ2File,
     b"\xfd7zXZ\0": lzma.LZMAFile,
 }
 
-#: What can be told but not read, and what reads it.
+#: Commands for unsupported compression formats, by signature.
 _OTHERS = {b"\x28\xb5\x2f\xfd": "zstd -dc", b"PK\x03\x04": "unzip -p", b"\x04\x22\x4d\x18": "lz4 -dc"}
 
-#: By the bytes at the start of a text, longest first; without a mark, JSON and EDN show it by their first character.
+#: Encodings by byte order mark, longest first.
 _WIDE = {
     codecs.BOM_UTF32_LE: "utf-32",
     codecs.BOM_UTF32_BE: "utf-32",
@@ -42,23 +42,27 @@ _WIDE = {
     codecs.BOM_UTF16_BE: "utf-16",
 }
 
-#: Around what was copied from a page or a chat.
+#: The Markdown fence around pasted text.
 _FENCE = b"```"
 
-#: How a line of JSON begins that a spreadsheet has saved.
+#: The start of a JSON line that a spreadsheet has quoted.
 _IN_A_CELL = b'"{""'
+
+PROC = Path("/proc")
 
 #: Bytes that are copied at a time.
 PIECE_BYTES = 1 << 20
 
-#: Longer files come from no editor, and are not read one more time to find out.
+#: Larger files do not come from an editor, and are not scanned for its changes.
 EDITED_BYTES_MAX = 1 << 24
 
 
 @contextmanager
 def plain(path: Path) -> Iterator[Path]:
-    """The file `path`, or standard input for `-`, as a regular one in UTF-8; a copy is gone at the end. Folders are
-    left as they are. Raises HistoryError; what is raised about the copy meanwhile names the file itself."""
+    """Yield `path`, or standard input for `-`, as a regular UTF-8 file. Directories are yielded unchanged.
+
+    Raises HistoryError. Errors about a temporary copy are reported under the original name.
+    """
     source = sys.stdin.buffer if str(path) == "-" else None
     if path.is_dir() or (source is None and path.is_file() and _is_plain(path)):
         yield path
@@ -74,11 +78,12 @@ def plain(path: Path) -> Iterator[Path]:
 
 @contextmanager
 def plain_text(path: Path) -> Iterator[Path]:
-    """As `plain`, and without what editors do to a text: code pages, line ends of old Macs, the end of a DOS file,
-    the quotes of a spreadsheet."""
+    """Like `plain`, but also undo code pages, CR line ends, a DOS end-of-file mark and a spreadsheet's quotes."""
     with plain(path) as file:
-        mended = _mended(file, _name(path))
-        with nullcontext(file) if mended is None else _copied(lambda copy: copy.write(mended), _name(path)) as place:
+        repaired = _repaired(file, _name(path))
+        with (
+            nullcontext(file) if repaired is None else _copied(lambda copy: copy.write(repaired), _name(path)) as place
+        ):
             yield place
 
 
@@ -86,8 +91,8 @@ def _name(path: Path) -> str:
     return "standard input" if str(path) == "-" else str(path)
 
 
-def _mended(file: Path, name: str) -> bytes | None:
-    """None where there is nothing to mend, or it can't be: readers say what is wrong, and where."""
+def _repaired(file: Path, name: str) -> bytes | None:
+    """Return the repaired content, or None if no repair is needed or possible."""
     try:
         if file.stat().st_size > EDITED_BYTES_MAX:
             return None
@@ -98,7 +103,7 @@ def _mended(file: Path, name: str) -> bytes | None:
     if data.removeprefix(codecs.BOM_UTF8).lstrip().startswith(_IN_A_CELL):
         data = b"\n".join(map(_out_of_its_cell, data.removeprefix(codecs.BOM_UTF8).split(b"\n")))
     try:
-        codecs.getincrementaldecoder("utf-8")().decode(data)  # its writer may have been killed within a letter
+        codecs.getincrementaldecoder("utf-8")().decode(data)  # its writer may have been killed within a character
     except UnicodeDecodeError:
         if (text := code_pages.decoded(data, name)) is not None:
             data = text.encode()
@@ -111,8 +116,20 @@ def _out_of_its_cell(line: bytes) -> bytes:
 
 
 @contextmanager
+def _temporary() -> Iterator[tuple[IO[bytes], Path]]:
+    """Yield a temporary file and its path. With /proc it needs no name, so a killed process leaves nothing behind."""
+    descriptors = PROC / str(os.getpid()) / "fd"
+    if descriptors.is_dir():
+        with tempfile.TemporaryFile(prefix="fencepost-") as file:
+            yield file, descriptors / str(file.fileno())
+    else:
+        with tempfile.TemporaryDirectory(prefix="fencepost-") as folder, Path(folder, "copy").open("wb") as named:
+            yield named, Path(named.name)
+
+
+@contextmanager
 def _copied(write: Callable[[IO[bytes]], object], name: str) -> Iterator[Path]:
-    with tempfile.TemporaryFile(prefix="fencepost-") as copy:
+    with _temporary() as (copy, place):
         try:
             write(copy)
         except HistoryError as problem:
@@ -120,8 +137,6 @@ def _copied(write: Callable[[IO[bytes]], object], name: str) -> Iterator[Path]:
         except (OSError, EOFError, zlib.error, lzma.LZMAError) as problem:
             raise HistoryError(f"cannot be read: {getattr(problem, 'strerror', None) or problem}", path=name) from None
         copy.flush()
-        # It has no name of its own, so that nothing is left of it whoever is killed.
-        place = Path(f"/proc/{os.getpid()}/fd/{copy.fileno()}")
         try:
             yield place
         except HistoryError as problem:
@@ -140,7 +155,7 @@ def _is_plain(path: Path) -> bool:
 
 
 def encoding_of(start: bytes) -> str | None:
-    """None for UTF-8, or what is none of the wide ones."""
+    """Return the UTF-16 or UTF-32 encoding that the first bytes indicate, or None."""
     for mark, name in _WIDE.items():
         if start.startswith(mark):
             return name
@@ -155,7 +170,7 @@ def _copy(file: Any, copy: IO[bytes]) -> None:
     start: bytes = file.peek(8)[:8]
     for magic, command in _OTHERS.items():
         if start.startswith(magic):
-            raise HistoryError(f"compressed in a way that is not known here: {command} FILE | fencepost check -")
+            raise HistoryError(f"unsupported compression; use: {command} FILE | fencepost check -")
     for magic, opened in _COMPRESSED.items():
         if start.startswith(magic):
             with opened(file) as unpacked:

@@ -1,23 +1,23 @@
-"""From other people's names to ours: records become the events of a lock history.
+"""Turns other tools' records into the events of a lock history.
 
-Jepsen's lock tests say `:acquire` and `:release`, others `:lock` and `:unlock`; the token is the value itself, or in it
-as `:token` or `:fence`; a release names none, since its client knows what it holds. What is missing is filled in only
-where there is no doubt: a release names the token that its process (or the client that its value names) was granted
-last.
+The token is the value itself, or a field such as `:token` or `:fence` in or beside the value. A release that names no
+token gets the last one granted to its client.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+import msgspec
+
 from checker.events import NEMESIS, Event, HistoryError
-from checker.formats.records import Record, is_client
+from checker.formats.records import Record, is_client, whole
 from checker.operations import OPERATIONS
 from checker.search.models import advice
 
-#: Other names for our operations, as they are found in the wild.
+#: Other names for our operations.
 SYNONYMS: Mapping[str, str] = {
     "lock": "acquire",
     "try-lock": "acquire",
@@ -34,7 +34,7 @@ SYNONYMS: Mapping[str, str] = {
 #: Where tokens are looked for in a value that is a map.
 TOKEN_FIELDS = ("token", "fence", "fencing-token", "fencing_token", "revision", "zxid")
 
-#: What a value says beside the token that claims look at, wherever it comes from.
+#: Other fields of a value that claims use.
 KEPT_FIELDS = {"lease_ms": int | float, "wait_ms": int | float, "guarded": bool}
 
 #: Errors that are observations, under names that others give them.
@@ -47,14 +47,14 @@ ERRORS: Mapping[str, str] = {
     "not-lock-owner": "not-held",
 }
 
-#: Clients with names whose numbers a warning tells.
-NAMES_TOLD_MAX = 20
+#: Named clients that a warning lists.
+NAMES_SHOWN_MAX = 20
 
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """What things are called in a history: `functions` and `errors` from theirs to ours, `token` the field of a value
-    that holds the token, `key` the key of operations that name none."""
+    """A history's vocabulary. `functions` and `errors` map its names to ours, `token` is the token's field, and `key`
+    is the key of operations that name none."""
 
     functions: Mapping[str, str] = field(default_factory=dict)
     errors: Mapping[str, str] = field(default_factory=dict)
@@ -68,7 +68,7 @@ class Names:
         return name if name in OPERATIONS else SYNONYMS.get(name)
 
     def observation(self, error: str | None) -> str | None:
-        """An error under our name; as it is where it is none of ours."""
+        """Return our name for an error, or the error itself if we have none."""
         if error is None:
             return None
         return self.errors.get(error) or ERRORS.get(error, error)
@@ -79,9 +79,13 @@ class Names:
             value = next((value[name] for name in fields if name in value), None)
         return value if type(value) is int else None
 
+    def token_beside(self, record: Record) -> int | None:
+        """Return the token in a field of the record itself, rather than of its value."""
+        return self.token_of({name: whole(value) for name, value in record.fields.items()})
+
 
 def numbered(records: Sequence[Record]) -> tuple[list[Record], list[str]]:
-    """The records with a number for each client that has a name, and a warning that says which."""
+    """Number the clients that have names. Return the records and a warning that lists the numbers."""
     numbers: dict[str, int] = {}
     free = max((record.process for record in records if isinstance(record.process, int)), default=-1) + 1
     found = []
@@ -92,14 +96,35 @@ def numbered(records: Sequence[Record]) -> tuple[list[Record], list[str]]:
         found.append(record if process == record.process else replace(record, process=process))
     if not numbers:
         return found, []
-    some = ", ".join(f"{name!r} is {number}" for name, number in list(numbers.items())[:NAMES_TOLD_MAX])
-    more = f" and {len(numbers) - NAMES_TOLD_MAX} more" if len(numbers) > NAMES_TOLD_MAX else ""
+    some = ", ".join(f"{name!r} is {number}" for name, number in list(numbers.items())[:NAMES_SHOWN_MAX])
+    more = f" and {len(numbers) - NAMES_SHOWN_MAX} more" if len(numbers) > NAMES_SHOWN_MAX else ""
     return found, [f"clients with names were numbered: {some}{more}"]
 
 
+def own_events(records: Sequence[Record]) -> list[Event] | None:
+    """Return the events of a history that is in our format but for how its numbers are written; otherwise None."""
+    if not all("index" in one.fields and (one.process is None or (one.key and one.f in OPERATIONS)) for one in records):
+        return None
+    if any(isinstance(one.value, Mapping) and not one.value.keys().isdisjoint(TOKEN_FIELDS[1:]) for one in records):
+        return None
+    objects = [
+        {
+            **one.fields,
+            "index": index,
+            "process": whole(one.fields.get("process")),
+            "time": one.time,
+            "value": one.value,
+        }
+        for index, one in enumerate(records)
+    ]
+    try:
+        return msgspec.convert(objects, list[Event])
+    except msgspec.ValidationError:
+        return None
+
+
 def to_events(records: Iterable[Record], names: Names) -> list[Event]:
-    """The records as events of our own. Raises HistoryError where a name or a token is missing, or a client has a name
-    for its number (see `numbered`)."""
+    """Convert records to events. Raises HistoryError for unknown operations, missing tokens and unnumbered clients."""
     for theirs, ours in names.functions.items():
         if ours not in OPERATIONS:
             raise HistoryError(f"{theirs!r} can't stand for {ours!r}; known are {', '.join(OPERATIONS)}")
@@ -111,7 +136,7 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
     time = 0
     for index, record in enumerate(records):
         timed = timed or record.time is not None
-        # Where no record has a time, its place has to do; where others have one, that of the one before.
+        # A missing time is the previous record's, or the position if there is none.
         time = record.time if record.time is not None else time if timed else index
         if isinstance(record.process, str):
             raise HistoryError(f"process {record.process!r} has no number", line=record.line)
@@ -129,31 +154,29 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
 
 
 def _demand_lock(records: Sequence[Record], names: Names) -> None:
-    """Refuse histories of other objects, and say what checks them. Raises HistoryError."""
+    """Raise HistoryError for a history of another kind of object, and name the model that checks it."""
     clients = [record for record in records if record.process is not None]
     functions = {str(record.f) for record in clients}
     strange = next((record for record in clients if names.function(record.f) is None), None)
     if strange is not None:
-        told = (
-            _advice(functions)
-            or f"; --map {strange.f}=acquire, say, tells what it is, and --model checks other objects"
+        shown = (
+            advice(functions)
+            or f"; --map {strange.f}=acquire (for example) renames it, and --model checks other objects"
         )
-        raise HistoryError(f"{strange.f!r} is no operation of a lock{told}", line=strange.line)
+        raise HistoryError(f"{strange.f!r} is no operation of a lock{shown}", line=strange.line)
     if clients and functions <= {"read", "write"} and not any(names.token_of(record.value) for record in clients):
         raise HistoryError(
-            f"these are no operations of a lock{_advice(functions)}", line=clients[0].line if clients else 1
+            f"these are no operations of a lock{advice(functions)}", line=clients[0].line if clients else 1
         )
-
-
-def _advice(functions: Collection[str]) -> str:
-    return advice(functions)
 
 
 def _value(
     record: Record, f: str, key: str, names: Names, granted: dict[tuple[Any, str], int]
 ) -> dict[str, Any] | None:
-    owner = _owner(record), key
+    owner = record.process if record.client is None else record.client, key
     token = names.token_of(record.value)
+    if token is None or (names.token in record.fields and not isinstance(record.value, Mapping)):
+        token = names.token_beside(record)
     extra = _kept(record.value)
     if record.type == "invoke":
         if f in ("release", "renew", "write"):
@@ -161,7 +184,7 @@ def _value(
             if token is None:
                 raise HistoryError(
                     f"{record.f!r} names no token, and {owner[0]!r} was granted none before; without tokens, check it"
-                    " with a model (--model owner-mutex, say)",
+                    " with a model (such as --model owner-mutex)",
                     line=record.line,
                 )
             return {"token": token, **extra}
@@ -171,18 +194,12 @@ def _value(
             if token is None:
                 raise HistoryError(
                     f"{record.f!r} was granted without a token; --token FIELD names where it is, and without tokens"
-                    " a model is needed (--model owner-mutex, say)",
+                    " a model is needed (such as --model owner-mutex)",
                     line=record.line,
                 )
             granted[owner] = token
         return {"token": token}
     return None
-
-
-def _owner(record: Record) -> Any:
-    if isinstance(record.value, Mapping) and record.value.get("client") is not None:
-        return record.value["client"]
-    return record.process
 
 
 def _kept(value: Any) -> dict[str, Any]:
@@ -198,7 +215,7 @@ def _nemesis_value(value: Any) -> dict[str, Any] | None:
 
 
 def _plain(value: Any) -> Any:
-    """Without the types of other notations."""
+    """Return the value without EDN's keyword and symbol types."""
     if isinstance(value, Mapping):
         return {str(name): _plain(item) for name, item in value.items()}
     if isinstance(value, list | tuple):
@@ -208,7 +225,7 @@ def _plain(value: Any) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Suspicion:
-    """Something that is well-formed and yet hardly what was meant."""
+    """Something well-formed that is probably a recording mistake."""
 
     line: int
     problem: str
@@ -217,15 +234,15 @@ class Suspicion:
         return f"line {self.line}: {self.problem}"
 
 
-#: Parts of errors that say that nobody knows what happened.
+#: Parts of errors that suggest an unknown outcome.
 _DOUBTS = ("timeout", "timed-out", "timed out", "connection", "unknown", "interrupted", "closed", "reset")
 
-#: Suspicions of one kind that are told; a mistake in a recorder repeats itself.
+#: Suspicions of one kind that are shown; a mistake in a recorder repeats itself.
 SUSPICIONS_MAX = 3
 
 
 def lint(records: Sequence[Record]) -> list[Suspicion]:
-    """What a checker would believe, and people should look at first."""
+    """Return the probable recording mistakes, by line."""
     found: dict[str, list[Suspicion]] = {}
 
     def suspect(kind: str, record: Record, problem: str) -> None:
@@ -250,7 +267,7 @@ def lint(records: Sequence[Record]) -> list[Suspicion]:
                 )
             if process in retired:
                 line = retired.pop(process).line
-                suspect("reused", record, f"process {process} goes on although nobody knows the outcome of line {line}")
+                suspect("reused", record, f"process {process} continues after the unknown outcome of line {line}")
             waiting[process] = record
             continue
         if waiting.pop(process, None) is None:
@@ -261,16 +278,16 @@ def lint(records: Sequence[Record]) -> list[Suspicion]:
             suspect(
                 "doubt",
                 record,
-                f"{record.f!r} failed with {record.error!r}: if nobody knows whether it happened, its type is info",
+                f"{record.f!r} failed with {record.error!r}: if its outcome is unknown, its type is info",
             )
         if record.type == "ok" and record.error is not None:
             suspect("error", record, f"{record.f!r} is ok and has the error {record.error!r}")
-    told: list[Suspicion] = []
+    shown: list[Suspicion] = []
     for kind in found.values():
-        told += kind[:SUSPICIONS_MAX]
+        shown += kind[:SUSPICIONS_MAX]
         if more := kind[SUSPICIONS_MAX:]:
-            told.append(Suspicion(more[0].line, f"and {len(more)} more of the kind of line {kind[0].line}"))
-    return sorted(told, key=_line)
+            shown.append(Suspicion(more[0].line, f"and {len(more)} more of the kind of line {kind[0].line}"))
+    return sorted(shown, key=_line)
 
 
 def _line(suspicion: Suspicion) -> int:

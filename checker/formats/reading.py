@@ -1,4 +1,4 @@
-"""Histories of others, read as they are."""
+"""Reads other tools' histories into records."""
 
 from __future__ import annotations
 
@@ -12,22 +12,26 @@ from typing import Any
 from checker.events import HistoryError
 from checker.formats import edn
 from checker.formats.detection import Format, bytes_of, detect, logged
-from checker.formats.records import Record, process_of, record_of
+from checker.formats.layout import Layout, records_of
+from checker.formats.records import Record, process_of
 from checker.history import cut_warning, read_events
 
 
 def read_records(path: str | os.PathLike[str], format: Format = Format.AUTO) -> list[Record]:
-    """All records of a file, in its order. Raises HistoryError, with the file and the line that is to blame."""
+    """Return a file's records. Raises HistoryError with the file and line."""
     return read_file(path, format)[0]
 
 
-def read_file(path: str | os.PathLike[str], format: Format = Format.AUTO) -> tuple[list[Record], list[str]]:
-    """The records, and what was odd about the file. Raises HistoryError as `read_records` does."""
+def read_file(
+    path: str | os.PathLike[str], format: Format = Format.AUTO, layout: Layout | None = None
+) -> tuple[list[Record], list[str]]:
+    """Return a file's records and warnings. Raises HistoryError with the file and line."""
     warnings: list[str] = []
     if format is Format.AUTO:
         format = detect(path)
+    layout = layout or Layout()
     try:
-        if format is Format.JSONL:
+        if format is Format.JSONL and layout == Layout():
             return _of_events(path)
         data = bytes_of(path)
         try:
@@ -36,10 +40,12 @@ def read_file(path: str | os.PathLike[str], format: Format = Format.AUTO) -> tup
             line = data.count(b"\n", 0, problem.start) + 1
             raise HistoryError(f"not UTF-8: {problem.reason}", line=line) from None
         if format is Format.JEPSEN_LOG:
-            records = list(_of_log(text))
+            values = _of_log(text)
+        elif format in (Format.JSON, Format.JSONL):
+            values = _json(text, warnings)
         else:
-            values = _json(text, warnings) if format is Format.JSON else edn.read_all(text, unwrap=True)
-            records = [record_of(value, line) for line, value in values]
+            values = edn.read_all(text, unwrap=True)
+        records = records_of(list(values), layout, warnings)
         if not records:
             raise HistoryError("no operation was found in it")
     except HistoryError as problem:
@@ -70,13 +76,12 @@ _BETWEEN_VALUES = re.compile(r"[\s,]*")
 
 
 def _is_cut(text: str, problem: json.JSONDecodeError) -> bool:
-    """Whether something is missing at the end, and nothing wrong before it."""
+    """Return whether the text is merely truncated."""
     return not text.endswith("}") or problem.pos >= len(text) or problem.msg.startswith("Unterminated string")
 
 
 def _json(text: str, warnings: list[str]) -> Iterator[tuple[int, Any]]:
-    """The objects of a text, whether they stand by themselves or in an array, each with its line. `warnings` gets what
-    was left out."""
+    """Yield each value with its line, from a sequence or an array. A truncated last line adds a warning."""
     lines = edn.Lines(text)
     decode = json.JSONDecoder().raw_decode
     opened = re.match(r"\s*\[", text)
@@ -102,7 +107,7 @@ def _json(text: str, warnings: list[str]) -> Iterator[tuple[int, Any]]:
         raise HistoryError("not JSON: the array is never closed", line=lines.at(len(text)))
 
 
-def _of_log(text: str) -> Iterator[Record]:
+def _of_log(text: str) -> Iterator[tuple[int, Any]]:
     for number, line in enumerate(text.splitlines(), 1):
         found = logged(line)
         if found is None:
@@ -110,16 +115,16 @@ def _of_log(text: str) -> Iterator[Record]:
         process, type, rest = found
         try:
             f, value, error = _parts(rest)
-            who = process_of(next((value for _, value in edn.read_all(process)), None), type, number)
+            who = next((value for _, value in edn.read_all(process)), None)
         except HistoryError as problem:
             raise HistoryError(problem.problem, line=number) from None
         if type in ("info", "fail") and error is None and isinstance(value, edn.Keyword):
             value, error = None, str(value)
-        yield Record(number, who, type, str(f), value, error=error)
+        yield number, {"process": who, "type": type, "f": str(f), "value": value, "error": error}
 
 
 def _parts(rest: str) -> tuple[Any, Any, str | None]:
-    """The function, the value and the error, which is no EDN: what people pasted has spaces for the tabs."""
+    """Return the function, the value and the error, which is not EDN. Pasted logs have spaces for tabs."""
     f, tab, after = rest.partition("\t")
     text, _, error = after.partition("\t")
     if tab:

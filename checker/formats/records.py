@@ -1,11 +1,13 @@
-"""Events of others as they were found, whatever their operations are called."""
+"""Events of other tools' histories, with their own operation names."""
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Container
-from dataclasses import dataclass
+from collections.abc import Container, Mapping
+from dataclasses import dataclass, field
 from datetime import datetime
+from decimal import Decimal
 from typing import Any
 
 from checker.events import NEMESIS, HistoryError
@@ -14,6 +16,9 @@ from checker.formats import edn
 TYPES = ("invoke", "ok", "fail", "info")
 
 NANOSECONDS_PER_S = 1_000_000_000
+
+#: Where a layout puts the lock owner. A history's own top-level `client` may mean something else.
+CLIENT = "fencepost/client"
 
 #: Fields of values that are whole numbers.
 NUMBERS = ("lease_ms", "wait_ms", "token", "fence", "fencing-token", "fencing_token", "revision", "zxid")
@@ -32,69 +37,75 @@ class Record:
     time: int | None = None
     error: str | None = None
     node: str | None = None
+    #: The lock owner, where the history names one that may outlive the process.
+    client: int | str | None = None
+    #: The object that it was read from.
+    fields: Mapping[Any, Any] = field(default_factory=dict, compare=False, repr=False)
 
 
-def record_of(value: Any, line: int) -> Record:
-    """From a map with the fields that Jepsen gives its operations. Raises HistoryError."""
-    if not isinstance(value, dict):
-        raise HistoryError(f"not an operation, which is a map: {edn.write(value)[:60]}", line=line)
+def record_of(value: Mapping[Any, Any], line: int, unit_ns: int = 1) -> Record:
+    """Build a record from a map with Jepsen's fields. Raises HistoryError."""
     type, f = value.get("type"), value.get("f")
     if isinstance(type, str):
         type = type.strip().removeprefix(":").lower()
     if type not in TYPES:
         raise HistoryError(
-            f"the operation has :type {edn.write(type)}; :invoke, :ok, :fail or :info is needed", line=line
+            f"the operation has :type {edn.write(type)};"
+            " :invoke, :ok, :fail or :info is needed (--map-field renames fields)",
+            line=line,
         )
     if not isinstance(f, str):
         raise HistoryError(f"the operation has :f {edn.write(f)}; a name is needed", line=line)
-    error = value.get("error")
+    error, key, inner = value.get("error"), value.get("key"), value.get("value")
+    client = inner["client"] if isinstance(inner, dict) and "client" in inner else value.get(CLIENT)
     return Record(
         line=line,
         process=process_of(value.get("process"), type, line),
         type=str(type),
         f=f.strip().removeprefix(":"),
-        value=_with_numbers(value.get("value")),
-        key=value.get("key"),
-        time=_time(value.get("time"), line),
+        value=_with_numbers(inner),
+        key=whole(key) if isinstance(key, float) else key,
+        time=time_of(value.get("time"), line, unit_ns),
         error=None if error is None else error if isinstance(error, str) else edn.write(error),
         node=str(node) if isinstance(node := value.get("node"), str) else None,
+        client=client if client is None or isinstance(client, int | str) else edn.write(whole(client)),
+        fields=value,
     )
 
 
 def _with_numbers(value: Any) -> Any:
-    """With numbers where a table had text, or 2000.0: a lease that is overlooked would be one without end."""
+    """Convert "2000" and 2000.0 in numeric fields: an overlooked lease would never end."""
     if not isinstance(value, dict):
-        return value
-    return {name: _whole(part) if name in NUMBERS else part for name, part in value.items()}
+        return whole(value) if isinstance(value, float) else value
+    return {name: whole(part) if name in NUMBERS else part for name, part in value.items()}
 
 
-def _whole(value: Any) -> Any:
+def whole(value: Any) -> Any:
+    """Return a whole number that was saved as text or as a float as an int, and anything else unchanged."""
     if isinstance(value, str) and re.fullmatch(r"\s*[0-9]{1,19}(\.0)?\s*", value, re.ASCII):
         return int(value.partition(".")[0])
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
-def _time(value: Any, line: int) -> int | None:
-    """Whole numbers are nanoseconds, others seconds, and text is a date."""
-    if value is None or (isinstance(value, int) and not isinstance(value, bool)):
-        return value
-    if isinstance(value, str):
-        if re.fullmatch(r"\s*[0-9]{1,19}\s*", value, re.ASCII):  # a table's cells may be text
-            return int(value)
-        try:
-            return round(datetime.fromisoformat(value).timestamp() * NANOSECONDS_PER_S)
-        except ValueError:
-            pass
-    elif isinstance(value, float) and abs(value) < float("inf"):
-        return round(value * NANOSECONDS_PER_S)
-    raise HistoryError(f"the operation has :time {edn.write(value)}; nanoseconds are needed", line=line)
+def time_of(value: Any, line: int, unit_ns: int) -> int | None:
+    """Return nanoseconds, from a date or from a number of `unit_ns`. Raises HistoryError."""
+    if (value := whole(value)) is None:
+        return None
+    if type(value) is int:
+        return value * unit_ns
+    if isinstance(value, float) and math.isfinite(value):
+        return round(Decimal(repr(value)) * unit_ns)
+    try:
+        return round(datetime.fromisoformat(value).timestamp() * NANOSECONDS_PER_S)
+    except (TypeError, ValueError):
+        raise HistoryError(f"the operation has :time {edn.write(value)}; nanoseconds are needed", line=line) from None
 
 
 def process_of(value: Any, type: str, line: int) -> int | str | None:
-    """Who it was. An operation of nobody is refused: left out, it would make every history valid."""
+    """Return the process, or None for the nemesis. A missing one is an error: skipping it could hide violations."""
     if isinstance(value, str) and value:
         return None if value.removeprefix(":") == NEMESIS else str(value)
-    if isinstance(value, float) and value.is_integer():  # as tables have whole numbers
+    if isinstance(value, float) and value.is_integer():
         return int(value)
     if isinstance(value, int) and not isinstance(value, bool):
         return value
@@ -102,12 +113,12 @@ def process_of(value: Any, type: str, line: int) -> int | str | None:
         return None
     found = "no process" if value is None else f"the process {edn.write(value)}"
     raise HistoryError(
-        f"the operation has {found}; a number or a name is needed, which tells whose completion this is", line=line
+        f"the operation has {found}; a number or a name is needed to pair invocations and completions", line=line
     )
 
 
 def is_client(record: Record, waiting: Container[int | str]) -> bool:
-    """Whether it is a client's. A name that has invoked nothing and reports something is another nemesis."""
+    """Return whether a client made the record. A named process that reports without invoking is a nemesis."""
     return record.process is not None and (
         isinstance(record.process, int) or record.type != "info" or record.process in waiting
     )

@@ -1,4 +1,4 @@
-"""The operations that other people's events make up, as the search for any object takes them."""
+"""Pairs other tools' records into calls for the model search."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from checker.search.calls import OPEN, Call
 
 
 def calls(records: Iterable[Record], *, independent: bool = False) -> list[Call]:
-    """The clients' operations for the search. Raises HistoryError for what can't be paired.
+    """Return the clients' calls. Raises HistoryError for records that cannot be paired.
 
     `independent`: values are pairs [key, value], as Jepsen's independent generators make them.
     """
@@ -59,7 +59,7 @@ def _call(start: int, invoke: Record, end: int, completion: Record | None, indep
             result = _split(result, completion.line)[1]
     assert invoke.process is not None
     return Call(
-        process=invoke.process,
+        process=invoke.process if invoke.client is None else invoke.client,
         f=invoke.f,
         value=value,
         result=result,
@@ -73,14 +73,14 @@ def _call(start: int, invoke: Record, end: int, completion: Record | None, indep
 
 
 def _split(value: Any, line: int) -> tuple[Any, Any]:
-    """[key value], or [key old new]."""
+    """Return the key and the value of [key value] or [key old new]."""
     if not isinstance(value, list | tuple) or len(value) < 2:
         raise HistoryError(f"an independent operation needs a value [key value], found {edn.write(value)}", line=line)
     return value[0], value[1] if len(value) == 2 else list(value[1:])
 
 
 def named_for(calls: Iterable[Call], names: Names, functions: Collection[str]) -> list[Call]:
-    """Calls under the names that a model knows (`functions`; none: any). What it knows already stays as it is."""
+    """Rename calls to a model's `functions`, which are empty if it accepts any."""
 
     def named(call: Call) -> Call:
         f = names.functions.get(call.f, call.f)

@@ -18,7 +18,7 @@ from fencepost.console import verdicts
 from fencepost.exits import Exit, Finished, UserError, worst
 from fencepost.histories import certificates, external_formats, recordings
 from fencepost.histories import check as checking
-from fencepost.histories.check import Request
+from fencepost.histories.request import Request
 from fencepost.terminal import harmless
 
 app = typer.Typer()
@@ -86,6 +86,14 @@ def check(
         list[str] | None,
         typer.Option("--map-error", metavar="THEIRS=OURS", help="An error's other name, such as busy=held."),
     ] = None,
+    map_fields: Annotated[
+        list[str] | None,
+        typer.Option("--map-field", metavar="THEIRS=OURS", help="Rename a field, such as value=key or Input.Kind=f."),
+    ] = None,
+    time_unit: Annotated[
+        str | None,
+        typer.Option(metavar="ns|us|ms|s", help="The unit of numeric times. Default: ns, or s if any has a fraction."),
+    ] = None,
     token: Annotated[str | None, typer.Option(metavar="FIELD", help="Where in a value the token is.")] = None,
     key: Annotated[str, typer.Option(help="The key of operations that name none.")] = "lock",
     model: Annotated[
@@ -112,7 +120,10 @@ def check(
         int, typer.Option(metavar="N", help="Processes that check a long history; 0: as many as there are processors.")
     ] = 0,
     fields: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Check logs: what their fields mean (docs/watch.md).")
+        Path | None,
+        typer.Option(
+            metavar="FILE|NAME", help="Check logs with this field map, or with client-go, patroni or shedlock."
+        ),
     ] = None,
     all_recorded: Annotated[
         bool, typer.Option("--all-recorded", help="Of recordings: all clients of these locks are in them.")
@@ -130,7 +141,19 @@ def check(
     """
     names = [name.strip() for name in ",".join(claims).split(",") if name.strip()] if claims else None
     reading = external_formats.reading(
-        format, maps or [], map_errors or [], token, key, model, independent, seconds, megabytes, initial, nil_unknown
+        format,
+        maps or [],
+        map_errors or [],
+        token,
+        key,
+        model,
+        independent,
+        seconds,
+        megabytes,
+        initial,
+        nil_unknown,
+        map_fields or [],
+        time_unit,
     )
     if model is not None and (report is not None or certificate is not None or names is not None):
         raise UserError("--model checks one thing; --claims, --report and --certificate are for histories of locks")

@@ -17,7 +17,7 @@ from fencepost.terminal import harmless
 
 
 def write(history: Path, path: Path, results: checker.Results, options: checker.Options) -> Certificate:
-    """Write proofs of the verdicts. Raises HistoryError, and UserError if there is a proof of none."""
+    """Write proofs of the verdicts. Raises HistoryError, and UserError if none can be proved."""
     certificate = certificates.certify(history, results, options)
     if not certificate.proofs:
         reasons = "; ".join(f"{claim}: {why}" for claim, why in certificate.unproved.items())
@@ -60,7 +60,7 @@ class Proved:
             yield f"given: {', '.join(given)}"
 
     def _given(self) -> list[str]:
-        """What the proofs take for granted beside the history."""
+        """Return the proofs' assumptions."""
         promises, settled = self.certificate.promises, len(self.certificate.settled)
         granted = [f"clocks that err by {promises.clock_error:.3g} at most"] if promises.clock_error else []
         granted += ["one order of tokens over all keys"] if promises.tokens_span_keys else []
@@ -70,7 +70,7 @@ class Proved:
 
 
 def verify(history: Path, path: Path) -> Proved:
-    """`history`: a file, or the folder of a run. Raises HistoryError, UserError when the certificate proves nothing."""
+    """Verify a certificate for a history or run directory. Raises HistoryError, or UserError if it proves nothing."""
     if history.is_dir():
         history = RunFolder(history).history
     try:

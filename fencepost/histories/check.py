@@ -1,4 +1,4 @@
-"""`fencepost check`: a verdict on a history that somebody recorded."""
+"""`fencepost check`: a verdict on a recorded history."""
 
 from __future__ import annotations
 
@@ -14,33 +14,12 @@ from checker.history import Event
 from fencepost.exits import UserError
 from fencepost.histories import external_formats, recordings
 from fencepost.histories.recordings import parse_share
+from fencepost.histories.request import Reading, Request
 from fencepost.run_folder import RunFolder
 
-# Scenarios and reports take longer to load than most histories to check, so they are loaded where they are needed.
+# Scenarios and reports are imported on demand: they take longer to load than most histories take to check.
 if TYPE_CHECKING:
     from fencepost import report
-    from fencepost.scenario import Scenario
-
-
-class Request(msgspec.Struct, frozen=True):
-    """What to check, and under which assumptions. `scenario` is that of the run's folder, if one was given."""
-
-    path: Path
-    claims: Sequence[str]
-    options: checker.Options
-    scenario: Scenario | None = None
-    reading: external_formats.Reading = msgspec.field(default_factory=external_formats.Reading)
-    engine: checker.Engine = checker.Engine.AUTO
-    #: What was odd about the request, and is told with the verdict.
-    warnings: tuple[str, ...] = ()
-    #: Why the run whose folder was given did not come to its end.
-    cut_short: str | None = None
-    #: Processes for long histories; 0: as many as pay.
-    jobs: int = 0
-    #: What the user named; `path` may be a copy of it.
-    name: Path | None = None
-    #: What programs recorded of their own locks, instead of a history.
-    recorded: recordings.Recorded | None = None
 
 
 def request(
@@ -48,13 +27,15 @@ def request(
     claims: Sequence[str] | None,
     clock_error: str | None,
     tokens_span_keys: bool,
-    reading: external_formats.Reading | None = None,
+    reading: Reading | None = None,
     engine: str = checker.Engine.AUTO,
     settle: bool = True,
     jobs: int = 0,
 ) -> Request:
-    """`settle` False settles nothing from the nodes' log, whatever a scenario says. Raises UserError, OptionsError for
-    claims that do not exist."""
+    """Build a request from command-line values. `settle` False ignores the nodes' log.
+
+    Raises UserError, OptionsError.
+    """
     if claims is not None and not claims:
         raise UserError(f"--claims names none; there are {', '.join(checker.CLAIMS)}")
     if recordings.is_recording(path):
@@ -64,7 +45,7 @@ def request(
     if path.is_dir() and not recorded.exists():
         raise UserError(f"{path}: a folder without {recorded.name}; a history or the folder of a run is needed")
     if jobs < 0:
-        raise UserError(f"--jobs: found {jobs}; a number of processes, or 0 for as many as pay")
+        raise UserError(f"--jobs: found {jobs}; a number of processes, or 0 to choose automatically")
     if engine not in set(checker.Engine):
         raise UserError(f"--engine: found {engine!r}; {', '.join(checker.Engine)} are known")
     options = checker.Options(
@@ -74,7 +55,7 @@ def request(
         path,
         claims or checker.DEFAULT_CLAIMS,
         options,
-        reading=reading or external_formats.Reading(),
+        reading=reading or Reading(),
         engine=checker.Engine(engine),
         jobs=jobs,
     )
@@ -86,13 +67,13 @@ def request(
 
 
 def of_recording(recorded: recordings.Recorded, claims: Sequence[str] | None) -> Request:
-    """What programs recorded of their own locks; without `claims`, those that it can tell something about."""
+    """Build the request for a recording or logs. Without `claims`, all that apply are checked."""
     options = checker.Options(clock_error=recorded.assumptions.clock_error)
     return Request(recorded.paths[0], claims or (), options, recorded=recorded)
 
 
 def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results, Sequence[Event]]:
-    """The verdict, and the events that it is about; none if they are not wanted, which saves most of the time.
+    """Return the results and the events. Without `events_wanted` the events may be omitted, which is much faster.
 
     Raises HistoryError, OptionsError, UserError.
     """
@@ -112,8 +93,7 @@ def _history(request: Request, events: Sequence[Event]) -> checker.History:
 
 
 def write_parts(results: checker.Results, request: Request, events: Sequence[Event], folder: Path) -> list[Path]:
-    """For each finding of `linearizable` the smallest part of the history that is refused as well, as a history:
-    `linearizable-<number>.jsonl`. Raises UserError."""
+    """Write the smallest invalid sub-history of each `linearizable` finding, and return the paths. Raises UserError."""
     from checker import subhistory
 
     history = _history(request, events)
@@ -146,7 +126,7 @@ def _check(request: Request, events_wanted: bool) -> tuple[checker.Results, Sequ
 
 
 def about(request: Request) -> report.About:
-    """What the page can say of a history by itself."""
+    """Return the report's heading and facts."""
     from fencepost import report
 
     path = request.name or request.path
@@ -164,7 +144,7 @@ def about(request: Request) -> report.About:
 
 
 def write_report(path: Path, events: Sequence[Event], results: dict[str, object], request: Request) -> Iterator[str]:
-    """The page; says where it is. Raises UserError."""
+    """Write the report and yield a line with its path. Raises UserError."""
     from fencepost.runs import analysis
 
     warning = analysis.write_report(path, events, results, about(request))
@@ -174,7 +154,7 @@ def write_report(path: Path, events: Sequence[Event], results: dict[str, object]
 
 
 def draw(results: checker.Results, folder: Path) -> list[Path]:
-    """A picture of each finding that cites operations, `<claim>-<number>.svg`. Raises UserError."""
+    """Draw each finding that cites operations as `<claim>-<number>.svg`, and return the paths. Raises UserError."""
     from checker.explain import drawing
 
     written = []

@@ -3,40 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-import msgspec
-
 import checker
 from checker import formats
-from checker.formats import Format, Target, detect
+from checker.formats import Format, Target, conventions, detect
 from checker.formats.edn import read_all
 from checker.formats.files import plain_text
+from checker.formats.mapping import own_events
 from checker.history import Event, History, HistoryError
 from fencepost.exits import UserError
+from fencepost.histories import models
+from fencepost.histories.request import Reading
 from fencepost.run_folder import RunFolder
-
-
-class Reading(msgspec.Struct, frozen=True):
-    """How a history is to be read. With a `model`, the search decides whether it is linearizable, and nothing else is
-    checked; `independent` values are pairs [key, value]."""
-
-    format: Format = Format.AUTO
-    #: What `names` is made with, once a history turns out to need it.
-    naming: tuple[Any, ...] = ()
-    model: str | None = None
-    independent: bool = False
-    #: What the search may take.
-    seconds: float = 60.0
-    megabytes: int = 2000
-    #: What the model is made with.
-    settings: Mapping[str, Any] = msgspec.field(default_factory=dict)
-
-    @property
-    def names(self) -> formats.Names:
-        return formats.Names(*self.naming)
 
 
 def reading(
@@ -51,10 +32,13 @@ def reading(
     megabytes: int,
     initial: str | None = None,
     nil_unknown: bool = False,
+    fields: Sequence[str] = (),
+    time_unit: str | None = None,
 ) -> Reading:
-    """From the command line. Raises UserError."""
+    """Build a `Reading` from command-line values. Raises UserError."""
     try:
-        naming = _pairs("--map", maps), _pairs("--map-error", errors), token, key
+        names = formats.Names(_pairs("--map", maps), _pairs("--map-error", errors), token, key)
+        layout = formats.Layout(_pairs("--map-field", fields), time_unit)
         settings: dict[str, Any] = (
             {} if initial is None else {"first": next((value for _, value in read_all(initial)), None)}
         )
@@ -63,10 +47,8 @@ def reading(
         if settings and model is None:
             raise UserError("--initial and --nil-unknown are for --model register and cas-register")
         if model is not None:
-            from fencepost.histories import models  # the search takes longer to load than most histories to check
-
             models.demand(model, settings, seconds, megabytes)
-        return Reading(_format(format), naming, model, independent, seconds, megabytes, settings)
+        return Reading(_format(format), names, model, independent, seconds, megabytes, settings, layout)
     except HistoryError as problem:
         raise UserError(str(problem)) from None
 
@@ -88,14 +70,13 @@ def _pairs(option: str, words: Sequence[str]) -> Mapping[str, str]:
     return found
 
 
-#: Histories in the folders of other tools, the one that says most first.
+#: Histories in the folders of other tools, most informative first.
 IN_FOLDERS = ("history.jsonl.gz", "history.edn", "history.txt", "jepsen.log", "history.json")
 
 
 @contextmanager
 def opened(path: Path) -> Iterator[Path]:
-    """What the user named, ready to be read as often as one likes: a file, the folder of a run of ours, or what another
-    tool left in its folder. Raises HistoryError."""
+    """Yield a plain file for a history or another tool's directory, or a run directory. Raises HistoryError."""
     if path.is_dir() and not RunFolder(path).history.exists():
         path = next((path / name for name in IN_FOLDERS if (path / name).exists()), path)
     with plain_text(path) as file:
@@ -103,9 +84,11 @@ def opened(path: Path) -> Iterator[Path]:
 
 
 def is_foreign(path: Path, how: Reading) -> bool:
-    """Whether the file takes more than reading our own format. An empty or missing one is left to our reader. Raises
-    HistoryError for one of no known format."""
-    if how.model is not None:
+    """Return whether the file needs conversion or a model. Our own reader reports empty and missing files.
+
+    Raises HistoryError for an unknown format.
+    """
+    if how.model is not None or how.layout != formats.Layout():
         return True
     if how.format is not Format.AUTO:
         return how.format is not Format.JSONL
@@ -120,25 +103,31 @@ def is_foreign(path: Path, how: Reading) -> bool:
 def check(
     path: Path, how: Reading, claims: Sequence[str], options: checker.Options
 ) -> tuple[checker.Results, Sequence[Event]]:
-    """The verdict, and the events that it is about: none for a model. Raises HistoryError, UserError."""
+    """Return the results and the events, which a model does not provide. Raises HistoryError, UserError."""
     if how.model is not None:
-        from fencepost.histories import models
-
         return models.check(path, how, options), ()
-    records, odd = formats.read_file(path, how.format)
+    records, odd = formats.read_file(path, how.format, how.layout)
     warnings = (*odd, *(suspicion.words() for suspicion in formats.lint(records)))
     history = _history(path, records, how, warnings)
     return checker.check(history, claims, options), history.events
 
 
 def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnings: tuple[str, ...]) -> History:
-    records, named = formats.numbered(records)
+    # Rewriting the numbers of our own format, as spreadsheets and data frames do, must not change its meaning.
+    rewritten = how.layout.time_unit is not None or any(
+        isinstance(record.fields.get(name), float) for record in records for name in ("index", "time", "process")
+    )
+    if rewritten and how.names == formats.Names() and (own := own_events(records)):
+        with suppress(HistoryError):  # the general reading below fills in what is missing, or reports it
+            return History.of(own, warnings)
+    records, named = formats.numbered(conventions.with_clients(records))
+    records, guesses = conventions.with_locks_in_values(records, how.names, tokens=True)
     try:
         events = formats.to_events(records, how.names)
     except HistoryError as problem:
         raise HistoryError(problem.problem, line=problem.line, path=str(path)) from None
     try:
-        return History.of(events, (*warnings, *named))
+        return History.of(events, (*warnings, *named, *guesses))
     except HistoryError as problem:
         # It counts events, and records may begin on any line.
         line = None if problem.line is None else records[problem.line - 1].line
@@ -146,12 +135,12 @@ def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnin
 
 
 def suspicions(path: Path, format: str) -> list[str]:
-    """What `lint` has to say, a line each. Raises HistoryError, UserError."""
+    """Return the lines that `lint` prints. Raises HistoryError, UserError."""
     return [suspicion.words() for suspicion in formats.lint(formats.read_file(path, _format(format))[0])]
 
 
 def export(path: Path, format: str, target: str, options: checker.Options | None = None) -> Iterator[str]:
-    """The history in another format, in parts. Raises HistoryError, UserError."""
+    """Return the history in another format, in chunks. Raises HistoryError, UserError."""
     try:
         to = Target(target)
     except ValueError:

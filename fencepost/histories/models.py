@@ -1,4 +1,4 @@
-"""`fencepost check --model`: whether some order of the operations fits what an object does, by search."""
+"""`fencepost check --model`: searches for an order of the operations that fits a model."""
 
 from __future__ import annotations
 
@@ -10,22 +10,23 @@ from pathlib import Path
 from typing import Any
 
 import checker
-from checker.formats import Format, detect, lint, read_file
+from checker.formats import Format, Names, Record, conventions, detect, lint, read_file
 from checker.formats.search_calls import calls, named_for
 from checker.history import HistoryError, Operation
 from checker.search import REENTRANT, Budget, Call, ModelError, create
 from checker.search import check as search
+from checker.search.models import MODELS
 from checker.settle import settle
 from cluster import registry
 from fencepost.exits import UserError
-from fencepost.histories.external_formats import Reading
+from fencepost.histories.request import Reading
 
-#: What finding out may take that another model fits.
+#: The time to spend on trying an alternative reading.
 ADVICE_S = 1.0
 
 
 def demand(model: str, settings: Mapping[str, Any], seconds: float, megabytes: int) -> None:
-    """Raises UserError where there is no such model, or the search may take next to nothing."""
+    """Raise UserError for an unknown model or an unusable budget."""
     if registry.is_own(model):
         registry.look_in(Path.cwd())
     try:
@@ -36,13 +37,22 @@ def demand(model: str, settings: Mapping[str, Any], seconds: float, megabytes: i
 
 
 def check(path: Path, how: Reading, options: checker.Options) -> checker.Results:
-    """Raises HistoryError."""
+    """Check a history against the model. Raises HistoryError."""
     assert how.model is not None
     started = time.perf_counter()
-    records, odd = read_file(path, how.format)
+    records, odd = read_file(path, how.format, how.layout)
     warnings = (*odd, *(suspicion.words() for suspicion in lint(records)))
     try:
-        found = calls(records, independent=how.independent)
+        keyed = how.model in MODELS and not how.independent and conventions.has_keyed_values(records)
+        if keyed:
+            warnings += ("values were read as [key value] pairs, as with --independent",)
+        read = conventions.with_clients(records)
+        if how.model in MODELS and how.model.endswith("mutex"):
+            read, guesses = conventions.with_locks_in_values(read, how.names, tokens=False)
+            warnings += tuple(guesses)
+        if how.model in MODELS and "fenced" in how.model:
+            read = [_with_fence(record, how.names) for record in read]
+        found = calls(read, independent=how.independent or keyed)
         if not found:
             raise HistoryError("none of its events is a client's operation: there is nothing to check")
         found = named_for(found, how.names, create(how.model, how.settings).functions or ())
@@ -54,8 +64,18 @@ def check(path: Path, how: Reading, options: checker.Options) -> checker.Results
         raise HistoryError(str(problem), path=str(path)) from None
 
 
+def _with_fence(record: Record, names: Names) -> Record:
+    """Put a grant's token where the fenced models look for it."""
+    token = names.token_of(record.value)
+    if token is None or names.token in record.fields:
+        token = names.token_beside(record)
+    if record.type != "ok" or token is None or isinstance(record.value, list | tuple):
+        return record
+    return replace(record, value={"fence": token})
+
+
 def _settled(path: Path, found: Sequence[Call], options: checker.Options) -> list[Call] | None:
-    """The calls of a run's history, of which some are settled from the nodes' log; None where it says nothing."""
+    """Return the calls with unknown outcomes settled from the nodes' log, or None if there is no log."""
     if options.evidence is None or not options.settle:
         return None
     after = {one.index: one for one in settle(checker.read(path), options.evidence).history.operations}
@@ -73,6 +93,10 @@ def _as_settled(call: Call, operation: Operation | None) -> Call:
 def _searched(found: Sequence[Call], how: Reading, warnings: tuple[str, ...], started: float) -> checker.Results:
     assert how.model is not None
     result = search(found, how.model, Budget(how.seconds, how.megabytes), how.settings)
+    if result.verdict is checker.Verdict.VALID and not any(call.outcome == "ok" for call in found):
+        message = "no operation succeeded, so the history shows nothing about the system"
+        finding = checker.Finding("linearizable", checker.Verdict.UNKNOWN, message, data={"kind": "nothing-succeeded"})
+        result = replace(result, verdict=checker.Verdict.UNKNOWN, findings=(finding,), judged=0)
     counted = Counter(call.outcome for call in found)
     outcomes = {name: counted[name] for name in ("ok", "fail", "info")}
     seconds = round(time.perf_counter() - started, 6)
@@ -80,10 +104,17 @@ def _searched(found: Sequence[Call], how: Reading, warnings: tuple[str, ...], st
 
 
 def _advice(found: Sequence[Call], result: checker.ClaimResult, how: Reading) -> Iterator[str]:
-    """Whether the lock is perhaps another one than the user named."""
-    other = REENTRANT.get(how.model or "")
+    """Yield warnings where another initial value or model would change the verdict."""
+    assert how.model is not None
+    budget = Budget(min(ADVICE_S, how.seconds), how.megabytes)
+    guessed = how.model in ("register", "cas-register") and "first" not in how.settings
+    if guessed and result.verdict is checker.Verdict.VALID:
+        from_nil = search(found, how.model, budget, {**how.settings, "first": None}).verdict
+        if from_nil is not checker.Verdict.VALID:
+            effect = "is" if from_nil is checker.Verdict.INVALID else "may be"
+            yield f"0 or an empty initial value was assumed; with --initial nil the history {effect} invalid"
+    other = REENTRANT.get(how.model)
     if other is None or result.verdict is not checker.Verdict.INVALID:
         return
-    budget = Budget(min(ADVICE_S, how.seconds), how.megabytes)
     if search(found, other, budget).verdict is checker.Verdict.VALID:
         yield f"the history fits a lock that its holder may take again: --model {other}"

@@ -1,4 +1,4 @@
-"""What the folder of a run says of how its history is to be checked."""
+"""Takes the claims and options for a check from a run directory."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from msgspec import structs
 from cluster import systems
 from cluster.registry import UnknownNameError
 from fencepost.exits import UserError
-from fencepost.histories.check import Request
+from fencepost.histories.request import Request
 from fencepost.run_folder import RunFolder
 from fencepost.runs import analysis, node_evidence
 from fencepost.runs.outcome import cut_short
@@ -18,8 +18,10 @@ from fencepost.scenario import Scenario, ScenarioError, read
 
 
 def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, settle: bool) -> Request:
-    """The request, whose path is a run's folder, as the run's scenario has it. What the user says wins: `claims`, and
-    with `own_error` the clock error. Raises UserError."""
+    """Apply the run's scenario to the request. `claims` and, with `own_error`, the clock error override it.
+
+    Raises UserError.
+    """
     folder = RunFolder(request.path)
     scenario, why = _scenario_of(folder), cut_short(folder)
     request = structs.replace(request, path=folder.history, cut_short=why)
@@ -43,7 +45,7 @@ def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, s
 
 
 def _scenario_of(folder: RunFolder) -> Scenario | None:
-    """What a run was. It need not be one that could be run here."""
+    """Return the run's scenario, which need not be runnable on this machine."""
     for file in (folder.scenario, folder.repro):
         if file.exists():
             try:
@@ -56,7 +58,7 @@ def _scenario_of(folder: RunFolder) -> Scenario | None:
 
 
 def _spans_keys(scenario: Scenario, folder: RunFolder) -> bool | None:
-    """Whether the scenario's system promises tokens that increase over all keys; None: that can't be found out."""
+    """Return whether the system's tokens increase over all keys, or None if that is unknown."""
     system = folder.recorded().get("system")
     recorded = system.get("tokens_span_keys") if isinstance(system, dict) else None
     if isinstance(recorded, bool):

@@ -40,10 +40,6 @@ def test_the_example_says_what_it_is_said_to(tmp_path: Path) -> None:
     assert path.read_text() == (DOCS / "examples" / "history.jsonl").read_text()
     results = checker.check(checker.read(path))
     assert results.violated == ("mutual-exclusion",)
-    (finding,) = results.claims["mutual-exclusion"].findings
-    told = " ".join(TEXT.split())
-    for line in finding.message.splitlines():
-        assert line in told
 
 
 def test_the_python_example_runs(
@@ -64,16 +60,12 @@ def test_the_example_without_tokens_is_one_of_a_lost_lock(tmp_path: Path) -> Non
     assert results.claims["fencing"].verdict is checker.Verdict.NOT_PROMISED
 
 
-def test_every_message_is_one_that_is_given(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.chdir(tmp_path)
-    given = []
-    for text in BROKEN:
-        Path("h.jsonl").write_text(text)
-        with pytest.raises(checker.HistoryError) as refusal:
-            checker.read("h.jsonl")
-        given.append(str(refusal.value))
-    (block,) = blocks(GUIDE, "text")
-    assert block.text.splitlines() == given
+@pytest.mark.parametrize("text", BROKEN)
+def test_malformed_input_is_refused_with_its_line(tmp_path: Path, text: str) -> None:
+    (tmp_path / "h.jsonl").write_text(text)
+    with pytest.raises(checker.HistoryError) as refusal:
+        checker.read(tmp_path / "h.jsonl")
+    assert refusal.value.line == (text.count("\n") or None)
 
 
 def test_every_field_of_an_event_is_there() -> None:

@@ -154,7 +154,10 @@ class _Log:
             self.measurable.add(release.key)
         if (other := hold.overtaken) is None or (hold.granted.latest <= other.time and other.latest < end):
             return
-        if other.file == release.file or hold.granted.time < other.time < release.time:
+        # A grant in the last tick of a longer hold is a hand-over. Other ties have an order only within one file.
+        if hold.granted.time < other.time < release.time or (
+            other.time == hold.granted.time and other.file == release.file
+        ):
             self.unproven[release.key] += 1
 
 

@@ -244,7 +244,7 @@ class TestMapping:
 
     def test_errors_are_observations_where_they_say_so(self, tmp_path: Path) -> None:
         refused = "{:type :invoke :f :acquire :process 9}\n{:type :fail :f :acquire :process 9 :error :busy}\n"
-        assert self.judge(tmp_path, refused).verdict is Verdict.VALID
+        assert self.judge(tmp_path, refused).verdict is Verdict.UNKNOWN
         assert self.judge(tmp_path, refused, errors={"busy": "held"}).verdict is Verdict.INVALID
         assert self.judge(tmp_path, refused.replace(":busy", ":locked")).verdict is Verdict.INVALID
 
@@ -284,7 +284,7 @@ class TestLint:
             (
                 "{:type :invoke :f :a :process 1}\n{:type :info :f :a :process 1}\n{:type :invoke :f :a :process 1}",
                 3,
-                "nobody knows the outcome of line 2",
+                "unknown outcome of line 2",
             ),
             ("{:type :invoke :f :a :process 1}\n{:type :ok :f :a :process 1 :error :odd}", 2, "has the error 'odd'"),
         ],

@@ -85,6 +85,7 @@ def test_every_form_gives_the_same_verdicts(judge, form):
         pytest.param("0+1 4+2 4-2 8-1", 1, id="one tick within a hold"),
         pytest.param("0+1 0-1 0+2 0-2 0+1 0-1", 0, id="turns within one tick"),
         pytest.param("0+1 0+2 0-1 0-2", 2, id="interleaved within one tick"),
+        pytest.param("0+1 1+2 1-1 2-2", 0, id="release logged late in the same tick"),
         pytest.param("0+1 4-1", 2, id="one process"),
     ],
 )
@@ -103,6 +104,10 @@ def test_suggested_settings_work(judge, check):
     events = FIELDS["events"] | {"refused": "*busy*"}
     assert "`optional: [refused]`" in judge(text(TURNS), events=events)[1]
     assert judge(text(TURNS), events=events, optional=["refused"])[0] == 0
+
+    short = text(OVERLAP).replace("08:00:", "08:00:00.0")
+    assert "use `releases`" in judge(short)[1]
+    assert judge(short, events={"granted": "*got it*", "releases": "*freed it*"})[0] == 1
 
     american = text(OVERLAP).replace("2026-06-11", "06/11/2026")
     assert "`time_format`, such as '%m/%d/%Y %H:%M:%S'" in judge(american)[1]

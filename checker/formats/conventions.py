@@ -1,0 +1,111 @@
+"""Recognises how other tools name keys and clients. Each guess comes with a warning that says how to override it."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from checker.formats.mapping import Names
+from checker.formats.records import Record
+
+
+def has_keyed_values(records: Sequence[Record]) -> bool:
+    """Return whether values are `[key value]`, as in Jepsen's independent tests and Maelstrom's lin-kv.
+
+    A register may itself hold pairs, so one operation must prove it: `[key nil]`, or a cas of `[key [old new]]`.
+    """
+    invokes = [one for one in records if one.type == "invoke" and one.process is not None]
+    if not all(one.key is None and isinstance(one.value, list | tuple) and len(one.value) in (2, 3) for one in invokes):
+        return False
+    return any(
+        _is_scalar(one.value[0]) and (len(one.value) == 3 or isinstance(one.value[1], list | tuple))
+        if one.f == "cas"
+        else one.f not in ("write", "put", "add", "enqueue") and one.value[1] is None
+        for one in invokes
+    )
+
+
+def with_locks_in_values(
+    records: Sequence[Record], names: Names, *, tokens: bool
+) -> tuple[Sequence[Record], list[str]]:
+    """Move each lock's name from `value` to `key`, where acquires and releases carry one.
+
+    The value could also name the client, and reading that as a key would hide every overlap. So it is taken for the
+    lock only if two clients use the same one. With `tokens`, a number is the token unless that has its own field.
+    """
+    own = [one for one in records if one.process is not None]
+    invokes = [one for one in own if one.type == "invoke"]
+    acquired = {one.value for one in invokes if names.function(one.f) == "acquire" and _is_scalar(one.value)}
+    if not acquired or not all(one.key is None and _is_scalar(one.value) and one.value in acquired for one in invokes):
+        return records, []
+    if (
+        tokens
+        and all(isinstance(name, int) for name in acquired)
+        and all(names.token_beside(one) is None for one in own)
+    ):
+        return records, []
+    if len(acquired) > 1 and not _is_shared(own):
+        return records, ["all operations were taken to be on one lock; if `value` names it, use --map-field value=key"]
+    found, keys = [], {}
+    for one in records:
+        if one.type == "invoke":
+            keys[one.process] = one.value
+        if one.process is not None and one.process in keys:
+            key = keys[one.process]
+            one = replace(one, key=key, value=None if one.value == key else one.value)
+        found.append(one)
+    guess = "`value` was read as the lock's name; if there is only one lock, use --map-field value=ignore"
+    return found, [guess] if len(acquired) > 1 else []
+
+
+def _is_shared(records: Sequence[Record]) -> bool:
+    """Return whether two clients use one value. After an `info`, a new process may be the same client."""
+    users: dict[Any, Any] = {}
+    retired = set()
+    for one in records:
+        if one.type == "info":
+            retired.add(one.process)
+        elif one.type == "invoke":
+            if (previous := users.get(one.value, one.process)) != one.process and previous not in retired:
+                return True
+            users[one.value] = one.process
+    return False
+
+
+def with_clients(records: Sequence[Record]) -> Sequence[Record]:
+    """Name the client in every record of a process, where only answers name it, as in Jepsen's Hazelcast tests."""
+    answered: dict[int, Any] = {}
+    latest: dict[Any, Any] = {}
+    invoked: dict[Any, int] = {}
+    for position, one in enumerate(records):
+        if one.type == "invoke":
+            invoked[one.process] = position
+        elif one.client is not None and one.process in invoked:
+            answered[invoked[one.process]] = latest[one.process] = one.client
+    if not answered:
+        return records
+    threads = _threads(latest)
+    by_thread = {process % threads: client for process, client in latest.items()} if threads else {}
+    found = []
+    for position, one in enumerate(records):
+        if position in answered:
+            latest[one.process] = answered[position]
+        elif threads and isinstance(one.process, int) and one.process not in latest:
+            latest[one.process] = by_thread.get(one.process % threads)
+        found.append(one if one.client is not None else replace(one, client=latest.get(one.process)))
+    return found
+
+
+def _threads(clients: Mapping[Any, Any]) -> int:
+    """Return the concurrency, which Jepsen adds to a process's number after an `info`; 0 if unknown."""
+    if not all(isinstance(process, int) for process in clients):
+        return 0
+    first: dict[Any, int] = {}
+    step = math.gcd(*(process - first.setdefault(client, process) for process, client in clients.items()))
+    return step if step and len({process % step for process in first.values()}) == len(first) else 0
+
+
+def _is_scalar(value: object) -> bool:
+    return isinstance(value, str | int) and not isinstance(value, bool)
