@@ -51,13 +51,13 @@ def run(
     # A planted bug may be an old, broken release, which the subject must not replace.
     planned = [one if one.planted else replace(one, subject=reference) for one in suite.collect(paths, seed)]
     scenarios = _scenarios(planned)
-    planted = {one.file for one in planned if one.planted} | {file for file, one in scenarios.items() if one.mutant}
+    planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
     store = out / evidence.RUNS
     try:
         store.mkdir(parents=True)
     except OSError as problem:
         raise UserError(f"{out}: cannot be created: {problem.strerror or problem}") from None
-    entries = runner.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs)
+    entries = runner.run(Plan(planned, seed=seed), Journal(None, seed), store, console, jobs, split_tests=False)
     (store / "latest").unlink(missing_ok=True)
     subject = _as_built(subject, entries)
     result = Result([AuditedRun.of(entry, str(subject.sha256), planted=entry.file in planted) for entry in entries])
@@ -71,7 +71,7 @@ def run(
         None if baseline is None else f"{baseline} ({'; '.join(comparison.labels(before))})",
         seed,
         sorted({f"{one.label} at {one.place}" for one in after if one.label}),
-        gaps.untested([scenarios[file] for file in scenarios.keys() & {entry.file for entry in real}], real),
+        gaps.untested([scenario for one, scenario in scenarios if not one.planted], real),
     )
     for one in after:
         _certify(RunFolder(store / one.folder))
@@ -90,11 +90,11 @@ def _baseline(path: Path) -> list[index.Run]:
     return runs
 
 
-def _scenarios(planned: Sequence[SuiteEntry]) -> dict[Path, Scenario]:
-    found = {}
-    for file, one in {one.file: one for one in planned}.items():
+def _scenarios(planned: Sequence[SuiteEntry]) -> list[tuple[SuiteEntry, Scenario]]:
+    found = []
+    for one in dict.fromkeys(replace(one, seed=None) for one in planned):
         with contextlib.suppress(ScenarioError):  # its run reports the error
-            found[file] = one.load()
+            found.append((one, one.load()))
     return found
 
 

@@ -21,6 +21,8 @@ from fencepost.audit import evidence, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
 from fencepost.exits import UserError
 from fencepost.files import document
+from fencepost.locktest import result as lock_test
+from fencepost.locktest.result import LockTestResult, State
 from fencepost.run_folder import RunFolder
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Outcome, Status
@@ -157,6 +159,9 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
         located = {"run": {"folder": str(run.path)}} if results else None
         return Entry(run.scenario, name, Status.HARNESS, results=located)
     try:
+        if (test := lock_test.read(run.path)) is not None:
+            status = _recheck_test(run, test, name, found)
+            return Entry(run.scenario, name, status, results={"run": {"folder": str(run.path)}})
         stored = StoredRun.of(run)
         checked = checker.check(checker.read(run.history), stored.claims, stored.options)
         for claim, verdict in _proved(run).items():
@@ -171,6 +176,33 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
         return Entry(run.scenario, name, Status.HARNESS)
     outcome = Outcome(replace(stored.scenario, name=name), run, checked, interrupted=recorded.get("interrupted"))
     return entry_of(run.scenario, outcome, 0.0)
+
+
+def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verification) -> Status:
+    """Check the history of each case of a `fencepost test` against the states that the test gave it."""
+    states = set()
+    for case in test.cases:
+        states |= {case.state, *case.guarantees.values()}
+        if case.folder is None or case.state is State.ERROR:
+            continue
+        folder = RunFolder(run.path / case.folder)
+        stored = StoredRun.of(folder)
+        checked = checker.check(checker.read(folder.history), stored.claims, stored.options)
+        for claim in sorted({*case.guarantees, *checked.violated}):
+            stated = case.guarantees.get(claim, State.NOT_EXERCISED)
+            verdict = checked.claims[claim].verdict if claim in checked.claims else None
+            if verdict == "invalid" and stated is State.NOT_PROMISED:
+                found.facts.append(("note", f"{name}: {case.title}: violates {claim}, stated as not promised"))
+            elif (stated is State.HELD and verdict != "valid") or (
+                stated is not State.UNKNOWN and (stated is State.BROKEN) != (verdict == "invalid")
+            ):
+                found.problems.append(
+                    f"{name}: {case.name} states {claim} as {stated}, but its history gives {verdict}"
+                )
+    if State.BROKEN in states:
+        return Status.VIOLATION
+    complete = any(case.folder for case in test.cases) and not (test.problems or states & {State.UNKNOWN, State.ERROR})
+    return Status.PASSED if complete else Status.UNKNOWN
 
 
 def _proved(run: RunFolder) -> dict[str, str]:

@@ -87,7 +87,9 @@ def _scenario_files(folder: Path) -> Iterator[Path]:
         if file.suffix in (".yaml", ".yml") and not file.with_name("versions.json").exists():
             with contextlib.suppress(ScenarioError):
                 document = open_yaml(file, "a scenario")
-                if document.has_field("workload") and document.has_field("time_limit"):
+                if any(
+                    all(map(document.has_field, pair)) for pair in (("workload", "time_limit"), ("library", "test"))
+                ):
                     yield file
 
 
@@ -100,7 +102,10 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str) -> str:
             packages |= {"mmdebstrap", "debian-archive-keyring"}
         if (adapter := adapters.of(scenario)) is not None and (python := scenario.python or adapter.python):
             pythons.add(python)
-    seconds = sum(scenario.time_limit_ns / 1e9 + _OVERHEAD_S for scenario in scenarios)
+    seconds = sum(
+        (scenario.test.usual_ns if scenario.test else scenario.time_limit_ns) / 1e9 + _OVERHEAD_S
+        for scenario in scenarios
+    )
     environment = jinja2.Environment(
         loader=jinja2.PackageLoader("fencepost", "templates/new"),
         variable_start_string="<<",  # GitHub has its own use for braces

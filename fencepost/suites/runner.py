@@ -20,7 +20,14 @@ from fencepost.suites.suite import run_entry
 
 
 def run(
-    plan: Plan, journal: Journal, store: Path, console: Console, jobs: int = 1, engine: Engine | None = None
+    plan: Plan,
+    journal: Journal,
+    store: Path,
+    console: Console,
+    jobs: int = 1,
+    engine: Engine | None = None,
+    *,
+    split_tests: bool = True,
 ) -> list[Entry]:
     """All runs of the plan, those that the journal has from before included; what an interrupt left out is named.
     `jobs` run side by side here, or as many as the engine has workers. Raises EngineError."""
@@ -35,7 +42,7 @@ def run(
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
-        parts = lock_tests.split(entry, store)
+        parts = lock_tests.split(entry, store) if split_tests else [entry]
         entries.extend(parts)
         cut_short = entry.run.get("interrupted") and entry.status in (Status.UNKNOWN, Status.HARNESS)
         if entry.status is not Status.NOT_RUN and not cut_short:  # --resume makes the others again

@@ -87,7 +87,7 @@ def test_the_suite_can_be_loaded(tmp_path: Path) -> None:
         (PLACES, "Places", places.names()),
         (SERVERS, "Systems", [name for name in systems.names() if name != "lockd"]),
         (SUITES, "Suites", [*suite_file.FIELDS, *suite_file.ENTRY_FIELDS]),
-        (SUITES, "What became of each run", [*Status]),
+        (SUITES, "Statuses", [*Status]),
     ],
 )
 def test_a_table_names_all_that_there_is_and_nothing_else(page: Path, heading: str, names: list[str]) -> None:

@@ -16,7 +16,7 @@ from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import adapters
 from fencepost.store import index
-from tests.fencepost.releases.repository import SCENARIO, git, make
+from tests.fencepost.releases.repository import SCENARIO, git, make, wheel_of
 from tests.fencepost.started import finish, start
 from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
@@ -138,3 +138,13 @@ def test_a_scenario_chooses_the_clients_python(broken, tmp_path, monkeypatch):
     latest = RunFolder(tmp_path / "store/latest")
     assert latest.section("library")["python"].startswith("3.9.")
     assert scenarios.read(latest.repro).python == "3.9"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("version", "code"), [("1.1", 1), ("1.2", 0)])
+def test_an_audit_of_a_lock_test_verifies(broken, tmp_path, version, code):
+    (broken / "chaos/test.yaml").write_text("library: adapter\ntest: {only: [drop-reply]}\n")
+    out = tmp_path / "a"
+    run(code, "audit", "chaos/test.yaml", "--subject", wheel_of(tmp_path, version), "--out", out, cwd=broken)
+    done = fencepost("audit", "verify", out)
+    assert (done.returncode, ["PASSED", "FAILED"][code] in done.stdout) == (0, True), done.stdout
