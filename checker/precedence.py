@@ -55,9 +55,10 @@ def reply_order(holds: Iterable[Hold]) -> list[Hold]:
     return sorted((hold for hold in holds if _held_until(hold) >= hold.shown), key=lambda hold: hold.shown)
 
 
-def is_exact(holds: Iterable[Hold]) -> bool:
-    """Return whether no hold's end depends on its start, so that the graph finds every overlap among them."""
-    return all(not hold.leases or hold.given_up <= _held_until(hold) for hold in holds)
+def is_exact(holds: Sequence[Hold]) -> bool:
+    """Return whether no lease can expire before the last grant, so that the graph finds every overlap."""
+    last = max((hold.shown for hold in holds), default=START)
+    return all(min(hold.given_up, last) <= _held_until(hold) for hold in holds)
 
 
 def token_violations(grants: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:

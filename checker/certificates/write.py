@@ -15,6 +15,7 @@ from checker.certificates import witnesses
 from checker.check import columns_suit, granted, settles
 from checker.claims import fencing, ghosts, leases, linearizable, mutual_exclusion, resource
 from checker.history import OPEN, History, read
+from checker.lock.grants import reentries
 from checker.options import Options
 from checker.promises import seen_in
 from checker.settle import settle
@@ -112,6 +113,8 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
         raise NoProofError("only locks with tokens, whose leases end by themselves, have proofs of it")
     if claim == mutual_exclusion.CLAIM and not holders.provable(case.judged):
         raise NoProofError(holders.UNPROVABLE)
+    if claim == "fencing" and result.verdict is Verdict.VALID and any(map(reentries, case.recorded.by_key.values())):
+        raise NoProofError("the verifier does not accept nested acquires that repeat their token")
     if result.verdict is Verdict.VALID:
         return Proof("valid", witnesses=_WITNESSES[claim](case) if claim in _WITNESSES else {})
     finding = next(finding for finding in result.findings if finding.verdict is Verdict.INVALID)

@@ -86,7 +86,8 @@ class Agreement:
             f" {self.together_only} only for all keys together, {self.dense_only} only without gaps),"
             f" {self.operations} operations, {unknown:.0%} of unknown outcome; {self.timed} with leases"
             f" ({self.leases_only} invalid only for these), {self.waiting} with waiters ({self.two_holders} with two"
-            f" holders; the graph alone decided {self.graph_decided}, {self.graph_cycles} by a cycle):"
+            f" holders; of these and their long-lease copies the graph decided"
+            f" {self.graph_decided}, {self.graph_cycles} by a cycle):"
             f" {len(self.disagreements)} disagreements"
         )
 
@@ -219,6 +220,11 @@ def fencing_differences(name: str, history: History) -> Iterator[str]:
             yield f"{name} fencing {spans}, prefiltered"
 
 
+def _with_long_lease(event: Event) -> Event:
+    leased = event.value is not None and "lease_ms" in event.value
+    return msgspec.structs.replace(event, value={**(event.value or {}), "lease_ms": 1000}) if leased else event
+
+
 def _compare_graph(agreement: Agreement, name: str, history: History, terms: Terms, *, right: bool) -> None:
     """A cycle must be a violation, and where the graph is exact every violation must be a cycle."""
     (operations,) = history.by_key.values()
@@ -349,6 +355,9 @@ def _compare_waiting(agreement: Agreement, seed: int, number: int, operations: i
     agreement.waiting += 1
     agreement.two_holders += not right
     _compare_graph(agreement, f"{seed}/{number}", history, Terms(clock_error), right=right)
+    # Short leases leave most histories to the sweep. With long ones the graph decides.
+    lasting = [_with_long_lease(event) for event in events]
+    _compare_graph(agreement, f"{seed}/{number} long", History.of(lasting), Terms(), right=one_after_the_other(lasting))
     if holders_accept(history, clock_error) is not right:
         agreement.disagreements.append(f"{seed}/{number} waiting")
     tokens = all(one.token is not None for one in history.operations if one.f != "acquire" or one.outcome == "ok")

@@ -123,7 +123,11 @@ def test_certificates_say_what_was_settled(tmp_path: Path) -> None:
         found = logged(seed)
         path = write(tmp_path / "history.jsonl", found.events)
         certificate = certified(path, Options(evidence=found.evidence, tokens_span_keys=True), claims)
-        assert verifier.verify(path, certificate) == dict.fromkeys(claims, "valid")
+        proved = verifier.verify(path, certificate)
+        if any((event.f, event.type) == ("acquire", "ok") for event in found.events):
+            assert proved == dict.fromkeys(claims, "valid")
+        else:
+            assert proved == {"linearizable": "valid"}
         facts += len(certificate.settled)
     assert facts > SEEDS / 3
     path = write(tmp_path / "history.jsonl", REFUSED)

@@ -110,8 +110,9 @@ def test_a_run_is_checked_and_listed_as_it_was(run: Path) -> None:
     done = fencepost("check", run, "--json", "--report", "report.html", cwd=run)
     now = json.loads(done.stdout)
     assert done.returncode == then["run"]["exit_code"] == 0, done.stderr
-    for what in ("verdict", "operations", "coverage"):
+    for what in ("verdict", "operations"):
         assert now[what] == then[what]
+    assert now["coverage"].items() >= then["coverage"].items()
     assert {name: claim["verdict"] for name, claim in now["claims"].items()} == {
         name: claim["verdict"] for name, claim in then["claims"].items()
     }

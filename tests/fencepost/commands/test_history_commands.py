@@ -139,7 +139,7 @@ def test_an_exported_history_is_exact_in_a_pipe_and_harmless_on_a_terminal(
     path = tmp_path / "history.jsonl"
     path.write_text("".join(export(History.of(events), Target.JSONL)))
     assert fencepost("export", path, "--to", target).stdout == exact
-    assert re.search(OBEYED, exact)
+    assert bool(re.search(OBEYED, exact)) is (target is not Target.GRAPHML)  # XML escapes them everywhere
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     shown = fencepost("export", path, "--to", target).stdout
     assert not re.search(OBEYED, shown), repr(shown)
