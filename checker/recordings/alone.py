@@ -59,11 +59,14 @@ def pairs(done: Sequence[Work], recording: Recording, apart_ns: int | None) -> I
 
 
 def _unreleased(done: Sequence[Work], recording: Recording, apart_ns: int | None, error: float) -> Iterator[Pair]:
-    """Yield each unreleased grant that may still have been in use when the next client was granted the lock."""
-    for first, second in pairwise(done):
-        if first.possible_end is not None and first.end <= second.start:
-            apart = _apart(first, second, recording, apart_ns)
-            if first.possible_end - (first.grant.lease_ns or 0) * error > second.start + (apart or 0):
+    """Yield each unreleased grant with a neighbour that it would overlap if it lasted until its possible end."""
+    for earlier, later in pairwise(done):
+        for first, second in ((earlier, later), (later, earlier)):
+            if first.possible_end is None:
+                continue
+            apart = _apart(first, second, recording, apart_ns) or 0
+            reaches = first.possible_end - (first.grant.lease_ns or 0) * error > second.start + apart
+            if reaches and (first is earlier or second.end > first.start + apart):
                 yield Pair(first, second, apart)
 
 
@@ -111,7 +114,7 @@ def _doubts(joined: Joined, recording: Recording, unreleased: Sequence[Pair]) ->
         message = (
             f"key {first.grant.key!r}: {_who(first)} has no recorded release and was last seen holding the lock at"
             f" {_moment(first.end, joined):%Y-%m-%d %H:%M:%S} UTC. It may still have been working when {_who(second)}"
-            f" acquired the lock {(second.start - first.end) / NANOSECONDS:.3f} s later"
+            f" held the lock {max(0, second.start - first.end) / NANOSECONDS:.3f} s later"
         )
         yield Finding(CLAIM, Verdict.UNKNOWN, message, first.grant.key, data={"kind": "never-released"})
 

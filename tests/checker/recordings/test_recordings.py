@@ -164,3 +164,9 @@ def test_processes_of_one_host_are_compared_exactly_whatever_others_do() -> None
     found = recording(calls, ["web-1", "web-2", "web-3", "web-3"], {"web-2": 3000})
     results = judged(found, apart_ns=3 * S)
     assert results.claims["alone"].numbers["violations"] == 1
+
+
+@pytest.mark.parametrize(("start_ms", "verdict"), [(950, "unknown"), (1050, "unknown"), (8950, "valid")])
+def test_the_clock_error_does_not_hide_an_unreleased_grant(start_ms, verdict):
+    found = recording([*held(0, 1000, 9000), *held(1, start_ms, None)], ["web-1", "web-2"])
+    assert judged(found, apart_ns=100 * MS).verdict == verdict
