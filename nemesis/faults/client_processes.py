@@ -44,7 +44,7 @@ class ClientKills(ClientFaults):
     async def confirm(self, fault: Fault) -> str:
         """Report whether the clients have restarted. A failed or slow start is retried on the client's next call."""
         if missing := [one.name for one in self._processes(fault.targets) if not one.opened]:
-            return f"undone, but no new process of {', '.join(missing)} is at work yet"
+            return f"undone, but {', '.join(missing)} has not restarted yet"
         return await super().confirm(fault)
 
 
@@ -60,17 +60,17 @@ class ClientClocks(ClientFaults):
         await all_of(one.turn_clock(ClockSetting(step_ns)) for one in processes)
         # Choosing a holder freezes it. Let it continue with the shifted clock.
         self._clients.thaw([client_number(name) for name in fault.targets])
-        told = await all_of(self._shown(one, before[one.name], step_ns) for one in processes)
-        return f"as their own clocks tell: {', '.join(told)}"
+        told = await all_of(self._verify_jump(one, before[one.name], step_ns) for one in processes)
+        return f"as the clients report: {', '.join(told)}"
 
-    async def _shown(self, process: ClientProcess, before_ns: int, step_ns: int) -> str:
+    async def _verify_jump(self, process: ClientProcess, before_ns: int, step_ns: int) -> str:
         """Wait for a reply whose timestamp shows the jump, and return the evidence. Raises Skipped on timeout."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + ANSWER_BUDGET_S
         slack_ns = min(CLOCK_SLACK_NS, abs(step_ns) // 2)
         while abs(process.ahead_ns - before_ns - step_ns) > slack_ns:
             if clock() > deadline:
-                raise Skipped(f"{process.name} gave no answer in {ANSWER_BUDGET_S:g} s that shows another clock")
+                raise Skipped(f"no reply from {process.name} within {ANSWER_BUDGET_S:g} s showed the clock jump")
             await asyncio.sleep(ANSWER_POLL_S)
         return f"{process.name} is {process.ahead_ns / 1e9:+.3f} s off"
 
@@ -78,4 +78,4 @@ class ClientClocks(ClientFaults):
         await all_of(one.reset_clock() for one in self._processes(fault.targets))
 
     async def confirm(self, fault: Fault) -> str:
-        return f"the clocks of {', '.join(fault.targets)} tell the true time"
+        return f"the clocks of {', '.join(fault.targets)} are reset"

@@ -55,7 +55,7 @@ async def test_a_silence_without_a_reason_is_told(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("opened", "said"), [(True, "client-0 go on"), (False, "undone, but no new process of client-0 is at work yet")]
+    ("opened", "said"), [(True, "client-0 go on"), (False, "undone, but client-0 has not restarted yet")]
 )
 async def test_a_killed_client_goes_on_only_with_a_new_process(opened, said):
     library = SimpleNamespace(process=lambda name: SimpleNamespace(name=name, opened=opened))
