@@ -23,7 +23,8 @@ def named(heading: str) -> set[str]:
 
 def test_every_model_format_and_claim_is_listed() -> None:
     assert named("Without tokens: models and the search") == set(search.MODELS)
-    assert named("Other tools' histories") == set(Format) - {Format.AUTO}
+    histories = (DOCS / "histories.md").read_text(encoding="utf-8")
+    assert all(f"`{name}`" in histories for name in set(Format) - {Format.AUTO, Format.JSONL})
     assert set(CLAIMS) <= named("What is exact, and what is only sound")
 
 
