@@ -15,6 +15,7 @@ from checker.promises import OF_SEVERAL
 from cluster.registry import UnknownNameError, look_in
 from cluster.requirements import INSTALLED
 from cluster.venvs import InstallError
+from fencepost.ci import workflow
 from fencepost.commands.app import StoreOption, make_console
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.libraries import session, skeleton
@@ -25,19 +26,24 @@ from fencepost.terminal import harmless
 
 app = typer.Typer()
 
-KINDS = ("library", "system", "scenario")
+KINDS = ("library", "system", "scenario", "ci")
 
 
 @app.command()
 def new(
-    kind: Annotated[str, typer.Argument(metavar="library|system|scenario", help="What it is for.")],
-    name: Annotated[str, typer.Argument(metavar="NAME", help="What it is to be called.")],
+    kind: Annotated[str, typer.Argument(metavar="library|system|scenario|ci", help="What it is for.")],
+    name: Annotated[str | None, typer.Argument(metavar="NAME", help="Its name. For ci: github or gitlab.")] = None,
     folder: Annotated[Path, typer.Option("--folder", metavar="DIR", help="Where the files go.")] = Path(),
 ) -> None:
     """Write the first files for a lock, or a scenario, of your own.
 
     They run as they are: a client library or a lock service in a calm scenario.
     """
+    if kind == "ci":
+        print("\n".join(workflow.write(name, folder)))
+        return
+    if name is None:
+        raise UserError(f"new {kind}: a NAME is required")
     if kind not in KINDS:
         raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
     write = {"library": skeleton.library, "system": skeleton.system, "scenario": skeleton.scenario}[kind]

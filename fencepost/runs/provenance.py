@@ -19,11 +19,12 @@ from cluster import registry, subject, venvs
 from cluster.libraries.adapter import Adapter
 from cluster.requirements import is_folder
 from cluster.subject import Subject, SupportsSubjects
+from cluster.systems.base import Launch, NodeView
 from cluster.systems.server import Server
 from fencepost.files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs import sources
-from fencepost.scenario import Scenario, adapters, replay
+from fencepost.scenario import Scenario, adapters, artefacts, replay
 from fencepost.scenario.replay import LIBRARY, SYSTEM
 
 #: The subject is the first component of the earliest kind.
@@ -80,6 +81,8 @@ class Provenance:
                 # A program given by its path is the user's own build; one found by name or version is only context.
                 if "/" in (self.scenario.server_version or (system.program if root else "")):
                     self._program = Subject.of_path("program", Path(program), system.name)
+                    if root is not None and self.scenario.server_version:
+                        self._watch_launches(system)
                 else:
                     self._program = Subject("server", name, sha256=subject.digest(Path(program)))
         elif name == "lockd":
@@ -100,6 +103,18 @@ class Provenance:
         listed = [one.to_dict() for one in components]
         return {"subject": chosen.to_dict(), "components": listed, "locations": self._locations}
 
+    def _watch_launches(self, system: Server) -> None:
+        """Do not record the chosen program if the user's module starts another one."""
+        launch, program = system.launch, Path(system.installed() or "")
+
+        def watched(node: NodeView) -> Launch:
+            started = launch(node)
+            if not any(str(program) in word or str(program.parent) == word for word in map(str, started.argv)):
+                self._program = None
+            return started
+
+        system.launch = watched  # type: ignore[method-assign]
+
     def _store(self, part: str, files: Sequence[Path], root: Path) -> list[Subject]:
         sources.copy(files, root, self.folder.code / part)
         self._locations[part] = replay.location(root)
@@ -118,6 +133,10 @@ class Provenance:
 
 def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     """Yield a warning for each way in which this run's code differs from that of the run it repeats."""
+    if scenario.subject is not None and not folder.section(LIBRARY).get("substitute"):
+        wanted, _ = artefacts.identify(scenario.subject)
+        if all(one.sha256 != wanted.sha256 for one in folder.components()):
+            yield f"--subject did not run: the scenario uses nothing that {wanted.name} can replace"
     earlier = adapters.replayed(scenario)
     if earlier is None:
         return

@@ -36,8 +36,8 @@ def test_a_mutant_that_is_swapped_for_another_is_news_and_the_first_is_not_gone_
 
     assert night(load=f"mutant: every-node-grants\n{CALM}")[0] is Exit.VIOLATED
     assert states() == {"mutual-exclusion": State.NEW}
-    # This mutant cannot release, and a run below the coverage floor says nothing about other findings.
-    code, _, said = night(load=f"mutant: token-from-wall-clock\ncoverage: {{releases: 0}}\n{CALM}")
+    # This mutant grants nothing, and a run below the coverage floor says nothing about other findings.
+    code, _, said = night(load=f"mutant: token-from-wall-clock\ncoverage: {{grants: 0, releases: 0}}\n{CALM}")
     assert code is Exit.VIOLATED
     assert states() == {"mutual-exclusion": State.NOT_SEEN, "agreement": State.NEW}
     assert [word for word in ("new", "not seen", "resolved") if f"  {word}  " in said] == ["new", "not seen"]
