@@ -8,14 +8,23 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 from collections.abc import Iterable
 from pathlib import Path
 from urllib.parse import quote
 
 MASK = "***"
 
+_SECRET_NAME = re.compile(r"(PASSWORD|PASSWD|PASS|SECRET|(?<!CLUSTER_)TOKEN|SECRET_KEY|ACCESS_KEY)$", re.IGNORECASE)
+_SWITCHES = ("", "yes", "no", "true", "false", "0", "1", "none", "simple")
+
 #: Longest first, so that a secret that contains another is masked whole. Replaced, never mutated: threads read it.
 _spellings: tuple[str, ...] = ()
+
+
+def is_secret(name: str, value: str) -> bool:
+    """Return whether an environment variable looks like a credential, and not like ALLOW_EMPTY_PASSWORD=yes."""
+    return _SECRET_NAME.search(name) is not None and value.lower() not in _SWITCHES
 
 
 def register(secret: str) -> None:

@@ -37,6 +37,6 @@ def containers(run: str, role: str) -> dict[str, Container]:
     (left,) = docker_engine.resources(engine(), run)
     found = {}
     for sparse in left.containers:
-        if sparse.attrs["Labels"][docker_engine.ROLE_LABEL] == role:
+        if sparse.attrs["Labels"].get(docker_engine.ROLE_LABEL) == role:
             found[sparse.attrs["Labels"][docker_engine.NODE_LABEL]] = engine().containers.get(sparse.id)
     return found

@@ -9,8 +9,9 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Protocol, runtime_checkable
 
+from cluster.deployment import Deployment
 from cluster.errors import PlaceError
-from cluster.places.base import Place, PlaceFactory
+from cluster.places.base import Capability, Place, PlaceFactory
 from cluster.places.ssh.hosts import Host
 from cluster.registry import UnknownNameError, resolve
 from cluster.systems.base import Address, System
@@ -24,6 +25,7 @@ _BUILTIN = MappingProxyType(
         "sim": "cluster.places.sim:SimPlace",
     }
 )
+_FOR_DEPLOYMENTS = "cluster.places.docker.compose.place:ComposePlace"
 
 
 @runtime_checkable
@@ -108,6 +110,11 @@ def load(name: str) -> PlaceFactory:
     return factory
 
 
+def capabilities(name: str, deployment: Deployment | None = None) -> frozenset[Capability]:
+    """Return what the place can do, to a user's own containers if there is a deployment. Raises UnknownNameError."""
+    return load(name if deployment is None else _FOR_DEPLOYMENTS).capabilities
+
+
 def unfit(name: str, system: System) -> str | None:
     """Return why the place can't run the system, or None if it can. Raises UnknownNameError."""
     factory = load(name)
@@ -141,9 +148,13 @@ def create(
     servers: Sequence[Address] = (),
     network: str | None = None,
     outside: Sequence[Address] = (),
+    deployment: Deployment | None = None,
 ) -> Place:
     """Create a place for one run, passing it the arguments that it supports. Raises UnknownNameError, PlaceError."""
     factory = load(name)
+    if deployment is not None:
+        place: Place = resolve("place", {}, _FOR_DEPLOYMENTS)(system, nodes, folder, deployment)
+        return place
     if isinstance(factory, OfServers):
         return factory(system, nodes, folder, servers=servers)
     if (network is not None or outside) and isinstance(factory, ChoosesNetwork):
@@ -162,6 +173,7 @@ def prepare(
     *,
     accept_new_host_keys: bool = False,
     system: System | None = None,
+    deployment: Deployment | None = None,
 ) -> None:
     """Prepare the place, and `system` if given. The first call may take minutes. Raises UnknownNameError,
     PlaceError."""
@@ -172,7 +184,9 @@ def prepare(
         factory.prepare_hosts(hosts, say, accept_new=accept_new_host_keys)
     if isinstance(factory, Preparable):
         factory.prepare(say)
-    if system is not None and isinstance(factory, PreparesSystem):
+    if deployment is not None:
+        resolve("place", {}, _FOR_DEPLOYMENTS).prepare(deployment, say)
+    elif system is not None and isinstance(factory, PreparesSystem):
         factory.prepare_system(system, say)
 
 

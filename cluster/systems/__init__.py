@@ -6,7 +6,7 @@ from types import MappingProxyType
 
 from cluster.registry import UnknownNameError, resolve
 from cluster.systems.base import NodeCounts, System, node_counts
-from cluster.systems.server import Server, Tcp
+from cluster.systems.server import Server
 
 _BUILTIN = MappingProxyType(
     {
@@ -45,7 +45,7 @@ def create(name: str, mutant: str | None = None, version: str | None = None) -> 
 
     The class is called without arguments, or with `mutant=` where one is asked for. Raises UnknownNameError.
     """
-    factory = Tcp if name == GENERIC else resolve("system", _BUILTIN, name)
+    factory = resolve("system", _BUILTIN, "cluster.systems.server:Tcp" if name == GENERIC else name)
     try:
         system: System = factory() if mutant is None else factory(mutant=mutant)
     except (TypeError, ValueError) as problem:

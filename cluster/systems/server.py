@@ -19,6 +19,7 @@ import ssl
 import subprocess
 from collections.abc import Sequence
 from contextvars import ContextVar
+from dataclasses import replace
 from typing import Literal, NamedTuple
 
 from cluster.errors import PlaceError
@@ -180,6 +181,13 @@ class Tcp(Server):
 
     name = program = "tcp"
     node_counts = NodeCounts(1)
+
+
+def access_of(system: object) -> Access:
+    """Return the credentials for the system's clients, with its URL scheme."""
+    if not isinstance(system, Server):
+        return Access()
+    return replace(system.access, scheme=system.access.scheme or system.schemes[0])
 
 
 def answers_probes(system: object) -> bool:

@@ -47,7 +47,7 @@ from fencepost.runs.outcome import Outcome
 from fencepost.runs.provenance import Provenance, differences
 from fencepost.runs.stalls import StallWatch
 from fencepost.runs.versions import versions
-from fencepost.scenario import Scenario, adapters, hosts_file, shipped
+from fencepost.scenario import Scenario, adapters, deployments, hosts_file, shipped
 from fencepost.store import folders
 from nemesis.spec import FaultSpec
 
@@ -265,6 +265,7 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
             hosts_file.of(scenario),
             accept_new_host_keys=accept_new_host_keys,
             system=systems.create(scenario.system, scenario.mutant, scenario.server_version),
+            deployment=deployments.of(scenario),
         )
     except (PlaceError, venvs.InstallError) as problem:
         logger.error("the place could not be prepared: %s", problem)

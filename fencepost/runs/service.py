@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import logging
 
-from cluster import places, systems
+from cluster import places, redaction, systems
 from cluster.errors import PlaceError
 from cluster.places.base import CutsClients, Equippable, KnowsVersion, Place
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
 from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
 from cluster.systems.contract import Contract
-from cluster.systems.server import serving
+from cluster.systems.server import Server, serving
 from fencepost.run_folder import RunFolder
 from fencepost.runs import client_providers, wiretap
 from fencepost.runs.budgets import (
@@ -23,7 +23,7 @@ from fencepost.runs.budgets import (
     stop_budget_s,
 )
 from fencepost.runs.shared_connections import Open, Sharing
-from fencepost.scenario import Scenario, fault_plan, hosts_file
+from fencepost.scenario import Scenario, credentials, deployments, fault_plan, hosts_file
 from fencepost.scenario.model import addresses
 from nemesis.kinds import LOSE_REPLY
 
@@ -35,6 +35,10 @@ class Service:
         """Raises PhaseError when a library can't be installed."""
         self._scenario = scenario
         self.system = systems.create(scenario.system, scenario.mutant, scenario.server_version)
+        self._folder = folder
+        servers, access = credentials.resolve(scenario.servers, scenario.auth, scenario.tls, self.system)
+        if isinstance(self.system, Server):
+            self.system.access = access
         self.contract = Contract()
         if scenario.system != "lockd":  # whose module keeps to it, and is simulated by the thousand
             self.contract.enforce(self.system)
@@ -47,7 +51,8 @@ class Service:
             folder.path,
             scenario.seed,
             hosts_file.of(scenario),
-            servers=addresses(scenario.servers),
+            servers=servers,
+            deployment=deployments.of(scenario),
             network=scenario.network,
             outside=addresses(scenario.outside),
         )
@@ -74,11 +79,12 @@ class Service:
         """Returns when every node serves. Raises PhaseError, PlaceError."""
         await bounded(self.place.start(), start_budget_s(self._scenario), "the place did not start")
         logger.info("nodes: %s", ", ".join(f"{node} at {self.place.address(node)}" for node in self.place.nodes))
-        ready = await readiness(self.place, self.place.nodes, READY_BUDGET_S)
+        ready = await readiness(self.place, self.place.nodes, ready_budget_s(self._scenario))
         logger.info("%s", ready.describe())
         if not ready.complete:
             problems = [f"the cluster did not get ready: {ready.describe()}", *self.contract.breaches()]
-            raise PhaseError("; ".join(problems))
+            slow = ready.seconds >= ready_budget_s(self._scenario)
+            raise PhaseError("; ".join(problems) + "\nif it needs more time, set ready_timeout" * slow)
         self.serving = await serving(self.system, self.place.address(self.place.nodes[0]))
         if any(fault.fault == LOSE_REPLY for fault in fault_plan.faults(self._scenario)):
             doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
@@ -114,4 +120,10 @@ class Service:
                 await bounded(part.close(), stop_budget_s(self._scenario), f"the {who} did not stop")
             except (PlaceError, PhaseError) as problem:
                 problems.append(str(problem))
+        redaction.redact_files(self._folder.path.glob("clients/*.log"))
+        redaction.redact_files(self._folder.path.glob("nodes/*/*.log"))
         return problems
+
+
+def ready_budget_s(scenario: Scenario) -> float:
+    return READY_BUDGET_S if scenario.ready_timeout_ns is None else scenario.ready_timeout_ns / 1e9

@@ -17,7 +17,7 @@ from nemesis.spec import FaultSpec
 def capabilities(scenario: Scenario) -> frozenset[Capability]:
     """What its place can do to its system. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
-    able = usable(places.load(scenario.place).capabilities, system)
+    able = usable(places.capabilities(scenario.place, scenario.deployment), system)
     return able | by_testbed(scenario.place, library=scenario.library is not None)
 
 
@@ -30,7 +30,7 @@ def by_testbed(place: str, *, library: bool) -> frozenset[Capability]:
 def lacking_features(scenario: Scenario) -> Mapping[Capability, Feature]:
     """What its place could do as well if its system had such features. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
-    return lacking(places.load(scenario.place).capabilities, system)
+    return lacking(places.capabilities(scenario.place, scenario.deployment), system)
 
 
 def ports(scenario: Scenario) -> tuple[str, ...]:

@@ -7,10 +7,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
+from cluster.deployment import Deployment
 from cluster.node.address import split_address
 from cluster.places import node_names
 from cluster.places.simulation_options import USUAL, SimulationOptions
+from cluster.systems.access import Tls
 from cluster.systems.base import Address
+from fencepost.scenario.credentials import Auth
 from fencepost.scenario.lock_test import LockTestSpec
 from nemesis.spec import FaultSpec
 from workloads.spec import WorkloadSpec
@@ -46,7 +49,7 @@ def _excusable(result: ClaimResult) -> bool:
 
 
 def addresses(written: Iterable[str]) -> tuple[Address, ...]:
-    """Of `Scenario.servers` and `Scenario.outside`."""
+    """Parse addresses of the form HOST:PORT."""
     return tuple(Address(*found) for found in map(split_address, written) if found is not None)
 
 
@@ -81,7 +84,7 @@ class Scenario:
     #: A deliberately broken variant of the system, by name.
     mutant: str | None = None
     place: str = "local"
-    #: Where the nodes are, HOST:PORT, if they run already: the place is `existing` then.
+    #: Where the nodes are, as HOST:PORT or URLs, if they run already: the place is `existing` then.
     servers: tuple[str, ...] = ()
     #: The path of a file that names hosts, for places that need some.
     hosts: str | None = None
@@ -139,6 +142,12 @@ class Scenario:
 
     #: If set, the scenario stands for the cases of `fencepost test`, and its own workload is unused.
     test: LockTestSpec | None = None
+    #: The user's own image or Compose project, which runs instead of the system's launch command.
+    deployment: Deployment | None = None
+    auth: Auth = field(default_factory=Auth)
+    tls: Tls | None = None
+    #: How long the nodes may take to serve at the start; None: the default.
+    ready_timeout_ns: int | None = None
 
     def node_names(self) -> tuple[str, ...]:
         return node_names(self.nodes)

@@ -19,7 +19,7 @@ from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.plurals import counted
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, hosts_file, lock_test, replay, values
+from fencepost.scenario import adapters, credentials, deployments, hosts_file, lock_test, replay, values
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
     OVERTAKING_NS,
@@ -59,6 +59,11 @@ FIELDS = (
     "mutant",
     "place",
     "servers",
+    "image",
+    "compose",
+    "auth",
+    "tls",
+    "ready_timeout",
     "hosts",
     "network",
     "outside",
@@ -118,7 +123,7 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     scenario, document = _read(path)
     if registry.is_own(scenario.system) or registry.is_own(scenario.place):
         registry.look_in(path.parent, Path.cwd(), *replay.source_folders(RunFolder(path.parent), replay.SYSTEM))
-    scenario = _counted(scenario)
+    scenario = _counted(deployments.completed(scenario, document))
     _judge(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_lasting(path))
 
@@ -139,6 +144,8 @@ def for_test(library: str, test: LockTestSpec, path: Path | None = None, *, syst
 
 def _counted(scenario: Scenario) -> Scenario:
     """With as many nodes as its system usually has, where the file doesn't say."""
+    if scenario.deployment is not None:
+        return replace(scenario, nodes=scenario.nodes or len(scenario.deployment.services) or 1)
     return replace(scenario, nodes=scenario.nodes or len(scenario.servers) or systems.default_nodes(scenario.system))
 
 
@@ -266,10 +273,13 @@ def _scenario(root: Item, path: Path) -> Scenario:
             "workload", lambda item: read_workload(item, usual), usual, f"the fields {', '.join(WORKLOAD_FIELDS)}"
         )
     )
-    anywhere = "existing" if "servers" in fields else "local"
+    deployment = deployments.read(fields, path.parent)
+    anywhere = "docker" if deployment else "existing" if "servers" in fields else "local"
     assumptions = fields.get("assumptions", _assumptions, _Assumptions())
     versions = fields.get("version", _versions, _Versions())
     defaults = adapters.defaults(library, path)
+    if library is not None and defaults.system == "lockd" and deployment is not None:
+        defaults = defaults._replace(system=systems.GENERIC)
     return Scenario(
         name=fields.get("name", _name, path.stem),
         system=fields.get("system", values.known(systems.names(), "the name of a system"), defaults.system),
@@ -279,7 +289,11 @@ def _scenario(root: Item, path: Path) -> Scenario:
         python=fields.get("python", lambda item: _python(item, library), None),
         mutant=fields.get("mutant", _mutant, None),
         place=fields.get("place", values.known(places.names(), "the name of a place"), anywhere),
-        servers=fields.get("servers", lambda item: item.each("addresses", _server), ()),
+        servers=fields.get("servers", lambda item: item.each("addresses", credentials.read_server), ()),
+        deployment=deployment,
+        auth=fields.get("auth", lambda item: credentials.read_auth(item, path.parent), credentials.Auth()),
+        tls=fields.get("tls", lambda item: credentials.read_tls(item, path.parent), None),
+        ready_timeout_ns=fields.get("ready_timeout", _time_limit_ns, None),
         hosts=fields.get("hosts", lambda item: _hosts(item, path.parent), None),
         network=fields.get("network", one_of(NETWORKS), None),
         outside=fields.get("outside", lambda item: item.each("addresses", _server), ()),
@@ -322,6 +336,8 @@ def _versions(item: Item) -> _Versions:
 
 def _server(item: Item) -> str:
     text = item.text(_A_SERVER)
+    if "@" in text or "/" in text:  # not repeated, because it may contain a password
+        raise InvalidValueError("a URL", _A_SERVER)
     if split_address(text) is None:
         raise InvalidValueError(item.found(), _A_SERVER)
     return text

@@ -22,7 +22,7 @@ from cluster.registry import UnknownNameError
 from cluster.systems import versions
 from cluster.systems.base import System, TakesSnapshots, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from fencepost.scenario import adapters, fault_plan, ordering, usage_rules
+from fencepost.scenario import adapters, deployments, fault_plan, ordering, usage_rules
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.yaml_file import choice
 from nemesis.kinds import WIRE_FAULTS
@@ -75,6 +75,7 @@ def _names(scenario: Scenario) -> Iterator[Complaint]:
             remedy = "modules of different names in the scenarios of one suite"
             yield Complaint("system", f"{hidden}, while another module of that name is loaded", remedy)
         yield from _servers(scenario, system)
+        yield from (Complaint(*problem) for problem in deployments.problems(scenario, system))
         yield from _version(scenario, system)
         try:
             Promises.of(promises_of(system) or {})
@@ -118,7 +119,7 @@ def _existing(scenario: Scenario) -> Iterator[Complaint]:
 
 def _servers(scenario: Scenario, system: System) -> Iterator[Complaint]:
     _, least, most = node_counts(system)
-    if not least <= scenario.nodes <= (most or scenario.nodes):
+    if scenario.deployment is None and not least <= scenario.nodes <= (most or scenario.nodes):
         remedy = f"{least}" if least == most else f"at least {least}" if most is None else f"from {least} to {most}"
         yield Complaint("nodes", f"{counted(scenario.nodes, 'node')} of {scenario.system}", remedy, ("system",))
     if not has_client(system) and scenario.library is None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable
+from pathlib import Path
 from typing import TypeVar
 
 from cluster import quantities
@@ -17,6 +19,11 @@ COUNT_MAX = 1_000_000_000
 
 def text(remedy: str) -> Callable[[Item], str]:
     return lambda item: item.text(remedy)
+
+
+def path(folder: Path) -> Callable[[Item], str]:
+    """Read a path relative to `folder`, and make it absolute."""
+    return lambda item: os.path.abspath(folder / os.path.expanduser(item.text("the path of a file")))
 
 
 def known(names: Iterable[str], remedy: str) -> Callable[[Item], str]:

@@ -17,6 +17,7 @@ from cluster.concurrency import all_of
 from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
+from cluster.systems.server import answers_probes
 from nemesis.faults.background import Background, rest
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
@@ -211,6 +212,8 @@ class Pauses(ProcessFaults):
 
     async def apply(self, fault: Fault) -> str:
         await self._drive_to_state(fault, self._place.pause_node, ProcessState.PAUSED)
+        if not answers_probes(self._place.system):
+            return f"the process of {', '.join(fault.targets)} is stopped"
         answered = await asyncio.gather(*map(self._answers, fault.targets))
         if talking := [node for node, answer in zip(fault.targets, answered, strict=True) if answer]:
             raise Skipped(f"{', '.join(talking)} still answers")

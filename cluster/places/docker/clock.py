@@ -25,9 +25,11 @@ class HelperClock:
 
     def __init__(self, containers: Containers, node: str, target: Container) -> None:
         self._failure = f"cannot change the clock of {node}"
+        options = containers.common(node, CLOCK_ROLE)
+        options.update(name=None, init=False)  # there is one helper for each life of the node
         with explained(self._failure):
             self._helper = containers.engine.client.containers.create(
-                **containers.common(node, CLOCK_ROLE) | {"name": None, "init": False},
+                **options,
                 command=["sleep", "infinity"],
                 pid_mode=f"container:{target.id}",
                 network_mode="none",

@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from cluster.redaction import redact
+
 #: Enough for a traceback, and still readable in an error message.
 TAIL_LINES = 15
 TAIL_BYTES = 8_192
@@ -25,7 +27,7 @@ class NodeLog:
             with self.path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)
                 log.seek(max(self._start, size - TAIL_BYTES))
-                lines = log.read().decode(errors="replace").splitlines()
+                lines = redact(log.read().decode(errors="replace")).splitlines()
         except OSError:
             lines = []
         if not lines:

@@ -1,0 +1,164 @@
+"""The place `docker` for a scenario with `image:` or `compose:`."""
+
+from __future__ import annotations
+
+import contextlib
+import tarfile
+import tempfile
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from docker.models.containers import Container
+
+from cluster.concurrency import all_of
+from cluster.deployment import Deployment
+from cluster.errors import PlaceError
+from cluster.places import ownership
+from cluster.places.agents.agent import AGENT_PORT
+from cluster.places.base import Capability, Link
+from cluster.places.docker import engine, networks, node_image
+from cluster.places.docker.compose import images, isolation, project, tool
+from cluster.places.docker.compose.tool import Document
+from cluster.places.docker.container_node import ContainerNode
+from cluster.places.docker.container_place import ContainerPlace
+from cluster.places.docker.containers import Containers
+from cluster.places.processes.reaper import MARK_VARIABLE
+from cluster.subject import Subject
+from cluster.systems.base import Address, NodeUnreachable, System
+from cluster.systems.server import ask
+
+_AGENT = "agent"
+_SERVICE_LABEL = "com.docker.compose.service"
+
+
+class ComposePlace(ContainerPlace[ContainerNode]):
+    """Call `prepare` first. Raises PlaceError."""
+
+    def __init__(self, system: System, nodes: Sequence[str], folder: Path, deployment: Deployment) -> None:
+        super().__init__(system, nodes, folder)
+        self._project = project.load(deployment, nodes)
+        self._services: dict[str, str] = {}
+        self._endpoints: dict[str, networks.Endpoint] = {}
+        self._subjects: list[Subject] = []
+        self._healthy: set[str] = set()
+        self._status_addresses: dict[str, Address] = {}
+        self._relays = contextlib.AsyncExitStack()
+        entries = nodes if deployment.image else project.node_services(self._project, deployment.services, system.name)
+        with contextlib.closing(engine.connect()) as client, engine.explained("an image could not be inspected"):
+            for node, entry in zip(nodes, entries, strict=True):
+                name, _, own_port = entry.partition(":")
+                service = self._project["services"][name]
+                image = client.images.get(images.reference(service))
+                exposed, usual = image.attrs["Config"].get("ExposedPorts") or (), getattr(system, "usual_port", None)
+                port = int(own_port or deployment.port or project.client_port(name, service, exposed, usual))
+                self._services[node], self._endpoints[node] = name, isolation.endpoint(self._project, name, port)
+                if str(image.id) not in (f"sha256:{known.sha256}" for known in self._subjects):
+                    self._subjects.append(node_image.subject(service.get("image", name), image))
+                # By ID, so that the recorded digest is the one that runs even if the tag moves.
+                service["image"] = image.id
+                service.pop("build", None)
+        for service in self._project["services"].values():
+            service["image"] = images.reference(service)
+
+    @staticmethod
+    def prepare(deployment: Deployment, say: Callable[[str], object]) -> None:
+        """Build or pull the images, which may take minutes."""
+        with contextlib.closing(engine.connect()) as client:
+            images.ensure(client, project.load(deployment), say)
+        if deployment.services:
+            say(", ".join(f"n{number} is {name}" for number, name in enumerate(deployment.services, start=1)))
+
+    def subjects(self) -> Sequence[Subject]:
+        return self._subjects
+
+    def system_version(self) -> str:
+        return ", ".join(subject.label for subject in self._subjects)
+
+    async def _launch(self, containers: Containers) -> None:
+        pool = isolation.address_pool(self._project)
+        self._networks = await networks.lay_out(
+            containers, self._agents, self._endpoints, {_AGENT: AGENT_PORT}, pool=pool, always_publish=False
+        )
+        await self._proxy_links()
+        for node in self.nodes if Capability.CUT_CLIENTS in self._equipment else ():
+            self._status_addresses[node] = await self._relays.enter_async_context(self._agents.route_from_inside(node))
+        agents = {self._services[node]: (node, str(one.container.id)) for node, one in self._networks.by_node.items()}
+        derived, copies = isolation.derive(self._project, agents, self._networks.name, containers.labels())
+        # Compose 1 would wait for dependencies that it has not started.
+        independent = {name: service | {"depends_on": {}} for name, service in derived["services"].items()}
+        await self._up(derived | {"services": independent}, "--no-start")
+        created = await self._adopt(containers, copies)
+        try:
+            await self._up(derived, "--detach")
+        except PlaceError as problem:
+            raise PlaceError("\n".join([str(problem), *await all_of(one.account() for one in created)])) from None
+
+    async def _up(self, document: Document, option: str) -> None:
+        marks = {**ownership.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
+        await tool.up(f"fencepost-{self.run}", document, option, marks)
+
+    async def _adopt(self, containers: Containers, copies: Sequence[isolation.Copy]) -> list[ContainerNode]:
+        """Fill the containers that Compose has created, and follow their logs."""
+        call, created = containers.engine.call, []
+        (found,) = await call("the containers", engine.resources, containers.engine.client, self.run)
+        for container in found.containers:
+            labels = container.attrs["Labels"]
+            if (service := labels.get(_SERVICE_LABEL)) is None:
+                continue
+            for copy in (copy for copy in copies if copy.service == service):
+                await call(f"{copy.source} could not be copied", _copy_into, containers, container, copy)
+            if (node := labels.get(engine.NODE_LABEL)) is None:
+                created.append(ContainerNode(containers, service, self._folder / "services" / service, container))
+            else:
+                name = node if node == service else f"{node} ({service})"
+                self._nodes[node] = ContainerNode(containers, name, self._home(node), container)
+                created.append(self._nodes[node])
+        await all_of(one.follow_log() for one in created)
+        return created
+
+    def address(self, node: str) -> Address:
+        return self._status_addresses.get(node) or self.client_address(node)
+
+    async def unhealthy(self, node: str) -> str | None:
+        # At the first start only: a check's interval, 30 s by default, must not count as recovery time.
+        problem = None if node in self._healthy else await self._node(node).unhealthy()
+        if problem is None:
+            self._healthy.add(node)
+        return problem
+
+    async def probe_link(self, link: Link, timeout: float) -> bool:
+        """Probe the target's agent, which shares its address, so the server's protocol does not matter."""
+        async with self._agents.probe_address(link, _AGENT) as address:
+            try:
+                await ask(address, timeout, self._agents.ping(), until=b"\n")
+            except NodeUnreachable:
+                return False
+        return True
+
+    async def close(self) -> None:
+        await self._relays.aclose()
+        await super().close()
+
+
+def _copy_into(containers: Containers, container: Container, copy: isolation.Copy) -> None:
+    """Copy a file or a directory's content, keeping owners and modes."""
+    container.reload()
+    if container.attrs["HostConfig"][
+        "ReadonlyRootfs"
+    ]:  # the engine copies nothing into it, but its volumes can be shared
+        create = containers.engine.client.containers.create
+        container = create(
+            container.attrs["Image"],
+            "unused",
+            volumes_from=[str(container.id)],
+            labels=containers.labels(),
+            network_mode="none",
+        )
+    with tempfile.TemporaryFile() as archive:
+        try:
+            with tarfile.open(fileobj=archive, mode="w") as files:
+                files.add(copy.source.resolve(), copy.target)
+        except OSError as problem:
+            raise PlaceError(f"the writable mount of {copy.service} could not be copied: {problem}") from problem
+        archive.seek(0)
+        container.put_archive("/", archive)

@@ -1,0 +1,123 @@
+"""Reads a deployment as a Compose project, and chooses the services that are its nodes."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from cluster import redaction
+from cluster.deployment import Deployment, split_reference
+from cluster.errors import PlaceError
+from cluster.places.docker.compose import isolation, tool
+from cluster.places.docker.compose.tool import Document
+
+
+def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
+    """Return the resolved project. Raises PlaceError, also if it cannot be isolated from the user's own containers."""
+    if deployment.image is None:
+        project = tool.resolve(_with_override(deployment.files))
+    else:
+        project = tool.resolve([], {"services": {node: _service(deployment, node) for node in nodes}})
+    services = project.get("services") or {}
+    # Compose 1 keeps inactive profiles and short syntax, and names no project.
+    active = set(os.environ.get("COMPOSE_PROFILES", "").split(","))
+    project["services"] = services = {
+        name: service
+        for name, service in services.items()
+        if not (profiles := service.pop("profiles", None)) or "name" in project or active.intersection(profiles)
+    }
+    for service in services.values():
+        service["volumes"] = [_long_mount(mount) for mount in service.get("volumes", ())]
+        for name, value in service.get("environment", {}).items():
+            if redaction.is_secret(name, str(value)):
+                redaction.register(str(value).replace("$$", "$"))
+        if deployment.substitute and _repository(service) == split_reference(deployment.substitute)[0]:
+            service["image"] = deployment.substitute
+            service.pop("build", None)
+    if hazards := list(isolation.hazards(project)):
+        raise PlaceError(f"the project reaches outside the run: {'; '.join(hazards)}")
+    return project
+
+
+def _with_override(files: Sequence[str]) -> Sequence[str]:
+    """Add compose.override.yaml to a lone compose.yaml, as `docker compose up` does."""
+    first = Path(files[0])
+    if len(files) > 1 or first.stem not in ("compose", "docker-compose"):
+        return files
+    overrides = (first.with_suffix(f".override.{suffix}") for suffix in ("yaml", "yml"))
+    return [*files, *[str(path) for path in overrides if path.is_file()][:1]]
+
+
+def _service(deployment: Deployment, node: str) -> Document:
+    environment = {name: value.replace("{node}", node) for name, value in deployment.environment}
+    command = {"command": [word.replace("{node}", node) for word in deployment.command]} if deployment.command else {}
+    return {"image": deployment.image, "environment": environment, **command}
+
+
+def _long_mount(mount: str | Document) -> Document:
+    if not isinstance(mount, str):
+        return mount
+    source, target, mode, *_ = *mount.replace("$", "$$").split(":"), "", ""
+    if not target:
+        return {"type": "volume", "target": source}
+    kind = "bind" if source.startswith("/") else "volume"
+    return {"type": kind, "source": source, "target": target, "read_only": "ro" in mode.split(",")}
+
+
+def _repository(service: Document) -> str:
+    return split_reference(service.get("image", ""))[0]
+
+
+def node_services(project: Document, listed: Sequence[str], system: str) -> tuple[str, ...]:
+    """Return `listed` after checking it. By default, return the long-running services if they share an image, or else
+    those whose image is named after the system. Raises PlaceError."""
+    services = project["services"]
+    chosen = listed or _default_services(services, system)
+    names = [entry.partition(":")[0] for entry in chosen]
+    for name in names:
+        if name not in services:
+            raise PlaceError(f"there is no service {name}; the project has {', '.join(services)}")
+        if names.count(name) > 1:
+            raise PlaceError(f"the service {name} is listed twice")
+        if services[name].get("scale", services[name].get("deploy", {}).get("replicas", 1)) != 1:
+            raise PlaceError(f"the service {name} has replicas, but a node is one container")
+        if services[name].get("network_mode", "bridge") != "bridge":
+            raise PlaceError(f"the service {name} has network_mode, but a node needs its own address")
+    return tuple(chosen)
+
+
+def _default_services(services: Mapping[str, Document], system: str) -> list[str]:
+    jobs = {
+        name
+        for service in services.values()
+        for name, dependency in service.get("depends_on", {}).items()
+        if dependency["condition"] == "service_completed_successfully"
+    }
+    names = sorted(services.keys() - jobs)
+    if len({str(services[name].get("image") or services[name].get("build")) for name in names}) > 1:
+        family = {system, system.partition("-")[0], system.removesuffix("ql")}
+        names = [name for name in names if _repository(services[name]).rpartition("/")[2] in family]
+    if not names:
+        raise PlaceError(f"`services` must say which of {', '.join(services) or 'its services'} are the lock servers")
+    return names
+
+
+def client_port(name: str, service: Document, exposed: Collection[str], usual: int | None) -> int:
+    """Infer the client port from the service, the ports that its image exposes, and the system's usual one."""
+    for declared in ([*service.get("ports", ()), *service.get("expose", ())], exposed):
+        ports = {port for entry in declared if (port := _tcp_port(entry)) is not None}
+        if usual in ports:
+            break
+        if len(ports) == 1:
+            return ports.pop()
+    if usual is None:
+        raise PlaceError(f"cannot tell at which port {name} serves clients: add `port` to `image:` or `compose:`")
+    return usual
+
+
+def _tcp_port(entry: Any) -> int | None:
+    text = f"{entry['target']}/{entry.get('protocol', 'tcp')}" if isinstance(entry, dict) else str(entry)
+    port = text.rpartition(":")[2].removesuffix("/tcp")
+    return int(port) if port.isdigit() else None

@@ -1,0 +1,76 @@
+"""The Compose program: `docker compose`, or the standalone `docker-compose` from version 1.29 on."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import os
+import signal
+import subprocess
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import yaml
+
+from cluster.errors import PlaceError
+from cluster.redaction import redact
+
+ERROR_LINES_MAX = 15
+
+Document = dict[str, Any]
+
+
+@functools.cache
+def command() -> tuple[str, ...]:
+    for candidate in (("docker", "compose"), ("docker-compose",)):
+        with contextlib.suppress(OSError, subprocess.CalledProcessError):
+            subprocess.run([*candidate, "version"], capture_output=True, check=True)
+            return candidate
+    raise PlaceError("`image:` and `compose:` need Docker Compose: install `docker compose` or `docker-compose`")
+
+
+def resolve(files: Sequence[str], document: Document | None = None) -> Document:
+    """Return the project after Compose has merged and interpolated it. A literal `$` is `$$` in the result."""
+    arguments = [word for file in files or ["-"] for word in ("-f", file)]
+    resolved: Document = yaml.safe_load(run([*arguments, "config"], document))
+    return resolved
+
+
+def run(arguments: Sequence[str], document: Document | None = None) -> bytes:
+    """Return Compose's output. `document` goes to standard input, never to disk, because it may contain secrets."""
+    done = subprocess.run([*command(), *arguments], input=_encoded(document), capture_output=True, check=False)
+    if done.returncode != 0:
+        raise _failure(done.stderr)
+    return done.stdout
+
+
+async def up(project: str, document: Document, option: str, variables: Mapping[str, str]) -> None:
+    """Run `up` with one option. If cancelled, end Compose first, so that it creates nothing after the clean-up."""
+    process = await asyncio.create_subprocess_exec(
+        *(*command(), "-p", project, "-f", "-", "up", "--no-build", "--no-recreate", option),
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        env={**os.environ, **variables},
+        start_new_session=True,
+    )
+    try:
+        output, _ = await process.communicate(_encoded(document))
+    except BaseException:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        await process.wait()
+        raise
+    if process.returncode != 0:
+        raise _failure(output)
+
+
+def _encoded(document: Document | None) -> bytes:
+    # Quote every string: YAML 1.1 and 1.2 disagree on plain scalars such as 1e3 and 0o7.
+    return b"" if document is None else yaml.safe_dump(document, default_style='"').encode()
+
+
+def _failure(output: bytes) -> PlaceError:
+    lines = redact(output.decode(errors="replace")).strip().splitlines()[-ERROR_LINES_MAX:]
+    return PlaceError("Compose failed: " + "\n  ".join(filter(None, map(str.strip, lines))))

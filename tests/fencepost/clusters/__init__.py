@@ -1,0 +1,1 @@
+"""Users' own images, Compose projects and protected servers."""

@@ -1,0 +1,106 @@
+"""A Compose project runs as written, isolated from the user's files and volumes."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+import uuid
+
+import pytest
+
+from cluster.deployment import Deployment
+from cluster.places.base import Clock, ClockSetting, Link
+from cluster.places.docker import clock
+from cluster.places.docker.compose.place import ComposePlace
+from cluster.places.docker.engine import NODE_ROLE
+from cluster.readiness import await_ready
+from cluster.systems.redis import Redis
+from cluster.systems.server import ask
+from tests.cluster.systems import server_clocks
+from tests.docker_engine import containers, engine, left
+from tests.fencepost.clusters import team
+from tests.patience import PATIENCE_S
+
+pytestmark = pytest.mark.containers
+
+PROJECT = """
+services:
+  primary:
+    image: ${IMAGE}
+    container_name: ${NAME}
+    command: /etc/redis/redis.conf --dir /data
+    environment: {PRICE: "$$5", SIZE: "1e3"}
+    volumes: ["./data:/data", "./redis.conf:/etc/redis/redis.conf", "./absent:/absent", "kept:/kept"]
+    healthcheck: {test: [CMD, redis-cli, ping], interval: 1s, retries: 100}
+    networks: {back: {ipv4_address: 10.213.77.10}}
+    depends_on: {setup: {condition: service_completed_successfully}}
+  replica:
+    image: ${IMAGE}
+    command: --port 7000 --protected-mode no --save "" --replicaof ${NAME} 6379
+    expose: [7000]
+    networks: [back]
+    depends_on: {primary: {condition: service_healthy}}
+  setup: {image: "${IMAGE}", command: --version}
+  debug: {image: "${IMAGE}", network_mode: host, profiles: [debug]}
+volumes: {kept: {name: "${NAME}"}}
+networks: {back: {ipam: {config: [{subnet: 10.213.77.0/24}]}}}
+"""
+
+
+async def test_a_project_keeps_its_settings_and_its_faults(tmp_path, monkeypatch):
+    name = f"users-{uuid.uuid4().hex}"
+    (tmp_path / ".env").write_text(f"IMAGE={team.redis_image()}\nNAME={name}\n")
+    (tmp_path / "compose.yaml").write_text(PROJECT)
+    (tmp_path / "redis.conf").write_text("protected-mode no\nappendonly yes\nappendfsync always\n")
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data").chmod(0o777)
+    place = ComposePlace(Redis(), ("n1", "n2"), tmp_path / "run", Deployment((str(tmp_path / "compose.yaml"),)))
+    await place.start()
+    try:
+        await serving(place)
+        primary = containers(place.run, NODE_ROLE)["n1"].attrs
+        assert primary["Config"]["User"] == "4321"
+        assert {"PRICE=$5", "SIZE=1e3"} <= set(primary["Config"]["Env"])
+        assert all(mount["Name"].startswith(f"fencepost-{place.run}") for mount in primary["Mounts"])
+        assert name not in primary["Name"]
+        async with asyncio.timeout(PATIENCE_S):
+            while (await place.system.read_info(place.address("n1"), PATIENCE_S))["connected_slaves"] != "1":
+                await asyncio.sleep(0.1)
+        await restart_keeps_address_data_and_partition(place)
+        await clock_shifts_and_heals(place, "n1")
+        monkeypatch.setattr(clock, "patchable", lambda *_: False)  # as for a user other than root
+        await clock_shifts_and_heals(place, "n2")
+    finally:
+        await place.close()
+    assert left(place.run) == engine().volumes.list(filters={"name": place.run}) == []
+    assert not any((tmp_path / "data").iterdir())
+    assert not (tmp_path / "absent").exists()
+    assert "Redis server v=" in (tmp_path / "run/services/setup/node.log").read_text()
+
+
+async def serving(place):
+    readiness = await await_ready(place, place.nodes, PATIENCE_S)
+    assert readiness.complete, readiness.describe()
+
+
+async def restart_keeps_address_data_and_partition(place):
+    address, link = place.address("n1"), Link("n2", "n1")
+    assert address.host == "10.213.77.10"
+    assert await ask(address, PATIENCE_S, b"INCR n\r\n", until=b"\n") == b":1\r\n"
+    await place.set_cuts([link, link.reverse])
+    await place.kill_node("n1")
+    await place.start_node("n1")
+    await serving(place)
+    assert await ask(address, PATIENCE_S, b"INCR n\r\n", until=b"\n") == b":2\r\n"
+    assert not await place.probe_link(link, 2)
+    assert (await place.system.read_info(address, PATIENCE_S))["connected_slaves"] == "0"
+    await place.set_cuts([])
+    assert await place.probe_link(link, PATIENCE_S)
+
+
+async def clock_shifts_and_heals(place, node):
+    await place.skew_clock(node, Clock.WALL, ClockSetting(3600 * 10**9))
+    assert (await place.wall_clock_offset(node)).offset_ns == 3600 * 10**9
+    assert await server_clocks.redis(place.address(node)) == pytest.approx(time.time() + 3600, abs=60)
+    await place.reset_clock(node, Clock.WALL)
+    assert await server_clocks.redis(place.address(node)) == pytest.approx(time.time(), abs=60)
