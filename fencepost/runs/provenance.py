@@ -47,8 +47,9 @@ class Provenance:
         installed = venvs.installed(environment.python)
         stored = {}
         for source, wheel in environment.wheels.items():
-            sources.copy([wheel.file], wheel.file.parent, self.folder.code / "wheels")
-            stored[source] = f"./{self.folder.code.name}/wheels/{wheel.file.name}{wheel.extras}"
+            # Not "wheels", which the usual .gitignore for Python would leave out of a committed finding.
+            sources.copy([wheel.file], wheel.file.parent, self.folder.code / "built")
+            stored[source] = f"./{self.folder.code.name}/built/{wheel.file.name}{wheel.extras}"
             self._clients.append(wheel.subject)
         lines = [_without_credentials(pin) for pin in environment.pins]
         write_text(self.folder.requirements, "".join(f"{line}\n" for line in [*lines, *stored.values()]))

@@ -12,11 +12,12 @@ RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del'
 
 class Latch:
     def __init__(self, host, port):
-        self.stream = socket.create_connection((host, port)).makefile("rw")
+        self.address = host, port
 
     def call(self, line):
-        print(line, file=self.stream, flush=True)
-        return self.stream.readline().strip()
+        with socket.create_connection(self.address, timeout=30) as connection:
+            connection.sendall(f"{line}\\n".encode())
+            return connection.recv(100).decode().split()[0]
 
     def acquire(self, key, lease_s):
         lock = f"{key} {uuid.uuid4().hex}"

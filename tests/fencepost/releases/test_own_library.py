@@ -83,7 +83,7 @@ def test_stored_code_is_used_without_a_working_copy_but_never_bisected(finding, 
     scenario = scenarios.load(finding / "repro.yaml")
     (tmp_path / "small.yaml").write_text(scenarios.dump(adapters.moved(scenario, tmp_path / "small.yaml")))
     for one in (scenario, scenarios.load(tmp_path / "small.yaml")):
-        assert adapters.packages(one) == (str(finding / "code/wheels/latch-1.1-py3-none-any.whl"),)
+        assert adapters.packages(one) == (str(finding / "code/built/latch-1.1-py3-none-any.whl"),)
     assert fencepost("repro", finding, "--bisect").returncode == 125
 
 
