@@ -7,6 +7,7 @@ from typing import NamedTuple
 from checker import Finding, Verdict
 from cluster.wire import log
 from fencepost.locktest.execution import Attempt
+from fencepost.locktest.script import Suspect
 from fencepost.report import requests
 
 #: Safety first.
@@ -14,11 +15,12 @@ SEVERITY = ("mutual-exclusion", "permits", "read-write", "fencing", "told", "ans
 
 
 class Cause(NamedTuple):
-    """`origin` is a request such as "DEL in release" or, if none can be named, the case."""
+    """A race or a half-finished call involves several requests, so `origin` is their call. If no request can be named,
+    it is the case, and `late` is None."""
 
     claim: str
     origin: str
-    is_request: bool
+    late: bool | None
     promised: bool
 
 
@@ -32,12 +34,17 @@ def finding_of(attempt: Attempt, claim: str) -> Finding:
     return next(finding for finding in findings if finding.verdict is Verdict.INVALID)
 
 
-def of(attempt: Attempt) -> Cause:
+def suspect(attempt: Attempt) -> Suspect | None:
+    """Return the request that freed another client's lock, or else the one that the fault hit."""
     assert attempt.history is not None
     assert attempt.outcome.results is not None
-    case, finding = attempt.case, finding_of(attempt, min(attempt.violated, key=severity))
-    wire = log.read(attempt.outcome.folder.wire)
-    request = requests.intruder(finding.to_dict(), attempt.history.events, wire)
-    if request is None and attempt.outcome.results.coverage.get("faults"):
-        request = case.request
-    return Cause(finding.claim, request or case.name, request is not None, case.promised)
+    finding = finding_of(attempt, min(attempt.violated, key=severity))
+    if label := requests.intruder(finding.to_dict(), attempt.history.events, log.read(attempt.outcome.folder.wire)):
+        return Suspect(label, "release", late=True)
+    return attempt.case.request if attempt.outcome.results.coverage.get("faults") else None
+
+
+def of(attempt: Attempt) -> Cause:
+    request, case = suspect(attempt), attempt.case
+    origin, late = (case.name, None) if request is None else (request.call, request.late)
+    return Cause(min(attempt.violated, key=severity), origin, late, case.promised)

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from fencepost.locktest.script import EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case
+from fencepost.locktest.script import EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
 from fencepost.locktest.situations import BLOCKER, CALL, QUEUE_S, Situation
 from fencepost.locktest.subject import Subject
 from fencepost.locktest.tracing import Request
@@ -138,7 +138,7 @@ class RequestFault:
 
 PAIRS_ROW = "two faults"
 FAULTS = (
-    RequestFault("timeout", "reply times out", "the reply to {} is held until the client times out", HOLD_REPLY, _lost),
+    RequestFault("timeout", "reply stalled", "the reply to {} stalls", HOLD_REPLY, _lost),
     RequestFault("drop-reply", "reply lost", "the reply to {} is lost", DROP_REPLY, _lost),
     RequestFault("drop-request", "request lost", "{} is lost", DROP_REQUEST, _lost),
     RequestFault("hold-request", "request delayed", "{} is delayed", HOLD_REQUEST, _overtaken),
@@ -147,7 +147,7 @@ FAULTS = (
     RequestFault("pause", "paused at a request", "the client is paused after {}", HOLD_REPLY, _paused),
 )
 THOROUGH_FAULTS = (
-    RequestFault("request-timeout", "request times out", "{} is held until the client times out", HOLD_REQUEST, _lost),
+    RequestFault("request-timeout", "request stalled", "{} stalls", HOLD_REQUEST, _lost),
     RequestFault("drop-twice", PAIRS_ROW, "{} and its retry are lost", DROP_REQUEST, _lost, DROP_REQUEST),
     RequestFault(
         "drop-reply-retry", PAIRS_ROW, "the reply to {} and the retry are lost", DROP_REPLY, _lost, DROP_REQUEST
@@ -175,5 +175,5 @@ def cases(subject: Subject, situation: Situation, request: Request) -> Iterator[
                 f"{where}.{slug}.{fault.name}",
                 fault.row,
                 f"{title}: {fault.title.format(request.name)}",
-                request=f"{request.label} in {situation.do or 'the background'}",
+                request=Suspect(request.label, situation.do or "the background", fault.course not in (_lost, _killed)),
             )

@@ -107,7 +107,7 @@ def intruder(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence
             continue
         foreign = _client(record) not in holders and (call.invoke.f, call.invoke.key) == ("release", finding["key"])
         if foreign and min(times) <= arrival.time <= max(times):
-            return f"{record.label} in release"
+            return record.label
     return None
 
 
