@@ -1,0 +1,111 @@
+import random
+import struct
+
+import hpack
+import pytest
+
+from cluster.wire.detection import AutoDecoder
+from cluster.wire.http import PREFACE
+from cluster.wire.messages import MESSAGE_BYTES_MAX
+
+SECRET = b"hunter"
+
+
+def resp(*words):
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+
+
+def postgres(kind, body=b""):
+    return kind + struct.pack(">i", len(body) + 4) + body
+
+
+def mysql(sequence, body):
+    return len(body).to_bytes(3, "little") + bytes([sequence]) + body
+
+
+def zookeeper(layout, *fields):
+    return struct.pack(">i", struct.calcsize(layout)) + struct.pack(layout, *fields)
+
+
+def h2(kind, payload, stream=1):
+    payload = hpack.Encoder().encode(payload) if isinstance(payload, dict) else payload
+    return len(payload).to_bytes(3) + bytes([kind, 4]) + stream.to_bytes(4) + payload
+
+
+GRPC = {":path": "/etcdserverpb.KV/Txn", "content-type": "application/grpc", "token": SECRET}
+READY = postgres(b"Z", b"I")
+#: Who sends, the bytes, and their labels.
+CONVERSATIONS = {
+    "resp": [
+        (">", resp(b"auth", SECRET), ["AUTH"]),
+        ("<", b"-WRONGPASS %b\r\n" % SECRET, ["error WRONGPASS"]),
+        (">", resp(b"SET", b"k", b"a\r\nb") + resp(b"EVAL", b"return 1"), ["SET", "EVAL e0e1"]),
+        ("<", b"$-1\r\n:1\r\n+%b\r\n%%1\r\n+a\r\n*0\r\n" % SECRET, ["nil", "1", "value", "value"]),
+        ("<", resp(b"message", b"k", SECRET), ["message"]),
+    ],
+    "http": [
+        (">", b"GET /version HTTP/1.1\r\nHost: h\r\nAuthorization: %b\r\n\r\n" % SECRET, ["GET /version"]),
+        ("<", b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", ["200"]),
+        (">", b"PUT /v1/kv/%b?acquire=%b HTTP/1.0\r\n\r\n" % (SECRET, SECRET), ["PUT /v1/kv/*?acquire"]),
+        ("<", b"HTTP/1.1 409 Conflict\r\nContent-Length: 0\r\n\r\n", ["409"]),
+    ],
+    "grpc": [
+        ("<", h2(4, b"", 0), []),
+        (">", PREFACE + h2(1, GRPC) + h2(0, SECRET), ["KV/Txn"]),
+        ("<", h2(1, {":status": "200"}) + h2(0, SECRET) + h2(1, {"grpc-status": "5"}), ["message", "error 5"]),
+    ],
+    "postgresql": [
+        (">", postgres(b"", struct.pack(">i", 80877103)), ["negotiate"]),
+        ("<", b"N", ["no"]),
+        (">", postgres(b"", b"\0\3\0\0user\0me\0\0") + postgres(b"p", SECRET), ["login"]),
+        ("<", postgres(b"R", bytes(4)) + READY, ["ok"]),
+        (">", postgres(b"P", b"s\0select pg_advisory_lock($1)\0") + postgres(b"S"), ["prepare"]),
+        (">", postgres(b"B", b"\0s\0" + SECRET) + postgres(b"S"), ["SELECT pg_advisory_lock"]),
+        ("<", READY + postgres(b"D", b"\0\1\0\0\0\1t") + READY, ["ok", "true"]),
+        (">", postgres(b"Q", b"ALTER ROLE me PASSWORD '%b'\0" % SECRET), ["ALTER"]),
+    ],
+    "mysql": [
+        ("<", mysql(0, b"\x0a5.5.5\0"), []),
+        (">", mysql(1, SECRET), ["login"]),
+        ("<", mysql(2, bytes(7)), ["ok"]),
+        (">", mysql(0, b"\3SELECT GET_LOCK('%b', 0)" % SECRET), ["SELECT get_lock"]),
+        ("<", mysql(1, b"\1") + mysql(2, SECRET), ["rows"]),
+    ],
+    "zookeeper": [
+        (">", zookeeper(">iqiqi16s?", 0, 0, 4000, 0, 16, SECRET, False), ["connect"]),
+        ("<", zookeeper(">iiqi16s", 0, 4000, 1, 16, SECRET), ["ok"]),
+        (">", zookeeper(">ii6s", -4, 100, SECRET) + zookeeper(">ii", 1, 2), ["auth", "delete"]),
+        ("<", zookeeper(">iqi", -1, 0, 0) + zookeeper(">iqi", 1, 9, -101), ["watch event", "NoNode"]),
+    ],
+}
+
+
+def labels(decoder, side, chunks):
+    return [one.label for chunk in chunks for one in decoder.feed(chunk, from_client=side == ">")]
+
+
+@pytest.mark.parametrize("size", [1, 7, 1000])
+@pytest.mark.parametrize("protocol", CONVERSATIONS)
+def test_labels_do_not_depend_on_how_the_stream_is_split(protocol, size):
+    decoder = AutoDecoder()
+    for position, (side, data, expected) in enumerate(CONVERSATIONS[protocol]):
+        chunks = [data[start : start + size] for start in range(0, len(data), size)] if position else [data]
+        assert labels(decoder, side, chunks) == expected
+
+
+@pytest.mark.parametrize("protocol", CONVERSATIONS)
+def test_damaged_bytes_neither_raise_nor_leak(protocol):
+    draws = random.Random(protocol)
+    for _ in range(200):
+        decoder = AutoDecoder()
+        for side, data, _ in CONVERSATIONS[protocol]:
+            damaged = bytes(draws.randrange(256) if draws.random() < 0.02 else byte for byte in data)
+            assert SECRET.decode() not in "".join(labels(decoder, side, [damaged])).lower()
+
+
+def test_an_unknown_protocol_keeps_only_known_verbs():
+    assert labels(AutoDecoder(), ">", [SECRET + b"\n", b"LOCK k\n", b"\x16\3\1"]) == ["data", "LOCK", "data"]
+
+
+def test_a_huge_message_is_not_buffered():
+    assert labels(AutoDecoder(), ">", [b"*1\r\n$%d\r\n" % (MESSAGE_BYTES_MAX + 1), b"x"]) == ["data", "data"]

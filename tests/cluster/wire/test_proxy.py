@@ -1,0 +1,65 @@
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from cluster.systems.base import Address
+from cluster.wire import log
+from cluster.wire.proxy import Trap, WireProxy
+from tests.cluster.wire.test_decoders import SECRET, resp
+
+GET, DEL = resp(b"GET", SECRET), resp(b"DEL", SECRET)
+
+
+@pytest.fixture
+async def wire(tmp_path):
+    accepted = asyncio.Queue()
+    server = await asyncio.start_server(lambda *ends: accepted.put_nowait(ends), "127.0.0.1", 0)
+    recorded, file = log.WireLog(), tmp_path / "wire.jsonl"
+    recorded.open(file, lambda: 0)
+    proxy = WireProxy("client-0", {"n1": Address(*server.sockets[0].getsockname())}, recorded)
+    await proxy.open()
+    replies, client = await asyncio.open_connection("127.0.0.1", proxy.addresses["n1"].port)
+    requests, node = await accepted.get()
+    yield SimpleNamespace(proxy=proxy, file=file, client=client, node=node, requests=requests, replies=replies)
+    for part in (client, node, proxy, server, recorded):
+        part.close()
+
+
+async def test_a_held_request_of_a_pipeline_arrives_after_its_client_has_gone(wire):
+    wire.proxy.traps.append(trap := Trap("del", 1, reply=False))
+    wire.client.write(GET + DEL + GET)
+    held = await trap.caught
+    assert await wire.requests.read(1000) == GET
+    assert not held.abandoned
+    wire.client.close()
+    while not held.abandoned:
+        await asyncio.sleep(0.01)
+    held.deliver()
+    assert await wire.requests.read() == DEL + GET
+    last = log.read(wire.file)[-1]
+    assert (last.kind, last.label, last.abandoned) == ("delivered", "DEL", True)
+    assert SECRET not in wire.file.read_bytes()
+
+
+async def test_only_the_reply_to_the_chosen_request_is_dropped(wire):
+    wire.proxy.traps.append(trap := Trap("GET", 2, reply=True))
+    wire.client.write(GET + DEL + GET)
+    await wire.requests.readexactly(3 * len(GET))
+    earlier = b":1\r\n" + resp(b"message", b"k", b"free") + b":2\r\n"
+    wire.node.write(earlier + b":3\r\n")
+    held = await trap.caught
+    assert await wire.replies.read(1000) == earlier
+    held.drop()
+    with pytest.raises(ConnectionResetError):
+        await wire.replies.read()
+
+
+def test_the_log_is_capped_and_survives_a_torn_line(tmp_path, monkeypatch):
+    monkeypatch.setattr(log, "RECORDS_MAX", 2)
+    recorded, file = log.WireLog(), tmp_path / "wire.jsonl"
+    recorded.open(file, lambda: 0)
+    for _ in range(9):
+        recorded.add("request", ("client-0", "n1", 1), "GET")
+    file.write_bytes(file.read_bytes() + b'{"ind')
+    assert [one.kind for one in log.read(file)] == ["request", "request", "truncated"]

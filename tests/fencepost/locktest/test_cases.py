@@ -1,0 +1,56 @@
+"""Generated cases are valid scenarios, and mistakes in their YAML are reported."""
+
+import pytest
+
+from fencepost.locktest import request_cases, server_cases, situations, standard_cases
+from fencepost.locktest.subject import subject_of
+from fencepost.locktest.tracing import Request
+from fencepost.scenario import ScenarioError, dump, load, ordering
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
+from tests.docs.markdown import DOCS, blocks
+
+EXAMPLE = blocks(DOCS / "test.md", "yaml")[0].text
+OTHER_KINDS = (
+    "redis-py",
+    "redis-py:WithoutTimeout",
+    "redis-asyncio",
+    "kazoo-semaphore",
+    "kazoo-read-write",
+    "pottery",
+    "redis-sentinel",
+)
+
+
+@pytest.mark.parametrize(
+    "library", ["planted:CorrectWatchdog", *(pytest.param(name, marks=pytest.mark.slow) for name in OTHER_KINDS)]
+)
+def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
+    subject = subject_of(for_test(library, LockTestSpec(thorough=True)))
+    cases = [*standard_cases.cases(subject), *server_cases.cases(subject)]
+    for situation in situations.of(subject):
+        cases += [situation.traced(subject), *request_cases.cases(subject, situation, Request("SET", 2, True))]
+    for request in (Request("SET", 1, True, woken=True), Request("BLPOP", 1, True, answered_late=True)):
+        cases += request_cases.cases(subject, situations.WAIT, request)
+    assert len({case.name for case in cases}) == len(cases)
+    assert not [problem for case in cases for problem in ordering.problems(case.scenario)]
+    for case in cases if library in OTHER_KINDS else {case.row: case for case in cases}.values():
+        (tmp_path / "repro.yaml").write_text(dump(case.scenario))
+        assert load(tmp_path / "repro.yaml") == case.scenario
+
+
+@pytest.mark.parametrize(
+    ("right", "wrong", "complaint"),
+    [
+        ("until: rival", "until: rivl", r"until: found 'rivl'"),
+        ("step: unlock", "step: rival", "client-1, which takes step rival"),
+        ("id: late", "id: rival", "a unique name"),
+        ("id: unlock,", "id: unlock, after: rival,", "a cycle"),
+        ("hold-request", "drop-request", "a drop is over at once"),
+        ("time_limit: 30s", "test: standard", "each case of a test has its own"),
+    ],
+)
+def test_a_mistake_is_reported(right, wrong, complaint, tmp_path):
+    (tmp_path / "my.yaml").write_text(EXAMPLE.replace(right, wrong))
+    with pytest.raises(ScenarioError, match=complaint):
+        load(tmp_path / "my.yaml")

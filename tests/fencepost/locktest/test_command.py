@@ -1,0 +1,128 @@
+"""`fencepost test` against a real Redis, as a user runs it."""
+
+import json
+import subprocess
+import sys
+
+import pytest
+from junitparser import JUnitXml
+
+from bench.request_faults import BROKEN, CORRECT
+from fencepost.scenario.adapters import SHIPPED
+from tests.fencepost.locktest.test_cases import EXAMPLE
+
+PLANTED = (SHIPPED / "planted.py").read_text()
+LATE_DELETE = "release.DEL.hold-request"
+
+
+def call(folder, *words, module="fencepost"):
+    return subprocess.run(
+        [sys.executable, "-m", module, *words], cwd=folder, capture_output=True, text=True, check=False
+    )
+
+
+def result_of(folder, *words):
+    done = call(folder, "test", "--json", *words)
+    assert done.stdout, done.stderr
+    result = json.loads(done.stdout)
+    stored = json.loads((folder / result["folder"] / "results.json").read_text())
+    assert done.returncode == result["exit_code"] == stored["run"]["exit_code"]
+    return result
+
+
+def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
+    (tmp_path / "mine.py").write_text(PLANTED)
+    result = result_of(tmp_path, "mine:GetThenDelete", "-k", LATE_DELETE, "--lease=6s", "--junit=junit.xml")
+    (failure,) = result["failures"]
+    assert (result["exit_code"], failure["claim"], failure["request"]) == (1, "mutual-exclusion", "DEL in release")
+    assert result["protocol"]["releasing"] == ["GET", "DEL"]
+    states = [result["guarantees"][row]["mutual-exclusion"] for row in ("no fault", "request delayed", "reply lost")]
+    assert states == ["held", "broken", "not exercised"]
+    (suite,) = JUnitXml.fromfile(str(tmp_path / "junit.xml"))
+    assert [case.name for case in suite if case.result] == [LATE_DELETE]
+    run = tmp_path / result["folder"] / failure["folder"]
+    for text in (
+        call(tmp_path, "explain").stdout,
+        *((one / "report.html").read_text() for one in (run, run.parents[1])),
+    ):
+        assert "DEL arrives late" in text
+    (tmp_path / "mine.py").unlink()
+    assert call(run, "repro", "repro.yaml").returncode == 1
+
+
+def test_a_correct_release_survives_every_fault(tmp_path):
+    result = result_of(tmp_path, "planted:Correct", "-k", "release.EVAL")
+    assert result["exit_code"] == 0, result
+    assert [case["state"] for case in result["cases"] if case["name"].startswith("release.")] == ["held"] * 7
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("method", "code"), [("take", 3), ("release", 3), ("__init__", 255)])
+def test_an_adapter_that_always_raises_does_not_pass(method, code, tmp_path):
+    (tmp_path / "mine.py").write_text(f"{PLANTED}\nclass Mine(Correct):\n def {method}(*_): raise KeyError('<b>typo')")
+    result = result_of(tmp_path, "mine:Mine")
+    assert result["exit_code"] == code
+    assert "<b>typo" in result["problems"][0]
+    assert "<b>typo" not in (tmp_path / result["folder"] / "report.html").read_text()
+
+
+@pytest.mark.slow
+def test_a_selection_that_matches_nothing_does_not_pass(tmp_path):
+    assert result_of(tmp_path, "planted", "-k", "nothing")["exit_code"] == 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "code"), [("GetThenDelete", 1), ("Correct", 3)])
+def test_the_manuals_scenario_needs_the_request_that_it_names(name, code, tmp_path):
+    (tmp_path / "my.yaml").write_text(EXAMPLE.replace("GetThenDelete", name))
+    assert call(tmp_path, "run", "my.yaml").returncode == code
+
+
+@pytest.mark.slow
+def test_a_suite_tracks_each_failure_as_a_finding(tmp_path):
+    (tmp_path / "mine.py").write_text(f"{PLANTED}\nclass Mine(GetThenDelete, RetriesBlindly): ...")
+    (tmp_path / "my.yaml").write_text(f"library: mine:Mine\ntest: {{only: [{LATE_DELETE}, acquire.SET.drop-reply]}}")
+    done = call(tmp_path, "suite", "my.yaml", "--json")
+    assert [run["status"] for run in json.loads(done.stdout)["runs"]] == ["violation"] * 2, done.stderr
+    assert len(list(tmp_path.rglob("finding.json"))) == 2
+
+
+@pytest.mark.slow
+def test_the_pytest_fixture_fails_only_a_broken_lock(tmp_path):
+    (tmp_path / "test_mine.py").write_text("""
+import fcntl, pytest, time
+
+class Exclusive:
+    server = "files"
+    mode = fcntl.LOCK_EX
+    promises = {"lease": "session"}
+    def __init__(self, server):
+        self.folder = server.folder
+    def acquire(self, key, lease_s, wait_s):
+        file = open(f"{self.folder}/{key}", "w")
+        for _ in range(1 + int(10 * wait_s)):
+            try:
+                return fcntl.flock(file, self.mode | fcntl.LOCK_NB) or file
+            except BlockingIOError:
+                time.sleep(0.1)
+    def release(self, file):
+        file.close()
+
+class Shared(Exclusive):
+    mode = fcntl.LOCK_SH
+
+@pytest.mark.parametrize("lock", [Exclusive, Shared])
+def test_lock(fencepost_test, lock):
+    fencepost_test(lock, only=["holder-killed"])
+""")
+    output = call(tmp_path, module="pytest").stdout
+    assert "1 failed, 1 passed" in output
+    assert "1. mutual-exclusion is broken" in output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [*BROKEN, *CORRECT])
+def test_every_planted_lock_gets_its_verdict(name, tmp_path):
+    result = result_of(tmp_path, f"planted:{name}")
+    assert result["exit_code"] == int(name in BROKEN), result
+    assert name in CORRECT or BROKEN[name] in result["failures"][0]["request"]

@@ -1,0 +1,38 @@
+"""Steps that follow one another instead of the clock."""
+
+from dataclasses import replace
+
+from cluster.systems.base import Outcome
+from tests.workloads.test_steps import acquire, done, release
+from tests.workloads.virtual import MS, constant
+
+REFUSED = constant(10 * MS, Outcome("fail", error="held"))
+
+
+def starts(steps, respond):
+    return [(event.process, event.time // MS) for event in done(steps, respond)]
+
+
+def test_at_counts_from_the_awaited_signal():
+    steps = [
+        replace(acquire(5, 1), after=("a",)),
+        replace(acquire(0, 2), after=("a.started",)),
+        replace(acquire(100, 0), id="a"),
+    ]
+    assert starts(steps, REFUSED) == [(0, 100), (2, 100), (1, 115)]
+
+
+def test_a_skipped_step_keeps_its_place_in_the_order():
+    steps = [
+        replace(acquire(0, 2), after=("skipped",)),
+        acquire(0, 0, "never"),
+        replace(release(0, 0, "never"), id="skipped", after=("slow",)),
+        replace(acquire(500, 1), id="slow"),
+    ]
+    assert starts(steps, REFUSED) == [(0, 0), (1, 500), (2, 510)]
+
+
+def test_a_step_is_retried_until_it_succeeds_or_its_time_is_over():
+    steps = [replace(acquire(0, 0), id="a", retry_ns=700 * MS), replace(acquire(0, 1), after=("a",))]
+    assert starts(steps, REFUSED) == [(0, 0), (0, 310), (0, 620), (1, 630)]
+    assert starts(steps, constant(10 * MS, Outcome("ok", {"token": 1}))) == [(0, 0), (1, 10)]
