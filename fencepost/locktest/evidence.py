@@ -28,11 +28,9 @@ def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
     write_json(test.versions, recorded | provenance.to_dict(version, server.place))
 
 
-def write_case(outcome: Outcome, title: str, test: RunFolder) -> None:
-    folder = outcome.folder
-    write_text(folder.scenario, f"# {title}\n{scenarios.dump(outcome.scenario)}")
+def prepare_case(scenario: Scenario, title: str, folder: RunFolder, test: RunFolder) -> None:
+    write_text(folder.scenario, f"# {title}\n{scenarios.dump(scenario)}")
     shutil.copy(folder.scenario, folder.repro)
-    write_json(folder.results, outcome.to_dict())
     shutil.copytree(test.code, folder.code, copy_function=_link)
     for file in (test.versions, test.requirements):
         if file.exists():

@@ -15,8 +15,9 @@ from dataclasses import dataclass, replace
 import checker
 from checker.history import Event
 from cluster.errors import PlaceError
+from fencepost.files import write_json
 from fencepost.libraries.trial import CLIENTS, SHORT_LEASE_S, Answer, Trial
-from fencepost.locktest import evidence
+from fencepost.locktest import evidence, isolation
 from fencepost.locktest.script import Case
 from fencepost.locktest.subject import Subject
 from fencepost.run_folder import RunFolder
@@ -63,37 +64,47 @@ class Executor:
         folder = self._new_folder(case.name)
         scenario = _with_prefix(case.scenario, f"c{next(self._numbers)}-")
         options = analysis.options(scenario, self._tokens_span_keys)
-        interrupts, failure = Interrupts(), None
-        with contextlib.ExitStack() as starting:
-            if not case.own_server:
-                await self._starting.acquire()
-                starting.callback(self._starting.release)
-            began = time.monotonic()
-
-            def observe(event: Event) -> None:
-                starting.close()
-                steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
-                if steps_over and checker.check(checker.read(folder.history), scenario.checks, options).violated:
-                    interrupts.stop_early("the steps showed a violation")
-
-            try:
-                placed = scenario if case.own_server else self._shared(scenario, folder)
-                run = phases.Run(placed, folder, interrupts, observe, lambda _: None)
-                if not case.own_server:
-                    run.service.clients.monitor_interval_s = SHARED_MONITOR_INTERVAL_S
-                await run.run()
-            except (PhaseError, PlaceError) as problem:
-                failure = str(problem)
+        await asyncio.to_thread(evidence.prepare_case, scenario, case.title, folder, self._folder)
+        began, interrupts = time.monotonic(), Interrupts()
+        if case.own_server and isolation.needs_namespaces(scenario):
+            failure = await isolation.run(folder)
+        else:
+            placed = scenario if case.own_server else self._shared(scenario, folder)
+            failure = await self._record(placed, folder, options, interrupts)
         history = checker.read(folder.history) if folder.history.exists() else None
         results = None
         if history is not None:
             results = checker.check(history, scenario.checks, options)
             results = replace(results, warnings=(*results.warnings, *analysis.busy(history.events)))
         outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
-        await asyncio.to_thread(evidence.write_case, outcome, case.title, self._folder)
+        await asyncio.to_thread(write_json, folder.results, outcome.to_dict())
         seconds = time.monotonic() - began
         logger.info("case %s: %s after %.1f s", folder.path.name, failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
+
+    async def _record(
+        self, scenario: Scenario, folder: RunFolder, options: checker.Options, interrupts: Interrupts
+    ) -> str | None:
+        """Return why the harness failed, if it did. A violation during the steps skips the final phase."""
+
+        def observe(event: Event) -> None:
+            starting.close()
+            steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
+            if steps_over and checker.check(checker.read(folder.history), scenario.checks, options).violated:
+                interrupts.stop_early("the steps showed a violation")
+
+        with contextlib.ExitStack() as starting:
+            if scenario.servers:
+                await self._starting.acquire()
+                starting.callback(self._starting.release)
+            try:
+                run = phases.Run(scenario, folder, interrupts, observe, lambda _: None)
+                if scenario.servers:
+                    run.service.clients.monitor_interval_s = SHARED_MONITOR_INTERVAL_S
+                await run.run()
+            except (PhaseError, PlaceError) as problem:
+                return str(problem)
+        return None
 
     async def basics(self) -> list[Answer]:
         """Run the checks of `fencepost try`. Raises PhaseError, PlaceError."""

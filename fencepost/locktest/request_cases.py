@@ -164,6 +164,12 @@ THOROUGH_FAULTS = (
 )
 
 
+def _suspect(situation: Situation, request: Request, fault: RequestFault) -> Suspect:
+    late = fault.course not in (_lost, _killed)
+    contended = request.contended or (late and situation.blocks and not request.woken)
+    return Suspect(request.label, "a contended acquire" if contended else situation.do or "the background", late)
+
+
 def cases(subject: Subject, situation: Situation, request: Request) -> Iterator[Case]:
     slug = re.sub(r"\W+", "-", request.name).strip("-")
     for fault in (*FAULTS, *(THOROUGH_FAULTS if subject.thorough else ())):
@@ -175,5 +181,5 @@ def cases(subject: Subject, situation: Situation, request: Request) -> Iterator[
                 f"{where}.{slug}.{fault.name}",
                 fault.row,
                 f"{title}: {fault.title.format(request.name)}",
-                request=Suspect(request.label, situation.do or "the background", fault.course not in (_lost, _killed)),
+                request=_suspect(situation, request, fault),
             )

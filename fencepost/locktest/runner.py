@@ -7,6 +7,7 @@ import os
 import resource
 import time
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -26,7 +27,7 @@ from fencepost.locktest.result import LockTestResult, State
 from fencepost.locktest.scheduler import Findings, Scheduler
 from fencepost.locktest.subject import Subject, subject_of
 from fencepost.run_folder import RunFolder
-from fencepost.runs import event_loop
+from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.budgets import PhaseError
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.outcome import Outcome
@@ -43,6 +44,13 @@ OPEN_FILES = 16_384
 def run(scenario: Scenario, store: Path, console: Console, jobs: int | None = None) -> tuple[LockTestResult, Outcome]:
     """Run a scenario that has `test`, with `jobs` concurrent cases, and print the result. Raises UserError."""
     subject = subject_of(scenario)
+    work = partial(_run, scenario, subject, store, console, jobs)
+    return userns_fork.run(work) if userns_fork.helps(subject.base) else work()
+
+
+def _run(
+    scenario: Scenario, subject: Subject, store: Path, console: Console, jobs: int | None
+) -> tuple[LockTestResult, Outcome]:
     base = subject.base
     if (lacking := missing(systems.create(base.system, None, base.server_version))) is not None:
         raise UserError(lacking)

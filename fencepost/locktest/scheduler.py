@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Coroutine, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from checker.timeline import NANOSECONDS, Timeline
@@ -107,8 +107,10 @@ class Scheduler:
             # Until it gives up, such a call sends what a waiter sends.
             waiting = {one.name for one in await self._requests(situations.WAIT) if not one.woken}
             requests = [one for one in requests if one.name not in waiting]
+        free = {one.label for one in await self._requests(situations.ACQUIRE)}
         for request in requests:
-            self._start_all(request_cases.cases(self._subject, situation, request))
+            marked = replace(request, contended=situation.contended and request.label not in free)
+            self._start_all(request_cases.cases(self._subject, situation, marked))
 
     async def _run(self, case: Case) -> Attempt:
         async with self._slots:

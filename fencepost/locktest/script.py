@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from fencepost.locktest.subject import Subject
+from fencepost.locktest.subject import Subject, with_nodes
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
 from nemesis.kinds import Value
@@ -164,7 +164,7 @@ class Script:
         self.probe("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
         for filler in self._fillers:
             self.release(filler)
-        base = self.subject.base
+        base = self.subject.base if nodes is None else with_nodes(self.subject.base, nodes)
         workload = replace(
             base.workload,
             clients=1 + max(step.client for step in self.steps),
@@ -182,7 +182,6 @@ class Script:
             workload=workload,
             nemesis=tuple(self.faults),
             time_limit_ns=limit_ns,
-            nodes=nodes or base.nodes,
         )
         return Case(row, title, scenario, own_server=nodes is not None, **fields)
 

@@ -6,11 +6,13 @@ from collections.abc import Iterator
 
 from cluster import systems
 from cluster.places.base import Capability
+from cluster.places.networks import privileges
 from cluster.systems.base import node_counts, roles
+from fencepost.locktest.isolation import needs_namespaces
 from fencepost.locktest.script import OTHER_KEY, RIVAL, VICTIM, Case, Script
 from fencepost.locktest.situations import OWN
 from fencepost.locktest.standard_cases import JUMPS_NS, holding
-from fencepost.locktest.subject import Subject
+from fencepost.locktest.subject import Subject, with_nodes
 from fencepost.scenario import fault_plan
 from nemesis.kinds import CLOCK, KILL, PARTITION
 from nemesis.signals import HEALED
@@ -41,8 +43,9 @@ def cases(subject: Subject) -> Iterator[Case]:
         yield script.case("server-clock", CLOCK_JUMP, title, nodes=base.nodes, promised=False)
 
     most = node_counts(systems.create(base.system)).most
-    if most is None or most >= CLUSTER_NODES:
-        yield from _failovers(subject, max(base.nodes, CLUSTER_NODES))
+    cluster = with_nodes(base, max(base.nodes, CLUSTER_NODES))
+    if (most is None or most >= CLUSTER_NODES) and not (needs_namespaces(cluster) and privileges.unsupported()):
+        yield from _failovers(subject, cluster.nodes)
 
 
 def _failovers(subject: Subject, nodes: int) -> Iterator[Case]:

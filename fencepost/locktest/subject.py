@@ -10,6 +10,7 @@ from cluster.libraries.adapter import Adapter
 from cluster.places.networks.choice import PROXIES
 from cluster.systems.base import node_counts
 from fencepost.exits import UserError
+from fencepost.locktest.isolation import needs_namespaces
 from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.lock_test import LockTestSpec
 
@@ -60,6 +61,10 @@ def subject_of(scenario: Scenario) -> Subject:
     if promises.permits > PERMITS_MAX:
         raise UserError(f"{adapter.name} has {promises.permits} permits; configure at most {PERMITS_MAX} for the test")
     nodes = node_counts(systems.create(scenario.system)).least
-    # Namespaces would move the event loop's thread, which all cases share, into the network of one of them.
-    base = replace(scenario, network=PROXIES, nodes=nodes, test=None, expect=Expectation())
-    return Subject(adapter, promises, base, test)
+    return Subject(adapter, promises, with_nodes(replace(scenario, test=None, expect=Expectation()), nodes), test)
+
+
+def with_nodes(scenario: Scenario, nodes: int) -> Scenario:
+    """Return the scenario with that many nodes, and without namespaces unless they need them."""
+    sized = replace(scenario, nodes=nodes)
+    return replace(sized, network=None if needs_namespaces(sized) else PROXIES)

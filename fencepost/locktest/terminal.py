@@ -77,11 +77,16 @@ def details(result: LockTestResult) -> Iterator[str]:
             yield f"   {invocation.command(['repro', str(folder / failure.folder / 'repro.yaml')])}"
         yield ""
     for state, heading in _HEADINGS.items():
-        if cases := [case for case in result.cases if case.state is state]:
+        by_reason: dict[str, list[str]] = {}
+        for case in result.cases:
+            if case.state is state:
+                by_reason.setdefault(case.reason, []).append(case.title)
+        if by_reason:
             yield f"{heading}:"
-            yield from (f"   {case.title}: {case.reason}" for case in cases[:LISTED_MAX])
-            if len(cases) > LISTED_MAX:
-                yield f"   and {len(cases) - LISTED_MAX} more in the report"
+        for reason, titles in list(by_reason.items())[:LISTED_MAX]:
+            yield f"   {titles[0] if len(titles) == 1 else counted(len(titles), 'case')}: {reason}"
+        if len(by_reason) > LISTED_MAX:
+            yield f"   and {len(by_reason) - LISTED_MAX} more in the report"
     if result.notes:
         yield "Notes:"
         yield from (f"   {note}" for note in result.notes)

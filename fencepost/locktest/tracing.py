@@ -31,6 +31,8 @@ class Request:
     answered: bool
     woken: bool = False
     answered_late: bool = False
+    #: Whether only an acquire that meets a holder sends it.
+    contended: bool = False
 
     @property
     def name(self) -> str:
@@ -54,6 +56,9 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
     own = [one for one in wire if one.client == client_name(VICTIM) and start <= one.time <= end]
     replies = {one.of: one.time for one in own if one.kind == "reply"}
     sent = [one for one in own if one.kind == "request" and (situation.do is None or one.label not in INCIDENTAL)]
+    # Only the first client of a Redis server has to upload a script.
+    if misses := {one.of for one in own if one.label == "error NOSCRIPT"}:
+        sent = [one for one in sent if one.index not in misses and one.label != "SCRIPT"]
     polls = situation.do is None or situation.wait_s > 0
 
     def numbered(records: Sequence[Record]) -> Iterator[Request]:
