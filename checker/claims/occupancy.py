@@ -5,6 +5,8 @@
 - An acquire of unknown outcome may have been granted until it ended or its wait was over, and lasts one lifetime from
   then. If the lock never expires, it gets only the grace period: no client could ever release it.
 - A waiter that gave up holds nothing. A cancelled one must not leave a lock behind in its live session.
+- A refused acquire may occupy the key while a fault holds up its client in the middle of the call: queue-based locks
+  and Redlock first take a place, and then give it up.
 """
 
 from __future__ import annotations
@@ -12,8 +14,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from checker.claims.exemptions import Exemptions, lifetime_ns
-from checker.claims.impact import FOREVER
+from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.claims.impact import CLOCKS, FOREVER
 from checker.lock.grants import is_stray, uses
 from checker.operations import CANCELLED, GAVE_UP, LOST, NANOSECONDS_PER_MS, Operation
 from checker.timeline import NANOSECONDS
@@ -48,7 +50,10 @@ def possible(operations: Sequence[Operation], exemptions: Exemptions, late_s_max
     promises, used = exemptions.promises, uses(operations)
     latest = 0
     for one in operations:
-        if one.f != "acquire" or one.outcome == "fail" or refused(one):
+        if one.f != "acquire":
+            continue
+        if one.outcome == "fail" or refused(one):
+            yield from _interrupted(one, exemptions)
             continue
         if one.outcome == "ok":
             span = _granted(one, used[one.index], exemptions, grace_ns)
@@ -61,6 +66,14 @@ def possible(operations: Sequence[Operation], exemptions: Exemptions, late_s_max
             span = Span(one.invoke.time, exemptions.expires_by(one, turn, life + grace_ns), one)
         latest = max(latest, span.end)
         yield span
+
+
+def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
+    assert acquire.completion is not None
+    start, end = acquire.invoke.time, acquire.completion.time
+    own = (one for one in exemptions.impacts.felt_by(acquire) if one.clients is not None and one.kind not in CLOCKS)
+    if healed := [one.end for one in own if start <= one.start <= end]:
+        yield Span(start, min(end, max(healed) + SETTLE_NS), acquire)
 
 
 def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions, grace_ns: int) -> Span:

@@ -29,7 +29,7 @@ def zookeeper(layout, *fields):
 
 def h2(kind, payload, stream=1):
     payload = hpack.Encoder().encode(payload) if isinstance(payload, dict) else payload
-    return len(payload).to_bytes(3) + bytes([kind, 4]) + stream.to_bytes(4) + payload
+    return len(payload).to_bytes(3) + bytes([kind, 4 * (kind == 1)]) + stream.to_bytes(4) + payload
 
 
 GRPC = {":path": "/etcdserverpb.KV/Txn", "content-type": "application/grpc", "token": SECRET}
