@@ -67,7 +67,7 @@ class Executor:
         await asyncio.to_thread(evidence.prepare_case, scenario, case.title, folder, self._folder)
         began, interrupts = time.monotonic(), Interrupts()
         if case.own_server and isolation.needs_namespaces(scenario):
-            failure = await isolation.run(folder)
+            failure = await isolation.run(scenario, folder)
         else:
             placed = scenario if case.own_server else self._shared(scenario, folder)
             failure = await self._record(placed, folder, options, interrupts)

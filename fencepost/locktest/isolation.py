@@ -1,4 +1,4 @@
-"""Runs a case in a separate `fencepost run`, if its servers need network namespaces.
+"""Runs a case in a separate process, if its servers need network namespaces.
 
 A run with namespaces moves the event loop's thread into its network, so one process can have only one of them.
 """
@@ -8,14 +8,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import pickle
 import shutil
 import sys
+from pathlib import Path
 from subprocess import DEVNULL, PIPE
 
-from cluster import systems
+from rich.console import Console
+
+from cluster import registry, systems
 from fencepost.files import document
-from fencepost.invocation import CALLED, NAME
+from fencepost.invocation import CALLED
 from fencepost.run_folder import RunFolder
+from fencepost.runs import runner
 from fencepost.scenario import Scenario
 
 
@@ -23,10 +28,10 @@ def needs_namespaces(scenario: Scenario) -> bool:
     return scenario.nodes > 1 and getattr(systems.create(scenario.system), "tells_addresses", False)
 
 
-async def run(folder: RunFolder) -> str | None:
-    """Run the folder's scenario and leave its recordings there. Return why the harness failed, if it did."""
+async def run(scenario: Scenario, folder: RunFolder) -> str | None:
+    """Run the scenario and leave its recordings in the folder. Return why the harness failed, if it did."""
     store = folder.path / "store"
-    command = (sys.executable, "-P", "-m", NAME, "run", "--quiet", f"--store={store}", "--", str(folder.scenario))
+    command = (sys.executable, "-P", "-m", __name__)
     process = await asyncio.create_subprocess_exec(
         *command, stdin=PIPE, stdout=DEVNULL, stderr=PIPE, env={**os.environ, CALLED: "1"}, start_new_session=True
     )
@@ -34,6 +39,7 @@ async def run(folder: RunFolder) -> str | None:
     assert process.stderr is not None
     try:
         with contextlib.closing(process.stdin):  # the run stops when this is closed
+            process.stdin.write(pickle.dumps((scenario, store)))
             errors = await process.stderr.read()
     finally:
         await process.wait()
@@ -46,3 +52,13 @@ async def run(folder: RunFolder) -> str | None:
     shutil.rmtree(store)
     failure: str | None = about["failure"]
     return failure
+
+
+def _main() -> None:
+    scenario, store = pickle.load(sys.stdin.buffer)
+    registry.look_in(*([scenario.path.parent] if scenario.path else []), Path.cwd())
+    runner.run(scenario, store, Console(quiet=True))
+
+
+if __name__ == "__main__":
+    _main()

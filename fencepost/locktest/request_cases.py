@@ -182,4 +182,5 @@ def cases(subject: Subject, situation: Situation, request: Request) -> Iterator[
                 fault.row,
                 f"{title}: {fault.title.format(request.name)}",
                 request=_suspect(situation, request, fault),
+                promised=fault.course is not _killed or subject.promises.lease != "never",
             )

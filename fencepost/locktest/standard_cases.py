@@ -159,6 +159,7 @@ def _holder_faults(subject: Subject) -> Iterator[Case]:
 
 
 def _clocks(subject: Subject) -> Iterator[Case]:
+    one_machine = subject.base.system == "files"  # so its clients have one clock
     for direction, jump_ns in JUMPS_NS.items():
         # A lock that compares clients' clocks fails if the holder's is behind or the rival's is ahead.
         client, role = (RIVAL, "rival") if jump_ns > 0 else (VICTIM, "holder")
@@ -174,7 +175,12 @@ def _clocks(subject: Subject) -> Iterator[Case]:
         script.probe("witness", RIVAL, retry_s=1)
         script.release(OWN)
         script.heal("clock")
-        yield script.case(f"client-clock-{direction}", CLOCK_JUMP, f"the {role}'s clock is set {direction} by an hour")
+        yield script.case(
+            f"client-clock-{direction}",
+            CLOCK_JUMP,
+            f"the {role}'s clock is set {direction} by an hour",
+            promised=not one_machine,
+        )
 
 
 def _usage(subject: Subject) -> Iterator[Case]:
