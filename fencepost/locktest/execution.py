@@ -31,6 +31,8 @@ from fencepost.store.folders import folder_name
 
 #: The shared server meets no faults, so its leader need not be watched.
 SHARED_MONITOR_INTERVAL_S = 60.0
+#: No case starts while timers are later than this, unless it has waited for ADMISSION_S_MAX.
+LAG_S_MAX, ADMISSION_S_MAX = 0.02, 3.0
 
 logger = logging.getLogger(__name__)
 
@@ -97,6 +99,7 @@ class Executor:
             if scenario.servers:
                 await self._starting.acquire()
                 starting.callback(self._starting.release)
+                await _spare_capacity()
             try:
                 run = phases.Run(scenario, folder, interrupts, observe, lambda _: None)
                 if scenario.servers:
@@ -137,6 +140,15 @@ async def started(scenario: Scenario, folder: RunFolder) -> AsyncIterator[Servic
     finally:
         for problem in await service.close():
             logger.error("%s", problem)
+
+
+async def _spare_capacity() -> None:
+    """Wait, for a bounded time, until the event loop keeps up with the running cases."""
+    deadline = time.monotonic() + ADMISSION_S_MAX
+    while (before := time.monotonic()) < deadline:
+        await asyncio.sleep(LAG_S_MAX)
+        if time.monotonic() - before < 2 * LAG_S_MAX:
+            return
 
 
 def _with_prefix(scenario: Scenario, prefix: str) -> Scenario:

@@ -66,6 +66,7 @@ class Scheduler:
 
     async def run(self) -> None:
         subject = self._subject
+        untraced = [*standard_cases.cases(subject), *server_cases.cases(subject)]
         async with self._group:
             self._traces = {one.name: self._start(one.traced(subject)) for one in situations.of(subject)}
             state, reason = state_of(await self._traces[situations.ACQUIRE.name])
@@ -75,7 +76,7 @@ class Scheduler:
             if self._selected("try") and not subject.adapter.makes_locks:
                 self._findings.selected += 1
                 self._spawn(self._basics())
-            self._start_all([*standard_cases.cases(subject), *server_cases.cases(subject)])
+            self._start_all(untraced)
             for situation in situations.of(subject):
                 self._spawn(self._enumerate(situation))
 
@@ -115,8 +116,7 @@ class Scheduler:
     async def _run(self, case: Case) -> Attempt:
         async with self._slots:
             attempt = await self._executor.run(case)
-        if _inconclusive(attempt):
-            async with self._slots:
+            if _inconclusive(attempt):
                 attempt = await self._executor.run(case)
         self._findings.attempts.append(attempt)
         if attempt.violated:

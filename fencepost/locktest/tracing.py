@@ -18,7 +18,7 @@ SLEEP_NS = 40_000_000
 #: Occurrences of one label that are tested in a call, and in a call that polls.
 REPEATS_MAX, POLLS_MAX = 8, 2
 #: Sent on a timer or when closing, so not reliably part of a call.
-INCIDENTAL = ("ping", "quit")
+INCIDENTAL = ("ping", "PING", "PONG", "quit")
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,6 +6,7 @@ from checker import COVERAGE, Finding, Verdict
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
 from fencepost.locktest.execution import Attempt
 from fencepost.locktest.result import State
+from fencepost.locktest.script import KEY
 
 #: Kinds of `unknown` that follow from the lock's own terms: it never expires, or relies on the server's clock.
 _BY_DESIGN = ("held-forever", ASSUMPTION_BROKEN)
@@ -18,11 +19,15 @@ def guarantees(attempt: Attempt) -> dict[str, State]:
     if results is None:
         return {}
     whole = attempt.outcome.failure is None and not results.below_floor
-    return {
+    states = {
         name: _state(name, claim, attempt.case.promised) if whole or name in results.violated else State.NOT_EXERCISED
         for name, claim in results.claims.items()
         if name != COVERAGE
     }
+    questions = (step for step in attempt.case.scenario.workload.steps or () if step.do in ("lost", "renew"))
+    if states.get("told") is State.HELD and not any(step.key == KEY for step in questions):
+        states["told"] = State.NOT_EXERCISED  # only the warm-up asked
+    return states
 
 
 def _state(name: str, claim: ClaimResult, promised: bool) -> State:

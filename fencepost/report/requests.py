@@ -173,9 +173,9 @@ def _message_rows(seen: _Recording, wire: Sequence[Record], key: str | None) -> 
                 late = "after the client closed the connection" if record.abandoned else "late"
                 yield Row(record.time, lane, f"{label} arrives {late}", kind, fault=True)
             elif record.kind == "dropped":
-                yield Row(record.time, lane, f"{kind} {label} is lost; connection reset", fault=True)
+                yield Row(record.time, lane, f"{kind} '{label}' is lost; connection reset", fault=True)
             elif seen.fates[record.of].kind != "dropped":
-                yield Row(record.time, lane, f"{kind} {label} is delayed", fault=True)
+                yield Row(record.time, lane, f"{kind} '{label}' is delayed", fault=True)
 
 
 def _fault_rows(seen: _Recording) -> Iterator[Row]:
