@@ -87,5 +87,5 @@ def _write(folder: Path, adapter: str, texts: Mapping[str, str]) -> Skeleton:
             file.write_text(text)
     except OSError as problem:
         raise UserError(f"new: {problem.filename}: {problem.strerror}") from problem
-    first = invocation.command(["try", str(folder / adapter)])
-    return Skeleton(files, (first, invocation.command(["run", str(files[-1])])))
+    first = [invocation.command([command, str(folder / adapter)]) for command in ("try", "test")]
+    return Skeleton(files, (*first, invocation.command(["run", str(files[-1])])))
