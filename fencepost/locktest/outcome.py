@@ -31,7 +31,7 @@ def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
 
 
 def _claim(test: LockTestResult, claim: str) -> ClaimResult:
-    states = [(case, case.guarantees.get(claim)) for case in test.cases]
+    states = [(case, case.state if case.fault == claim else case.guarantees.get(claim)) for case in test.cases]
     judged = [(case, _VERDICTS[state]) for case, state in states if state is not None and state in _VERDICTS]
     findings = [
         Finding(claim, verdict, f"{case.title}: {case.reason}")

@@ -30,7 +30,7 @@ def summarize(
     failures = list(_failures(findings, folder))
     for number, answer in enumerate(findings.basics, 1):
         state = State.BROKEN if answer.mark is Mark.WRONG else State.HELD
-        cases.append(CaseResult(f"try.{number}", BASICS, answer.tried, state, answer.found, {BASICS: state}))
+        cases.append(CaseResult(f"try.{number}", BASICS, answer.tried, state, answer.found))
         if state is State.BROKEN:
             failures.append(Failure(BASICS, None, answer.tried, answer.found, (cases[-1].name,)))
     problems = list(ended) or [(Exit.COVERAGE, gap) for gap in _gaps(subject, findings, cases)]
