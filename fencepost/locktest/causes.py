@@ -23,6 +23,10 @@ class Cause(NamedTuple):
     late: bool | None
     promised: bool
 
+    @property
+    def is_request(self) -> bool:
+        return self.late is not None
+
 
 def severity(claim: str) -> int:
     return SEVERITY.index(claim) if claim in SEVERITY else len(SEVERITY)
@@ -46,5 +50,5 @@ def suspect(attempt: Attempt) -> Suspect | None:
 
 def of(attempt: Attempt) -> Cause:
     request, case = suspect(attempt), attempt.case
-    origin, late = (case.name, None) if request is None else (request.call, request.late)
+    origin, late = (case.name, None) if request is None else (f"{request.label} in {request.call}", request.late)
     return Cause(min(attempt.violated, key=severity), origin, late, case.promised)
