@@ -160,8 +160,9 @@ class Script:
         self.join(*(id + HEALED for id in ids))
 
     def case(self, name: str, row: str, title: str, *, nodes: int | None = None, **fields: Any) -> Case:
-        """End by checking that the lock becomes free. The final phase of the run then tries every client again."""
+        """End by checking that the lock becomes free and the victim still works. The run's final phase follows."""
         self.probe("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
+        self.probe("works-again", VICTIM, retry_s=1)
         for filler in self._fillers:
             self.release(filler)
         base = self.subject.base if nodes is None else with_nodes(self.subject.base, nodes)
