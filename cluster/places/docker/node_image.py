@@ -52,6 +52,13 @@ def subject(reference: str, found: Image) -> Subject:
     return Subject("image", *split_reference(reference), str(found.id).removeprefix("sha256:"), commit)
 
 
+def subjects(client: docker.DockerClient, system: System) -> list[Subject]:
+    """Identify the image that the scenario or the system names, if there is one."""
+    named, _ = _wanted(system)
+    with explained(f"the image {named} could not be inspected"):
+        return [] if named is None else [subject(named, client.images.get(named))]
+
+
 def version(client: docker.DockerClient, system: System) -> str | None:
     """Return the server version in the image; None for Fencepost's own, which matches this installation."""
     named, release = _wanted(system)

@@ -35,6 +35,7 @@ from cluster.places.docker.node import HOME, DockerNode
 from cluster.places.mount import Mount
 from cluster.places.processes import data_folder
 from cluster.places.processes.control_files import DISK_NAME, Controls
+from cluster.subject import Subject
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports
 
 logger = logging.getLogger(__name__)
@@ -69,6 +70,7 @@ class DockerPlace(ContainerPlace[DockerNode]):
         self._agent_arguments = [packet_filter] if packet_filter else []
         self._controls = Controls()
         self._mounts: dict[str, Mount] = {}
+        self._subjects: list[Subject] | None = None
 
     def equip(self, capabilities: Collection[Capability]) -> None:
         # A FUSE mount provides disk faults for systems that cannot simulate them.
@@ -87,6 +89,12 @@ class DockerPlace(ContainerPlace[DockerNode]):
         """Build or pull the image of the system's nodes. Raises PlaceError."""
         with closing(docker_engine.connect()) as client:
             node_image.ensure(client, system, say)
+
+    def subjects(self) -> Sequence[Subject]:
+        if self._subjects is None:  # once, because the tag may move or the engine may stop during the run
+            with closing(docker_engine.connect()) as client:
+                self._subjects = node_image.subjects(client, self.system)
+        return self._subjects
 
     def system_version(self) -> str | None:
         with closing(docker_engine.connect()) as client:
