@@ -130,7 +130,7 @@ def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
     fields = item.fields(ENTRY_FIELDS)
     file = fields.need("scenario", lambda entry: _file(entry, folder), folder, _A_PATH)
     weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
-    varied = {_attribute(name): fields.get(name, _READERS[name], None) for name in VARIED}
+    varied: dict[str, Any] = {_attribute(name): fields.get(name, _READERS[name], None) for name in VARIED}
     one = SuiteEntry(file, weight=weight, **varied)
     nothing: dict[str, tuple[Any, ...]] = {}
     axes = fields.get("matrix", _matrix, nothing)
