@@ -29,7 +29,8 @@ def outcome_table(outcome: Outcome) -> RenderableType:
     """The whole end of a run."""
     parts: list[RenderableType] = [Text()]
     if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
-        parts.insert(0, row("subject", subject.label))
+        python = subject.code_sha256 and outcome.folder.section("library").get("python")
+        parts.insert(0, row("subject", f"{subject.label} on Python {python}" if python else subject.label))
     results = outcome.results
     if results is not None:
         if outcome.failure is not None:
