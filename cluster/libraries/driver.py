@@ -48,7 +48,7 @@ def main(fd: str, *adapter: str) -> None:
     try:
         factory = load_adapter(*adapter)
     except BaseException as error:
-        scheduler.send(channel, {"id": 0, **calls.raised(error)})
+        scheduler.send(channel, {"id": 0, "python": sys.version.split()[0], **calls.raised(error)})
         raise
     scheduler.send(channel, {"id": 0, "ok": {}})
     scheduler.Scheduler(channel, factory).run()

@@ -11,7 +11,6 @@ import contextlib
 import os
 import signal
 import socket
-import time
 import uuid
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -76,8 +75,10 @@ class ClientProcess:
         self._calls: dict[int, _OpenCall] = {}
         self._failure: Exception | None = None
         self._paused = self._killed = False
-        #: How far its wall clock was ahead of ours at its last answer.
-        self.ahead_ns = 0
+        #: Whether it executes other programs to acquire a lock. Those start with the true time.
+        self.starts_programs = False
+        #: So many more acquires are watched to find that out. The first alone may include one-time setup.
+        self._acquires_to_watch = 2
         #: Whether its calls run in an event loop.
         self.asynchronous = False
         #: Whether it is ready for calls.
@@ -142,6 +143,16 @@ class ClientProcess:
 
     async def ask(self, limit_s: float, call: str, **arguments: Any) -> Message:
         """Return the answer to a call. Raises ClientGoneError or ProtocolError, after which the process is doomed."""
+        if call != "acquire" or not self._acquires_to_watch or "child" in arguments:
+            return await self._ask(limit_s, call, arguments)
+        self._acquires_to_watch -= 1
+        before = process_tree.child_activity(self.pids())
+        answer = await self._ask(limit_s, call, arguments)
+        # A fork without exec inherits a shifted clock.
+        self.starts_programs = not answer.get("forks") and process_tree.child_activity(self.pids()) != before
+        return answer
+
+    async def _ask(self, limit_s: float, call: str, arguments: Mapping[str, Any]) -> Message:
         self._serial += 1
         if self._failure is None:
             encoded = self._protocol.encode({"id": self._serial, "call": call, **arguments})
@@ -195,8 +206,6 @@ class ClientProcess:
 
     def _deliver(self, message: Message) -> None:
         self.asynchronous = message.get("asynchronous", False)
-        if "time_ns" in message:
-            self.ahead_ns = message["time_ns"] - time.time_ns()
         if "lost" in message:
             self.on_lost(message["lost"])
         elif (call := self._calls.get(message["id"])) is not None and not call.answer.done():
@@ -283,11 +292,14 @@ class ClientProcess:
             return ProcessState.DEAD
         return ProcessState.PAUSED if self._paused and not process_tree.running(pid) else ProcessState.RUNNING
 
-    async def turn_clock(self, setting: ClockSetting) -> None:
-        """Shift its wall clock. Raises PlaceError."""
+    async def turn_clock(self, setting: ClockSetting) -> int:
+        """Shift the tree's wall clock and return the offset in ns, read back from its memory. Raises PlaceError."""
         if self._process is None:
             raise PlaceError(f"{self.name} has no process")
         await self._process.turn_wall_clock(setting)
+        offset = await self._process.wall_clock_offset()
+        assert offset is not None
+        return offset.offset_ns
 
     async def reset_clock(self) -> None:
         if self._process is not None:

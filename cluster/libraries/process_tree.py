@@ -10,8 +10,11 @@ from collections.abc import Iterable, Iterator
 
 import psutil
 
-#: The number of the `read` system call.
-_READ = {"x86_64": "0", "aarch64": "63"}.get(platform.machine())
+#: System call numbers.
+_READ, _WAIT4 = {"x86_64": ("0", "61"), "aarch64": ("63", "260")}.get(platform.machine(), ("", ""))
+#: The position of cminflt in /proc/PID/stat, counted from the state.
+_CHILD_PAGE_FAULTS = 8
+_SHELLS = ("sh", "dash", "bash", "zsh", "ksh", "busybox")
 _LISTS_CHILDREN = os.path.exists("/proc/thread-self/children")
 
 
@@ -50,13 +53,28 @@ def running(root: int) -> list[int]:
 
 
 def reading_input(root: int, inode: int) -> list[bool]:
-    """Return, for each thread of the tree, whether it is blocked reading the pipe `inode` as its standard input."""
+    """Return, for each thread of the tree, whether it is blocked reading the pipe `inode` as its standard input.
+    A shell that only waits for its child is left out."""
     found = []
     for pid in members(root):
         with contextlib.suppress(OSError):
             has_pipe = os.readlink(f"/proc/{pid}/fd/0") == f"pipe:[{inode}]"
-            found += [has_pipe and call.split()[:2] == [_READ, "0x0"] for call in _thread_files(pid, "syscall")]
+            calls = [call.split() for call in _thread_files(pid, "syscall")]
+            found += [has_pipe and call[:2] == [_READ, "0x0"] for call in calls if call[:1] != [_WAIT4]]
     return found
+
+
+def child_activity(pids: Iterable[int]) -> dict[int, str]:
+    """Return a value that changes whenever the tree starts a process, even one that has exited since."""
+    activity = {}
+    for pid in pids:
+        with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", errors="replace") as stat:
+            activity[pid] = stat.read().rpartition(")")[2].split()[_CHILD_PAGE_FAULTS]
+    return activity
+
+
+def only_shells(pids: Iterable[int]) -> bool:
+    return all(os.path.basename(os.path.realpath(f"/proc/{pid}/exe")) in _SHELLS for pid in pids)
 
 
 def _children(pid: int) -> list[int]:

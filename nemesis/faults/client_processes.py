@@ -2,20 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from cluster.concurrency import all_of
-from cluster.libraries.process import ClientProcess
 from cluster.places.base import ClockSetting, ProcessState
 from nemesis.faults.clients import ClientFaults, client_number
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_KILL
-
-#: How long to wait for a client's next reply, which carries its clock reading.
-ANSWER_BUDGET_S = 5.0
-ANSWER_POLL_S = 0.01
-#: The tolerance for reply latency on a busy machine. For small jumps it is capped at half the jump.
-CLOCK_SLACK_NS = 400_000_000
 
 
 class ClientKills(ClientFaults):
@@ -56,23 +47,14 @@ class ClientClocks(ClientFaults):
     async def apply(self, fault: Fault) -> str:
         step_ns = int(fault.explicit.number("jump"))
         processes = self._processes(fault.targets)
-        before = {one.name: one.ahead_ns for one in processes}
-        await all_of(one.turn_clock(ClockSetting(step_ns)) for one in processes)
-        # Choosing a holder freezes it. Let it continue with the shifted clock.
-        self._clients.thaw([client_number(name) for name in fault.targets])
-        told = await all_of(self._verify_jump(one, before[one.name], step_ns) for one in processes)
-        return f"as the clients report: {', '.join(told)}"
-
-    async def _verify_jump(self, process: ClientProcess, before_ns: int, step_ns: int) -> str:
-        """Wait for a reply whose timestamp shows the jump, and return the evidence. Raises Skipped on timeout."""
-        clock = asyncio.get_running_loop().time
-        deadline = clock() + ANSWER_BUDGET_S
-        slack_ns = min(CLOCK_SLACK_NS, abs(step_ns) // 2)
-        while abs(process.ahead_ns - before_ns - step_ns) > slack_ns:
-            if clock() > deadline:
-                raise Skipped(f"no reply from {process.name} within {ANSWER_BUDGET_S:g} s showed the clock jump")
-            await asyncio.sleep(ANSWER_POLL_S)
-        return f"{process.name} is {process.ahead_ns / 1e9:+.3f} s off"
+        try:
+            if unreachable := [one.name for one in processes if one.starts_programs]:
+                names = ", ".join(unreachable)
+                raise Skipped(f"{names} starts a new program for each call, which a clock shift cannot reach")
+            offsets_ns = await all_of(one.turn_clock(ClockSetting(step_ns)) for one in processes)
+        finally:
+            self._clients.thaw([client_number(name) for name in fault.targets])  # a holder is frozen when chosen
+        return ", ".join(f"{one.name} is {ns / 1e9:+.3f} s off" for one, ns in zip(processes, offsets_ns, strict=True))
 
     async def undo(self, fault: Fault) -> None:
         await all_of(one.reset_clock() for one in self._processes(fault.targets))

@@ -13,7 +13,6 @@ import json
 import os
 import socket
 import threading
-import time
 import traceback
 from collections import deque
 from queue import SimpleQueue
@@ -58,6 +57,7 @@ class Scheduler:
         self._channel = channel
         self._pid = os.getpid()
         self._client = Client(factory, self._send)
+        self._forks = hasattr(factory, "campaign")
         self._threads = {0: Inbox()}
         self._children: dict[int, socket.socket] = {}
         self._tasks: dict[int, tuple[asyncio.Task[None], asyncio.Queue[Message]]] = {}
@@ -82,7 +82,7 @@ class Scheduler:
     def _send(self, message: Message) -> None:
         if os.getpid() != self._pid:
             os._exit(0)  # the library forked, and this copy is not the client
-        send(self._channel, {**message, "time_ns": time.time_ns(), "asynchronous": self._loop is not None})
+        send(self._channel, {**message, "forks": self._forks, "asynchronous": self._loop is not None})
 
     def _read(self) -> NoReturn:
         try:
