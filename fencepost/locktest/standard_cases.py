@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from fencepost.locktest.script import EXPIRY_SLACK_S, KEY, OTHER_KEY, RIVAL, VICTIM, WITNESS, Case, Script
+from fencepost.locktest.request_cases import THOROUGH_TIMEOUT_S, TIMEOUT_S
+from fencepost.locktest.script import EXPIRY_SLACK_S, KEY, RIVAL, VICTIM, WITNESS, Case, Script
 from fencepost.locktest.situations import BLOCKER, CALL, NO_FAULT, OWN, QUEUE_S
 from fencepost.locktest.subject import Subject
-from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, DROP_REQUEST
+from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, DROP_REQUEST, HOLD_REPLY
 from nemesis.signals import HEALED
 from workloads import usage_cases
 
@@ -30,6 +31,7 @@ def cases(subject: Subject) -> Iterator[Case]:
         yield from _waits(subject)
     yield from _leases(subject)
     yield from _holder_faults(subject)
+    yield from _stale_replies(subject)
     yield from _clocks(subject)
     yield from _usage(subject)
 
@@ -158,19 +160,33 @@ def _holder_faults(subject: Subject) -> Iterator[Case]:
         yield script.case("renewal-in-outage", DISCONNECTED, "a renewal meets an outage of 10 s")
 
 
+def _stale_replies(subject: Subject) -> Iterator[Case]:
+    """A client that keeps its connection after a timeout takes late replies for the answers to later requests. An
+    acquire of two requests needs two such replies to succeed wrongly."""
+    for count, calls in ((1, "an acquire times"), (2, "two acquires time")):
+        hold_s = count * (THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S)
+        script = Script(subject)
+        script.timeout_s += hold_s
+        grants, armed = [f"timed-out-{number}" for number in range(count)], script.last
+        script.fault("late", HOLD_REPLY, for_s=hold_s, step=grants[0])
+        script.last = armed
+        for number, grant in enumerate(grants, 2):
+            script.acquire(grant, VICTIM, key=f"k{number}")
+        script.heal("late")
+        script.acquire(BLOCKER, RIVAL)
+        script.probe(CALL, VICTIM)
+        for grant in (BLOCKER, *grants):
+            script.release(grant)
+        yield script.case(f"stale-replies-{count}", "reply times out", f"{calls} out, and the replies arrive later")
+
+
 def _clocks(subject: Subject) -> Iterator[Case]:
     one_machine = subject.base.system == "files"  # so its clients have one clock
     for direction, jump_ns in JUMPS_NS.items():
         # A lock that compares clients' clocks fails if the holder's is behind or the rival's is ahead.
         client, role = (RIVAL, "rival") if jump_ns > 0 else (VICTIM, "holder")
         script = Script(subject, LATE_S)
-        before = script.last
         script.fault("clock", CLIENT_CLOCK, client, options={"jump": jump_ns})
-        script.last = before
-        script.sleep(QUEUE_S)
-        script.acquire("show-clock", client, key=OTHER_KEY)  # the fault is verified by the time in an answer
-        script.release("show-clock")
-        script.join("clock")
         script.acquire(OWN, VICTIM)
         script.probe("witness", RIVAL, retry_s=1)
         script.release(OWN)
