@@ -62,9 +62,11 @@ def _recovery(case: _Case) -> ClaimResult:
     result = claims.recovery.check(
         case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
     )
-    if "available" in case.wanted or "ghosts" in case.wanted:
-        return result  # they judge the final phase, and one defect should violate one claim
-    return reacquire.add(result, "recovery", case.history, case.narrator, case.exemptions, options, only_final=True)
+    # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
+    if "available" in case.wanted:
+        return result
+    keys = reacquire.unserved_keys(case.history, case.timeline.final, only_granted="ghosts" in case.wanted)
+    return reacquire.add(result, "recovery", case.history, case.narrator, case.exemptions, options, keys)
 
 
 _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {

@@ -113,7 +113,7 @@ class Dispatcher:
         op = self._open.pop(thread)
         event = self._write(op, outcome.type, outcome.value, outcome.error)
         if outcome.type == "info":
-            self._retire(thread)
+            self.retire(thread)
         if rest_ns > 0:
             heapq.heappush(self._resting, (now + rest_ns, thread))
         else:
@@ -126,7 +126,7 @@ class Dispatcher:
         outcome that nobody asked for."""
         self.tell(now, self._write(release, "invoke", release.value))
         event = self._write(release, "info", None, error)
-        self._retire(release.thread)
+        self.retire(release.thread)
         self.tell(now, event)
 
     def notice(self, grant: Op) -> None:
@@ -142,7 +142,8 @@ class Dispatcher:
             return msgspec.structs.replace(event, process=process)
         return self._record(process, type, op.f, key=op.key, value=value, error=error, node=node)
 
-    def _retire(self, thread: int) -> None:
+    def retire(self, thread: int) -> None:
+        """Give the thread its next process number."""
         before, after = self._processes[:thread], self._processes[thread + 1 :]
         self._processes = (*before, self._processes[thread] + len(self._threads), *after)
 

@@ -244,6 +244,12 @@ class Interpreter:
             self._dispatcher.give_up(release, why, self._clock())
         self._holding.discard(thread)
 
+    def reconnect(self, client: int) -> None:
+        """Make an idle client a new one: it gives up its grants, and gets a new connection and process number."""
+        self.bury([client])
+        self._disconnect(self._workers[client])
+        self._dispatcher.retire(client)
+
     async def close(self) -> None:
         """Close every connection."""
         for worker in self._workers:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from checker.history import Event
+from cluster.systems.base import UNABLE
 from workloads.behaviours import NS_PER_MS, OBSERVATIONS, Agenda, Step, names, retried
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
@@ -61,7 +62,7 @@ def overrun_ms(spec: WorkloadSpec, seed: Seed) -> int:
 
 def release_again(done: Step, event: Event) -> Agenda:
     """The release once more, where it certainly did not happen and nothing was learnt of the lock."""
-    unsent = event.type == "fail" and event.error not in OBSERVATIONS
+    unsent = event.type == "fail" and event.error not in OBSERVATIONS and event.error != UNABLE
     if not unsent or done.attempt + 1 >= RELEASE_ATTEMPTS_MAX:
         return ()
     return (retried(done, RELEASE_PAUSE_NS),)

@@ -13,12 +13,12 @@ from checker.history import Event
 from cluster.systems.base import UNABLE
 from workloads.abandoned_locks import FEW
 from workloads.behaviours import NS_PER_MS, OBSERVATIONS, Agenda, Step, client, names, retried
-from workloads.combinators import phases
+from workloads.combinators import phases, sequence
 from workloads.generator import Generator
 from workloads.mutex import release_again
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
-from workloads.threads import per_key
+from workloads.threads import each_thread, per_key
 
 #: How long past its lease a lock may live before its acquire gives up.
 PATIENCE_MS = 5000
@@ -42,6 +42,14 @@ def recovery(spec: WorkloadSpec, threads: Sequence[int], longest_ms: int | None 
             per_key(neighbours, keys, lambda key: client(_Final(key, look), Seed(0))),
         ]
     )
+
+
+def turns(steps: Sequence[tuple[int, Step]]) -> Generator:
+    """Return a generator in which each thread takes its steps in order, and at once releases what it is granted."""
+    own: dict[int, list[Generator]] = {}
+    for thread, step in steps:
+        own.setdefault(thread, []).append(client(_Final(step.key, step), Seed(0)))
+    return each_thread(list(own), lambda thread: sequence(own[thread]))
 
 
 @dataclass(frozen=True, slots=True)

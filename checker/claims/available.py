@@ -81,7 +81,7 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions, options:
     result = ClaimResult(
         verdict, tuple(findings), numbers, served + unserved, {DISTURBED: disturbed} if disturbed else {}
     )
-    return reacquire.add(result, CLAIM, history, narrator, exemptions, options)
+    return reacquire.add(result, CLAIM, history, narrator, exemptions, options, history.by_key)
 
 
 def _unserved(one: Operation) -> bool:

@@ -11,7 +11,7 @@ more likely a mistake in the adapter, and is left to the coverage floor.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
@@ -29,6 +29,8 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 #: How long a free key may be refused: waiters poll, and a busy service answers late.
 FREE_NS = 3 * NANOSECONDS
+#: The final phase does not wait for leases of over ten minutes. One with this much left was meant to outlast the run.
+LONG_LEASE_NS = 300 * NANOSECONDS
 #: Fewer failures can be stale connections, each of which fails once.
 FAILURES_MIN = 3
 #: Outcomes that the workload or the testbed caused.
@@ -48,24 +50,18 @@ def add(
     narrator: Narrator,
     exemptions: Exemptions,
     options: Options,
-    *,
-    only_final: bool = False,
+    keys: Iterable[str],
 ) -> ClaimResult:
-    """Return `result` with the findings of both rules. A key that it already has a finding for gets no other.
-
-    `only_final`: look only at the keys on which an acquire of the final phase did not succeed.
-    """
+    """Return `result` with the findings of both rules on `keys`, at most one finding for each key."""
     worked = {one.f for one in history.operations if one.outcome == "ok"}
     if "acquire" not in worked:
         return result
     reported = {finding.key for finding in result.findings}
     exempted = Counter(result.exempted)
-    since = FOREVER if exemptions.timeline.final is None else exemptions.timeline.final
     findings = []
-    for name, operations in history.by_key.items():
-        unserved = (one for one in operations if one.index > since and one.f == "acquire" and one.outcome != "ok")
-        if name not in reported and (not only_final or any(unserved)):
-            key = _Key(claim, operations, narrator, exemptions, options)
+    for name in keys:
+        if name not in reported:
+            key = _Key(claim, history.by_key[name], narrator, exemptions, options)
             found = [*key.failing(worked), *key.unrecovered(exempted)]
             findings += sorted(found, key=_violations_first)[:1]
     if "release" not in worked and any(
@@ -75,6 +71,16 @@ def add(
     verdict = Verdict.worst([result.verdict, *(one.verdict for one in findings)]) if findings else result.verdict
     findings = sorted([*result.findings, *findings], key=_violations_first)[:FINDINGS_MAX]
     return replace(result, verdict=verdict, findings=tuple(findings), exempted=dict(exempted))
+
+
+def unserved_keys(history: History, final: int | None, *, only_granted: bool) -> Iterator[str]:
+    """Yield the keys with an unsuccessful acquire after the position `final`; `only_granted`: and a successful one."""
+    for key, operations in history.by_key.items():
+        served = {
+            one.outcome == "ok" for one in operations if final is not None and one.index > final and one.f == "acquire"
+        }
+        if False in served and (True in served or not only_granted):
+            yield key
 
 
 class _Key:
@@ -173,7 +179,7 @@ class _Key:
                 yield self._finding(Verdict.INVALID, "stuck", f"{headline}, although no client held the lock", roles)
             elif holder is None or holder.end + FREE_NS < _end(last):
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
-            elif (holder.kept and holder.end == FOREVER) or _outlasts(holder.by, first):
+            elif holder.kept if holder.end == FOREVER else refused(last) and holder.end - _end(last) > LONG_LEASE_NS:
                 exempted["key still held at the end"] += 1
             elif holder.end == FOREVER:
                 headline += ": the lock never expires, and its holder died or could not release it"
@@ -207,11 +213,6 @@ class _Key:
 def last_holder_role(acquire: Operation) -> str:
     """Return how a finding describes the last acquire that can have held a key."""
     return "the last holder" if acquire.outcome == "ok" else "may have taken the lock without its client being told"
-
-
-def _outlasts(holder: Operation, attempt: Operation) -> bool:
-    """Return whether the lease was so long that the final phase did not mean to wait for it."""
-    return bool(holder.value.get("lease_ms", 0) > attempt.value.get("wait_ms", 0) > 0)
 
 
 def _counts(call: Operation) -> bool:

@@ -18,13 +18,16 @@ from cluster.requirements import INSTALLED, bare, located, project
 from cluster.venvs.interpreters import A_PYTHON, specifier
 
 NEEDED_CALLS = ("acquire", "release")
+#: In `unpromised`: the API has no way to release a grant twice, so no workload does.
+SECOND_RELEASE = "second-release"
+
 _ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python", "safe_for")
 #: The methods that define each form of adapter class, in order of precedence.
 _FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)}
 #: Ways of using a lock that it may promise to withstand.
 SAFE_FOR = ("threads", "fork", "nesting", "cancellation")
 #: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
-OPTIONAL_CLAIMS = ("answers", "timely")
+OPTIONAL_CLAIMS = ("answers", "timely", SECOND_RELEASE)
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,7 +29,7 @@ from cluster import requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.libraries import launcher
-from cluster.libraries.adapter import Adapter
+from cluster.libraries.adapter import SECOND_RELEASE, Adapter
 from cluster.libraries.process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.protocols import JsonProtocol
 from cluster.places import ownership
@@ -81,6 +81,7 @@ class LibraryClients:
         self._launcher = launcher.current.get()
         self._reaper = Reaper() if self._launcher is None else self._launcher.reaper
         self._numbers = itertools.count(1)
+        self._released: set[int] | None = set() if SECOND_RELEASE in self.adapter.unpromised else None
 
     def version(self) -> str | None:
         """Return the installed version of the first package, or None if there is none or it is a local directory."""
@@ -109,7 +110,7 @@ class LibraryClients:
         start-up time is not counted as part of a call."""
         process = self._processes.get(name)
         if name not in self._starting and process is not None and process.usable:
-            return LibraryClient(process, self._numbers, timeout)
+            return LibraryClient(process, self._numbers, timeout, self._released)
         if name not in self._starting and name not in self._down:
             task = self._starting[name] = asyncio.create_task(self._start(name), name=f"start of {name}")
             task.add_done_callback(lambda done: self._started(name, done))
@@ -193,6 +194,14 @@ class LibraryClients:
         self._down -= set(names)
         await all_of(self._start(name) for name in names)
 
+    async def discard(self, name: str) -> None:
+        """Replace the client's process. If the new one does not start, `connect` tries again."""
+        await self.kill([name])
+        try:
+            await self.restart([name])
+        except PlaceError as problem:
+            logger.warning("%s", problem)
+
     async def close(self) -> None:
         """Kill every client and its descendants."""
         for task in tuple(self._starting.values()):
@@ -207,7 +216,11 @@ class LibraryClients:
 class LibraryClient:
     """The `LockClient` of one thread of a process. The harness numbers the grants."""
 
-    def __init__(self, process: ClientProcess, numbers: itertools.count[int], timeout: float) -> None:
+    def __init__(
+        self, process: ClientProcess, numbers: itertools.count[int], timeout: float, released: set[int] | None = None
+    ) -> None:
+        """`released` collects the grants whose release was called, if the library lets its users call it only once."""
+        self._released = released
         self._process = process
         self._numbers = numbers
         self._timeout = timeout
@@ -245,6 +258,10 @@ class LibraryClient:
         return Outcome("ok", {**answer["ok"], "grant": lock})
 
     async def release(self, key: str, token: int) -> Outcome:
+        if self._released is not None:
+            if token in self._released:
+                return Outcome("fail", error=UNABLE)
+            self._released.add(token)
         return await self._about("release", token)
 
     async def renew(self, key: str, token: int, lease_ms: int | None) -> Outcome:

@@ -31,6 +31,9 @@ SESSION_S = 15.0
 TIMEOUT_S = 20.0
 PATIENCE_S = 8.0
 POLL_S = 0.1
+#: A call that takes this much longer than its limit is taken to block.
+BLOCKED_S = 3.0
+_UNTIMELY = "waits until the lock is released; `timely` is not promised"
 
 CLIENTS = ("client-0", "client-1", "client-2", "client-3")
 #: The last one takes all permits of a semaphore but one, so that the others contend for that.
@@ -59,6 +62,8 @@ class Trial:
     def __init__(self, clients: LibraryClients, promises: Promises) -> None:
         self._clients = clients
         self._promises = promises
+        self._unpromised = clients.adapter.unpromised
+        self._timely = "timely" not in self._unpromised and not clients.adapter.makes_locks
         self._keys = 0
         self._tokens: list[int] = []
         self._had = False
@@ -102,16 +107,31 @@ class Trial:
 
     async def _second_client(self) -> AsyncIterator[Answer]:
         key, what = await self._key(), "a second client that does not wait"
-        first, _ = await self._acquire(0, key)
-        second, seconds = await self._acquire(1, key)
-        if second.type == "ok":
+        second, seconds = await self._contend(key, wait_s=0)
+        if second is None:
+            yield Answer(what, _UNTIMELY)
+        elif second.type == "ok":
             yield Answer(what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault", Mark.WRONG)
         elif second.error == HELD:
             slow = ", though it was not to wait" if seconds > 2 else ""
             yield Answer(what, f"is refused after {seconds:.2f} s{slow}", Mark.NOTE if slow else Mark.FINE)
         else:
             yield Answer(what, f"{_words(second)}; acquire has to answer None when somebody else has it", Mark.WRONG)
+
+    async def _contend(
+        self, key: str, wait_s: float, shared: tuple[bool, bool] = (False, False)
+    ) -> tuple[Outcome | None, float]:
+        """Return a second client's outcome on a held lock, and its seconds. None: it blocked until the release, which
+        a lock may do that does not promise `timely`."""
+        first, _ = await self._acquire(0, key, shared=shared[0])
+        if first.type != "ok":
+            return first, 0.0
+        asking = asyncio.create_task(self._acquire(1, key, wait_s=wait_s, shared=shared[1]))
+        done, _ = await asyncio.wait({asking}, timeout=None if self._timely else wait_s + BLOCKED_S)
         await self._release(0, key, first)
+        second, seconds = await asking
+        await self._release(1, key, second)
+        return (None if not done and second.type == "ok" else second), seconds
 
     async def _other_key(self) -> AsyncIterator[Answer]:
         held, free = await self._key("1"), await self._key("10")
@@ -127,18 +147,18 @@ class Trial:
 
     async def _waiter_gives_up(self) -> AsyncIterator[Answer]:
         key, what = await self._key(), "a waiter whose 1 s is over"
-        first, _ = await self._acquire(0, key)
-        second, seconds = await self._acquire(1, key, wait_s=1)
-        if second.type == "ok":
+        second, seconds = await self._contend(key, wait_s=1)
+        if second is None:
+            yield Answer(what, _UNTIMELY)
+        elif second.type == "ok":
             yield Answer(what, f"got the lock while another had it: {self._too_many} HOLD IT", Mark.WRONG)
         elif second.error != GAVE_UP:
             yield Answer(what, f"{_words(second)}; acquire has to answer None when it gives up", Mark.WRONG)
-        elif seconds < 0.5:
+        elif seconds < 0.5 and self._timely:
             yield Answer(what, f"gave up after {seconds:.2f} s: does the adapter pass wait_s on?", Mark.WRONG)
         else:
             mark = Mark.NOTE if seconds > 3 else Mark.FINE
             yield Answer(what, f"gives up after {seconds:.2f} s", mark)
-        await self._release(0, key, first)
 
     async def _waiter_is_served(self) -> AsyncIterator[Answer]:
         key, what = await self._key(), "a waiter, when the lock is released"
@@ -151,6 +171,8 @@ class Trial:
         if second.type == "ok":
             yield Answer(what, f"has it {time.monotonic() - released_at:.2f} s later")
             await self._release(1, key, second)
+        elif second.error == GAVE_UP and not self._timely:
+            yield Answer(what, "has already given up; `timely` is not promised")
         else:
             yield Answer(what, f"does not get it within {PATIENCE_S:g} s: {_words(second)}", Mark.WRONG)
 
@@ -160,21 +182,27 @@ class Trial:
         await self._release(0, key, first)
         second, _ = await self._acquire(1, key)
         again = await self._release(0, key, first)
-        third, _ = await self._acquire(2, key)
-        if third.type == "ok" and second.type == "ok":
+        if again.error == UNABLE:
+            yield Answer(what, "is not possible with this API")
+            await self._release(1, key, second)
+            return
+        asking = asyncio.create_task(self._acquire(2, key))
+        done, _ = await asyncio.wait({asking}, timeout=None if self._timely else BLOCKED_S)
+        await self._release(1, key, second)
+        third, _ = await asking
+        await self._release(2, key, third)
+        if done and third.type == "ok" and second.type == "ok":
             yield Answer(
                 what, f"frees the lock of the client that has it by then: {self._too_many} HOLD IT", Mark.WRONG
             )
-            await self._release(2, key, third)
         elif again.type == "ok":
-            yield Answer(what, "says that it worked, and does nothing", Mark.NOTE)
+            yield Answer(what, "says that it worked, and does nothing", _note("answers" not in self._unpromised))
         elif again.type == "fail":
             yield Answer(what, "says that the lock is not held any more")
         else:
             name = (again.error or "").removeprefix("raised ").partition(":")[0]
             advice = f"; if {name} always means that nothing has happened, list it in `certain`"
             yield Answer(what, f"{_words(again)}{advice}", Mark.NOTE)
-        await self._release(1, key, second)
 
     async def _renewal(self) -> AsyncIterator[Answer]:
         key = await self._key()
@@ -271,13 +299,10 @@ class Trial:
             ("a reader, while somebody writes", False, True, False),
         ):
             key = await self._key()
-            had, _ = await self._acquire(0, key, shared=first)
-            other, _ = await self._acquire(1, key, shared=second)
-            fine = had.type == "ok" and (other.type == "ok") is together
-            found = "gets the lock as well" if other.type == "ok" else _words(other)
-            yield Answer(what, found, Mark.FINE if fine else Mark.WRONG)
-            await self._release(1, key, other)
-            await self._release(0, key, had)
+            other, _ = await self._contend(key, 0, (first, second))
+            granted = other is not None and other.type == "ok"
+            found = _UNTIMELY if other is None else "gets the lock as well" if granted else _words(other)
+            yield Answer(what, found, Mark.FINE if granted is together else Mark.WRONG)
 
     def _increase(self) -> Answer:
         what = "fencing tokens"

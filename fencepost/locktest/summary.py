@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from checker import Verdict
+from cluster.libraries.adapter import SECOND_RELEASE
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.libraries.trial import Mark
@@ -92,7 +93,7 @@ def _table(subject: Subject, cases: Sequence[CaseResult]) -> dict[str, dict[str,
             return State.NOT_PROMISED
         return State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
 
-    claims = sorted({*subject.base.checks, *subject.adapter.unpromised}, key=causes.severity)
+    claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE}, key=causes.severity)
     rows = dict.fromkeys([*_ROWS, *(case.fault for case in cases if case.fault != BASICS)])
     return {row: {claim: cell(row, claim) for claim in claims} for row in rows}
 

@@ -9,6 +9,7 @@ from cluster import places
 from cluster.concurrency import DeadlineError, within
 from cluster.places.base import Place
 from cluster.readiness import Readiness, await_ready
+from fencepost.runs import final_phase
 from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_QUORUM
 from workloads import kinds
@@ -53,7 +54,7 @@ def final_budget_s(scenario: Scenario) -> float:
     workload = scenario.workload
     turns = -(-(workload.keys + workload.left) // workload.clients)
     patience_s = (kinds.longest_lease_ms(workload) + workload.timeout_ms) / 1000 + SLACK_S
-    return 2 * turns * patience_s
+    return 2 * turns * patience_s + (final_phase.budget_s(scenario) if final_phase.is_judged(scenario) else 0)
 
 
 def budget_s(scenario: Scenario) -> float:

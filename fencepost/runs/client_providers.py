@@ -46,10 +46,6 @@ class ClientProvider:
         """Store the clients' code and return the `library` section of versions.json."""
         return None
 
-    def facts(self) -> dict[str, int]:
-        """Return what the checker must know about the clients, for the event that begins the main phase."""
-        return {"clients": self._scenario.workload.clients}
-
     async def start(self, hosts: Place | None) -> None:
         """Start the clients, on their own hosts if `hosts` provides them. Raises PhaseError, PlaceError."""
 

@@ -15,7 +15,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
-from fencepost.runs import place_health, quorum, step_triggers
+from fencepost.runs import final_phase, place_health, quorum, step_triggers
 from fencepost.runs.budgets import (
     COUNTERS_BUDGET_S,
     DRAIN_S,
@@ -72,12 +72,15 @@ class Recording:
         self._workload = kinds.build(
             scenario.workload, scenario.seed, scenario.time_limit_ns, gives_back=real, notify=signals.from_step
         )
+        # Simulated clients are lockd's own and keep no state, so one acquire of each key shows recovery.
+        rounds = real and final_phase.is_judged(scenario)
+        self._rounds = final_phase.FinalPhase(scenario, record, service.clients.processes) if rounds else None
         self._clients = Interpreter(
             connect=service.connect,
             nodes=client_nodes(place.system, place.nodes),
             threads=scenario.workload.clients,
             lanes=lanes.count(scenario.workload),
-            record=record,
+            record=record if self._rounds is None else self._rounds.record,
             clock=clock,
             calls=self._workload.calls,
             drain_s=DRAIN_S,
@@ -168,8 +171,8 @@ class Recording:
         """A load that a signal ended early says so, for whoever has nothing but the history."""
         logger.info("phase %s", name)
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
-        clients = self._provider.facts() if name == "main" else {}
-        self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **clients})
+        sizes = {"clients": self._scenario.workload.clients, "nodes": len(self._place.nodes)} if name == "main" else {}
+        self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **sizes})
 
     async def _main(self) -> None:
         """The load until its end, the user's or a failure; then everything is healed while clients still drain."""
@@ -265,7 +268,9 @@ class Recording:
         ]
         if not threads:
             return  # nobody would answer
-        final = asyncio.create_task(self._clients.run(self._workload.final(threads)), name="clients")
+        first = self._workload.final(threads)
+        work = self._clients.run(first) if self._rounds is None else self._rounds.run(self._clients, threads, first)
+        final = asyncio.create_task(work, name="clients")
         stop = asyncio.create_task(self._over())
         try:
             await asyncio.wait(

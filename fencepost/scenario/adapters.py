@@ -196,7 +196,7 @@ class Defaults(NamedTuple):
     """What a scenario with a library has where it doesn't say."""
 
     system: str = "lockd"
-    checks: tuple[str, ...] = DEFAULT_CLAIMS
+    checks: tuple[str, ...] = (*DEFAULT_CLAIMS, "recovery")
     #: What its clients can be asked for, in the words of a workload.
     asks: tuple[str, ...] = ()
 

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from checker.claims.exemptions import STARVATION
 from checker.verdict import NEUTRAL, Verdict
 from fencepost.exits import Exit, UserError, worst
 from fencepost.run_folder import RunFolder
@@ -105,6 +106,11 @@ def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tupl
 
     try:
         outcome = run_one(one)
+        if _starved(outcome):
+            first, outcome = outcome, run_one(one)
+            if outcome.results is not None:
+                note = f"second attempt: CPU starvation left {first.folder.path} without a verdict"
+                outcome = replace(outcome, results=replace(outcome.results, warnings=(*outcome.results.warnings, note)))
     except ScenarioError as problem:
         return replace(ended(Status.BAD_FILE, str(problem)), seconds=0.0), False
     except KeyboardInterrupt:
@@ -118,6 +124,14 @@ def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tupl
         return ended(Status.HARNESS, f"{type(problem).__name__}: {problem}"), False
     entry = entry_of(file, outcome, time.monotonic() - began)
     return (entry if one.version is None else of_newer(one.version, entry)), outcome.signal is not None
+
+
+def _starved(outcome: Outcome) -> bool:
+    """Return whether the run has no verdict because CPU starvation could explain what it found."""
+    if outcome.results is None or outcome.results.violated or outcome.signal is not None:
+        return False
+    findings = (finding for result in outcome.results.claims.values() for finding in result.findings)
+    return any(finding.data.get("kind") == STARVATION for finding in findings)
 
 
 def entry_of(file: Path, outcome: Outcome, seconds: float) -> Entry:

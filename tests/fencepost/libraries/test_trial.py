@@ -64,7 +64,9 @@ def test_the_promise_that_fits_is_advised(
 ) -> None:
     loop = VirtualLoop()
     monkeypatch.setattr(trial, "time", SimpleNamespace(monotonic=loop.time, time_ns=lambda: loop.now))
-    tried = trial.Trial(Clients(loop.time, lasts_s, outlives_s), Promises.of({"lease": promised}))
+    clients = Clients(loop.time, lasts_s, outlives_s)
+    clients.adapter = SimpleNamespace(unpromised=(), makes_locks=False)
+    tried = trial.Trial(clients, Promises.of({"lease": promised}))
 
     async def answers() -> list[trial.Answer]:
         return [one async for one in tried.run() if one.tried.startswith("a lock that nobody releases")]

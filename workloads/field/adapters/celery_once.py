@@ -9,7 +9,7 @@ from celery_once.tasks import AlreadyQueued
 class CeleryOnce:
     server = "redis"
     packages = ["celery-once==3.0.1", "celery==5.7.0", "redis==8.2.1"]
-    unpromised = ["answers"]
+    unpromised = ["answers", "timely", "second-release"]
 
     def __init__(self, server):
         self.backend = Redis({"url": f"redis://{server.host}:{server.port}/0"})
@@ -19,7 +19,7 @@ class CeleryOnce:
             self.backend.raise_or_lock(key, timeout=math.ceil(lease_s))
         except AlreadyQueued:
             return None
-        return [key]
+        return key
 
-    def release(self, keys):
-        self.backend.clear_lock(keys.pop())  # a task ends once: a second release raises, and clears nothing
+    def release(self, key):
+        self.backend.clear_lock(key)

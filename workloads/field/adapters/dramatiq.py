@@ -7,7 +7,7 @@ from dramatiq.rate_limits.backends import RedisBackend
 class Dramatiq:
     server = "redis"
     packages = ["dramatiq==2.2.1", "redis==8.2.1"]
-    unpromised = ["answers"]
+    unpromised = ["answers", "timely", "second-release"]
 
     def __init__(self, server):
         self.backend = RedisBackend(url=f"redis://{server.host}:{server.port}/0")
@@ -15,7 +15,7 @@ class Dramatiq:
     def acquire(self, key, lease_s, wait_s):
         mutex = ConcurrentRateLimiter(self.backend, key, limit=1, ttl=round(lease_s * 1000))
         inside = mutex.acquire(raise_on_failure=False)
-        return [inside] if inside.__enter__() else None
+        return inside if inside.__enter__() else None
 
     def release(self, inside):
-        inside.pop().__exit__(None, None, None)  # `with` ends once: a second release raises
+        inside.__exit__(None, None, None)

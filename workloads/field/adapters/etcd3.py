@@ -23,7 +23,7 @@ class Etcd3:
 class With(Etcd3):
     """As a `with` statement does."""
 
-    unpromised = ["answers", "timely"]
+    unpromised = ["answers", "timely", "second-release"]
 
     def acquire(self, key, lease_s, wait_s):
         return self.client.lock(key, ttl=math.ceil(lease_s)).__enter__()

@@ -28,7 +28,7 @@ class Etcd3gw:
 class With(Etcd3gw):
     """As a `with` statement does."""
 
-    unpromised = ["answers"]
+    unpromised = ["answers", "second-release"]
 
     def acquire(self, key, lease_s, wait_s):
         return self.client.lock(key, ttl=math.ceil(lease_s)).__enter__()

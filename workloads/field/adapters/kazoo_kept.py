@@ -7,7 +7,7 @@ from kazoo.exceptions import LockTimeout
 class Kept:
     server = "zookeeper"
     packages = ["kazoo==2.11.0"]
-    promises = {"lease": "session", "survives": ["restart", "failover", "minority"]}
+    promises = {"lease": "session", "session_timeout_s": 4, "survives": ["restart", "failover", "minority"]}
 
     def __init__(self, server):
         self.client = KazooClient(f"{server.host}:{server.port}", timeout=4)

@@ -7,7 +7,7 @@ from kazoo.exceptions import LockTimeout, SessionExpiredError
 class LongSession:
     server = "zookeeper"
     packages = ["kazoo==2.11.0"]
-    promises = {"lease": "session", "survives": ["restart", "failover", "minority"]}
+    promises = {"lease": "session", "session_timeout_s": 10, "survives": ["restart", "failover", "minority"]}
 
     def __init__(self, server):
         nodes = ",".join(f"{node.host}:{node.port}" for node in server.nodes)

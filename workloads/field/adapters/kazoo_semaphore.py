@@ -7,7 +7,12 @@ from kazoo.exceptions import LockTimeout
 class KazooSemaphore:
     server = "zookeeper"
     packages = ["kazoo==2.11.0"]
-    promises = {"permits": 3, "lease": "session", "survives": ["restart", "failover", "minority"]}
+    promises = {
+        "permits": 3,
+        "lease": "session",
+        "session_timeout_s": 4,
+        "survives": ["restart", "failover", "minority"],
+    }
 
     def __init__(self, server):
         self.client = KazooClient(",".join(f"{node.host}:{node.port}" for node in server.nodes), timeout=4)

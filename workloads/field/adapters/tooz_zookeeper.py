@@ -9,7 +9,7 @@ from tooz import coordination
 class ToozZookeeper:
     server = "zookeeper"
     packages = ["tooz==9.2.0", "kazoo==2.11.0"]
-    promises = {"lease": "session", "survives": ["restart", "failover", "minority"]}
+    promises = {"lease": "session", "session_timeout_s": 4, "survives": ["restart", "failover", "minority"]}
 
     def __init__(self, server):
         url = f"zookeeper://{server.host}:{server.port}?timeout=4"

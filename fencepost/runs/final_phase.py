@@ -1,0 +1,162 @@
+"""The final phase of a run: every client, and then a fresh one, acquires and releases every key.
+
+Clients take turns on each key, so a healthy lock is never contended and the phase takes a few round trips. A client
+that is not served retries until `checker.claims.reacquire` can tell a slow lock from a broken one, and the phase then
+ends.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from checker import Options, Promises
+from checker.claims.occupancy import refused
+from checker.claims.reacquire import FAILURES_MIN, patience_ns
+from checker.claims.timely import RAISED
+from checker.history import Event
+from checker.operations import Operation, operation_of
+from cluster.libraries.clients import LibraryClients
+from cluster.quantities import NS_PER_MS
+from fencepost.scenario import Scenario, adapters
+from nemesis.faults.clients import client_name
+from workloads import kinds, lanes
+from workloads.behaviours import Step, names
+from workloads.generator import Generator
+from workloads.interpreter import Interpreter
+from workloads.recovery import PATIENCE_MS, turns
+
+#: Above this many pairs of client and key, each client takes only some keys; the first and last rounds take all.
+PAIRS_MAX = 500
+#: A key that was just released is asked for without waiting, this often, to expose a release that frees nothing.
+IMMEDIATE_ATTEMPTS = 7
+RETRY_WAIT_MS = 1000
+#: The pause between attempts: at first, and after `IMMEDIATE_ATTEMPTS`.
+PAUSE_S, LONG_PAUSE_S = 0.1, 0.5
+#: The checker's bound starts a moment after healing.
+FAILING_S = Options().recovery_s_max + 3
+
+
+def is_judged(scenario: Scenario) -> bool:
+    """Return whether a claim of the scenario judges recovery."""
+    return not {"available", "recovery"}.isdisjoint(scenario.checks)
+
+
+def budget_s(scenario: Scenario) -> float:
+    """Return how long the rounds may take: one that has to outlast a grant, and one that fails."""
+    spec = scenario.workload
+    leases = [spec.lease_ms, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
+    patience_s = _patience_s(adapters.promises(scenario) or Promises(), min(max(leases), kinds.OUTLASTED_MS_MAX))
+    return 2 * patience_s + FAILING_S + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
+
+
+class FinalPhase:
+    """All client events of the run must go through `record`. `processes` are a library's clients, if it has one."""
+
+    def __init__(self, scenario: Scenario, record: Callable[..., Event], processes: LibraryClients | None) -> None:
+        self._spec = scenario.workload
+        self._promises = adapters.promises(scenario) or Promises()
+        self._record = record
+        self._processes = processes
+        self._invokes: dict[int, Event] = {}
+        self._worked: set[str] = set()
+        self._last_acquire: dict[str, Operation] = {}
+        self._unreleased: dict[object, Operation] = {}
+        #: The longest lease (ms) of the grants that may exist without a holder, by key.
+        self._orphans: dict[str, int] = {}
+
+    def record(self, *fields: Any, **named: Any) -> Event:
+        event = self._record(*fields, **named)
+        if isinstance(event.process, int) and event.f in ("acquire", "release"):
+            if event.type == "invoke":
+                self._invokes[event.process] = event
+            else:
+                self._observe(operation_of(event.process, self._invokes.pop(event.process), event), event)
+        return event
+
+    def _observe(self, call: Operation, answer: Event) -> None:
+        if call.outcome == "ok":
+            self._worked.add(call.f)
+        acquire = call
+        if call.f == "acquire":
+            self._last_acquire[call.key] = call
+            if (handle := (names(answer) or {}).get("grant")) is not None:
+                self._unreleased[handle] = call
+        elif self._promises.lease != "never" or not (call.error or "").startswith(RAISED):
+            acquire = self._unreleased.pop(call.value.get("grant"), call)
+        if call.outcome != "ok" and call.error != "not-held" and not refused(call):
+            self._orphan(acquire)
+
+    def _orphan(self, acquire: Operation) -> None:
+        lease_ms = max(self._spec.lease_ms, acquire.value.get("lease_ms", 0))
+        if lease_ms <= kinds.OUTLASTED_MS_MAX:
+            self._orphans[acquire.key] = max(lease_ms, self._orphans.get(acquire.key, 0))
+
+    async def run(self, clients: Interpreter, threads: Sequence[int], first: Generator) -> None:
+        """`first` is the workload's own last round, which a system's clients make: the claim `ghosts` judges it."""
+        abandoned = set(self._spec.key_names()[self._spec.keys :])
+        keys = sorted(self._last_acquire.keys() - abandoned)
+        if self._processes is None:
+            await clients.run(first)
+            keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]
+        else:
+            await self._release_leftovers(clients)
+            if not await self._round(clients, _deal(keys, threads, 0), released=False):
+                return
+        for shift in range(1, len(threads)):
+            if not await self._round(clients, _deal(keys[: max(1, PAIRS_MAX // len(threads))], threads, shift)):
+                return
+        clients.reconnect(threads[0])
+        if self._processes is not None:
+            await self._processes.discard(client_name(threads[0]))
+        await self._round(clients, dict.fromkeys(keys, threads[0]))
+
+    async def _release_leftovers(self, clients: Interpreter) -> None:
+        """Release, latest first, the grants that do not expire by themselves."""
+        for grant in reversed([*self._unreleased.values()]):
+            assert grant.completion is not None
+            if self._promises.lease == "ends":
+                self._orphan(grant)
+                continue
+            caller = {name: grant.value[name] for name in ("thread", "child") if name in grant.value}
+            release = Step("release", grant.key, {**(names(grant.completion) or {}), **caller})
+            await clients.run(turns([(grant.process % (self._spec.clients * lanes.count(self._spec)), release)]))
+
+    async def _round(self, clients: Interpreter, takers: Mapping[str, int], *, released: bool = True) -> bool:
+        """Have each key acquired and released by its thread. Return whether another round can show more."""
+        time = asyncio.get_running_loop().time
+        began, pending = time(), dict(takers)
+        for attempt in itertools.count():
+            before = dict(self._last_acquire)
+            steps = [(thread, self._acquire(key, attempt, released=released)) for key, thread in pending.items()]
+            await clients.run(turns(steps))
+            if before == self._last_acquire or "acquire" not in self._worked:
+                break  # the run was stopped, or the coverage floor will report the adapter
+            pending = {key: thread for key, thread in pending.items() if self._last_acquire[key].outcome != "ok"}
+            if not pending:
+                return "release" in self._worked
+            if attempt >= FAILURES_MIN and time() - began > max(map(self._limit_s, pending)):
+                break
+            await asyncio.sleep(PAUSE_S if attempt < IMMEDIATE_ATTEMPTS else LONG_PAUSE_S)
+        return False
+
+    def _acquire(self, key: str, attempt: int, *, released: bool) -> Step:
+        wait_ms = 0 if released and attempt < IMMEDIATE_ATTEMPTS else RETRY_WAIT_MS
+        if not released and attempt == 0 and key in self._orphans:
+            # A library that ignores the limit must not be killed while it rightly waits for an expiry.
+            wait_ms = self._orphans[key] + PATIENCE_MS
+        return Step("acquire", key, {"lease_ms": self._spec.lease_ms, "wait_ms": wait_ms})
+
+    def _limit_s(self, key: str) -> float:
+        patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))
+        return patience_s if refused(self._last_acquire[key]) else max(patience_s, FAILING_S)
+
+
+def _patience_s(promises: Promises, lease_ms: int) -> float:
+    return patience_ns(promises, lease_ms * NS_PER_MS) / 1e9
+
+
+def _deal(keys: Sequence[str], threads: Sequence[int], shift: int) -> dict[str, int]:
+    return {key: threads[(place + shift) % len(threads)] for place, key in enumerate(keys)}

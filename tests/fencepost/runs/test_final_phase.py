@@ -1,0 +1,97 @@
+"""Whole runs of locks that stop working or are nested, with their controls."""
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+import checker
+from tests.fencepost.typed import fencepost
+
+
+def acquire(client, grant, lease_ms=4000):
+    return {
+        "client": client,
+        "do": "acquire",
+        "key": "k1",
+        "value": {"lease_ms": lease_ms, "wait_ms": 0},
+        "grant": grant,
+    }
+
+
+def release(client, grant):
+    return {"client": client, "do": "release", "key": "k1", "grant": grant}
+
+
+def in_order(*steps):
+    return [
+        {**step, "id": f"s{n}", **({"after": [f"s{n - 1}"]} if n else {"at": "0s"})} for n, step in enumerate(steps)
+    ]
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    shutil.copy(Path(__file__).with_name("file_locks.py"), tmp_path)
+    monkeypatch.chdir(tmp_path)
+
+
+def run(steps, **fields):
+    """Return the results and the history."""
+    workload = {"kind": "mutex", "clients": 2, "keys": 1, "rate": "10/s", "lease": "4s", "hold": "10ms", "steps": steps}
+    Path("case.yaml").write_text(json.dumps({"time_limit": "32s", "workload": workload, **fields}))
+    fencepost("run", "case.yaml")
+    results = next(Path("store").glob("*/*/results.json"))
+    return json.loads(results.read_text()), checker.read(results.with_name("history.jsonl"))
+
+
+def test_every_client_and_a_fresh_one_take_a_lock_that_was_left_held():
+    results, history = run(in_order(acquire(1, "a")), library="file_locks:Flock")
+    assert results["claims"]["available"]["verdict"] == "valid"
+    assert [one.process for one in history.operations if one.f == "acquire" and one.outcome == "ok"] == [1, 0, 1, 2]
+
+
+@pytest.mark.parametrize(("lock", "verdict"), [("Flock", "invalid"), ("Counting", "valid")])
+def test_a_nested_release_must_not_free_the_lock(lock, verdict):
+    steps = in_order(
+        acquire(0, "a"), acquire(0, "b"), release(0, "b"), acquire(1, "c"), release(1, "c"), release(0, "a")
+    )
+    assert run(steps, library=f"file_locks:{lock}")[0]["verdict"] == verdict
+
+
+@pytest.mark.parametrize(
+    ("lock", "kind"),
+    [
+        ("NeverReleases", "free-key"),
+        pytest.param("OnlyExpires", "free-key", marks=pytest.mark.slow),
+        pytest.param("OneClientBreaks", "keeps-failing", marks=pytest.mark.slow),
+        pytest.param("NoNewClients", "keeps-failing", marks=pytest.mark.slow),
+    ],
+)
+def test_a_lock_that_stops_working_is_invalid(lock, kind):
+    results, _ = run(in_order(acquire(1, "a"), release(1, "a")), library=f"file_locks:{lock}")
+    available = results["claims"]["available"]
+    assert available["verdict"] == "invalid"
+    assert available["findings"][0]["data"]["kind"] in (kind, "stuck")
+
+
+def test_a_second_release_that_the_api_does_not_offer_is_not_made():
+    steps = in_order(acquire(0, "a"), release(0, "a"), acquire(1, "b"), release(0, "a"), release(1, "b"))
+    results, history = run(steps, library="file_locks:Blocking")
+    assert results["verdict"] == "valid"
+    assert [one.error for one in history.operations if one.error] == ["unable"]
+
+
+def test_lockd_may_restart_its_leases():
+    steps = [{**acquire(0, "a", 20_000), "at": "1s"}, {**acquire(1, "b"), "at": "27s"}]
+    kill = {"fault": "kill", "target": "all", "at": "12s", "for": "2s"}
+    results, history = run(steps, place="sim", nodes=3, nemesis=[kill], checks=["available"])
+    assert history.operations[1].error == "held"
+    assert results["claims"]["available"]["verdict"] == "valid"
+
+
+@pytest.mark.slow
+def test_try_honours_unpromised():
+    tried = fencepost("try", "file_locks:Blocking")
+    assert tried.returncode == 0, tried.stdout
+    assert "is not possible with this API" in tried.stdout
