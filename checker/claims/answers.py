@@ -96,6 +96,9 @@ def _untrue(
     who = f"key {grant.key!r}: {narrator.who(grant)}"
     # Until the answer came it had not given the lock up, so its lease alone counts, and what may have ended it early.
     promised = hold._replace(given_up=terms.ends(grant)).over(hold.asked)
+    leased = [grant, *(one for one in holders.uses(hold) if one.f == "renew" and one.outcome != "fail")]
+    if not terms.endless and any(one.lease_ns is None for one in leased):
+        promised = min(promised, hold.given_up)  # a lease of unknown length may end at any time
     if answer.outcome == "ok" and answer.f == "release":
         taken = holders.after(hold, answer)
         if taken is None or promised > (answer.invoke.time, answer.index):
