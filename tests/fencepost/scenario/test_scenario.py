@@ -106,7 +106,7 @@ def test_what_a_scenario_does_not_say(tmp_path: Path) -> None:
         5,
         0,
     )
-    assert scenario.checks == ("linearizable", "mutual-exclusion", "fencing")
+    assert scenario.checks == ("linearizable", "mutual-exclusion", "fencing", "recovery")
     assert scenario.nemesis == ()
     assert scenario.coverage == {}
     assert scenario.expect == Expectation()
