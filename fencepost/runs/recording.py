@@ -141,7 +141,7 @@ class Recording:
             raise PhaseError("; ".join(self._problems))
 
     def _signal(self, name: str) -> None:
-        self._clients.tell(self._record(NEMESIS, "info", SIGNAL, value={"name": name}))
+        self._clients.tell(Event(0, 0, NEMESIS, "info", SIGNAL, value={"name": name}))
 
     def _busy(self, seconds: float) -> None:
         self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000)})
