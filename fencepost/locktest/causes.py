@@ -8,10 +8,13 @@ from checker import Finding, Verdict
 from cluster.wire import log
 from fencepost.locktest.execution import Attempt
 from fencepost.locktest.script import Suspect
+from fencepost.locktest.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
 from fencepost.report import requests
 
 #: Safety first.
 SEVERITY = ("mutual-exclusion", "permits", "read-write", "fencing", "told", "answers", "available", "timely")
+#: The cases of these rows are variations of one event.
+_ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
 
 
 class Cause(NamedTuple):
@@ -22,10 +25,6 @@ class Cause(NamedTuple):
     origin: str
     late: bool | None
     promised: bool
-
-    @property
-    def is_request(self) -> bool:
-        return self.late is not None
 
 
 def severity(claim: str) -> int:
@@ -50,5 +49,5 @@ def suspect(attempt: Attempt) -> Suspect | None:
 
 def of(attempt: Attempt) -> Cause:
     request, case = suspect(attempt), attempt.case
-    origin, late = (case.name, None) if request is None else (f"{request.label} in {request.call}", request.late)
+    origin, late = (_ALIKE.get(case.row, case.name), None) if request is None else (request.call, request.late)
     return Cause(min(attempt.violated, key=severity), origin, late, case.promised)

@@ -12,12 +12,11 @@ from fencepost.exits import Exit, worst
 from fencepost.libraries.trial import Mark
 from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, verdicts
 from fencepost.locktest.execution import Attempt
-from fencepost.locktest.result import CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.result import BASICS, CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.scheduler import Findings, starved
 from fencepost.locktest.subject import Subject
 from fencepost.runs.caveats import caveats
 
-BASICS = "basic use"
 _REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
 _ROWS = (situations.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
 _EXITS = {State.BROKEN: Exit.VIOLATED, State.ERROR: Exit.HARNESS, State.UNKNOWN: Exit.UNKNOWN}
@@ -71,11 +70,14 @@ def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
 
 
 def _failures(findings: Findings, folder: Path) -> Iterator[Failure]:
-    for cause in sorted(findings.confirmed, key=lambda one: (causes.severity(one.claim), not one.is_request, one)):
+    sent = [request.label for requests in findings.protocol.values() for request in requests]
+    for cause in sorted(findings.confirmed, key=lambda one: (causes.severity(one.claim), one.late is None, one.origin)):
         attempt = findings.confirmed[cause]
+        labels = {one.label for one in map(causes.suspect, findings.by_cause[cause]) if one is not None}
+        ordered = [label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels]
         yield Failure(
             cause.claim,
-            cause.origin if cause.is_request else None,
+            f"{' and '.join(ordered)} in {cause.origin}" if ordered else None,
             attempt.case.title,
             verdicts.headline(causes.finding_of(attempt, cause.claim)),
             tuple(sorted(one.case.name for one in findings.by_cause[cause])),
