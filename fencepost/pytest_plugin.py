@@ -156,7 +156,7 @@ def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
     """
 
     def check(
-        adapter: Callable[..., Any],
+        adapter: Callable[..., Any] | str | Path,
         *,
         server: str | None = None,
         faults: Sequence[str | Mapping[str, Any]] = ("client-pause", "kill"),
@@ -184,7 +184,7 @@ def fencepost_test(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
     Takes `server`, and the settings `thorough`, `lease`, `only` and `fork`. Fails unless the verdict is valid.
     """
 
-    def check(adapter: Callable[..., Any], *, server: str | None = None, **settings: Any) -> Result:
+    def check(adapter: Callable[..., Any] | str | Path, *, server: str | None = None, **settings: Any) -> Result:
         from fencepost.libraries import chaos
 
         return _run(request, tmp_path, lambda: {**chaos.header(adapter, request.node.name, server), "test": settings})

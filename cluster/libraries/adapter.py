@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from cluster.libraries.program import Program
 from cluster.libraries.runtime.calls import METHODS
 from cluster.registry import UnknownNameError
 from cluster.requirements import INSTALLED, bare, located, project
@@ -28,6 +29,10 @@ _FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)
 SAFE_FOR = ("threads", "fork", "nesting", "cancellation")
 #: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
 OPTIONAL_CLAIMS = ("answers", "timely", SECOND_RELEASE)
+
+
+class NoSuchAdapterError(UnknownNameError):
+    """No Python file has that name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +60,8 @@ class Adapter:
     #: None if only running it can tell: a plain function may return an asynchronous context manager.
     asynchronous: bool | None = False
     safe_for: tuple[str, ...] = ()
+    #: Set if the adapter is a YAML file that describes a program.
+    program: Program | None = None
 
     def usages(self, asynchronous: bool | None = None) -> frozenset[str]:
         """Return the usage steps that apply to it. Pass `asynchronous` once a run has shown that."""
@@ -81,7 +88,7 @@ def find(name: str, folders: Sequence[Path]) -> Adapter:
             if file.is_file():
                 return _read(name, file, folder, module, class_name)
     looked = ", ".join(dict.fromkeys(str(folder) for folder in folders))
-    raise UnknownNameError(f"there is no {relative}.py in {looked}")
+    raise NoSuchAdapterError(f"there is no {relative}.py in {looked}")
 
 
 def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:

@@ -28,10 +28,11 @@ import psutil
 from cluster import requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.libraries import launcher
+from cluster.libraries import launcher, process_tree
 from cluster.libraries.adapter import SECOND_RELEASE, Adapter
 from cluster.libraries.process import CHANNEL, ClientGoneError, ClientProcess, Spawn
-from cluster.libraries.protocols import JsonProtocol
+from cluster.libraries.program import Program, prepare
+from cluster.libraries.protocols import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.places import ownership
 from cluster.places.base import HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
@@ -85,6 +86,8 @@ class LibraryClients:
 
     def version(self) -> str | None:
         """Return the installed version of the first package, or None if there is none or it is a local directory."""
+        if self.adapter.program is not None:
+            return prepare(self.adapter.program, logger.info).version
         if not self.adapter.packages or requirements.is_folder(self.adapter.packages[0]):
             return None
         return venvs.installed(self._python).get(requirements.bare(self.adapter.packages[0]))
@@ -125,11 +128,14 @@ class LibraryClients:
         if (previous := self._processes.get(name)) is not None:
             await previous.kill()
         process = self._processes[name] = ClientProcess(
-            name, self._folder / "clients", JsonProtocol(), self._spawn(name)
+            name, self._folder / "clients", self._protocol(), self._spawn(name)
         )
         server = self._servers[name].plain(name, self._servers, self._folder)
         try:
-            await self._open_adapter(process, server)
+            if self.adapter.program is None:
+                await self._open_adapter(process, server)
+            else:
+                await self._open_program(process, self.adapter.program, server)
         except BaseException:
             await process.kill()
             raise
@@ -138,9 +144,25 @@ class LibraryClients:
     def _spawn(self, name: str) -> Spawn:
         if self._hosts is not None:
             return partial(self._hosts.start_client, name)
-        if self._launcher is not None and self._launcher.forks:
+        if self._launcher is not None and self._launcher.forks and self.adapter.program is None:
             return self._launcher.spawn
         return asyncio.create_subprocess_exec
+
+    def _protocol(self) -> ClientProtocol:
+        if (program := self.adapter.program) is None:
+            return JsonProtocol()
+        return LineProtocol(program.calls, releases_once=program.wrapper_options is not None)
+
+    async def _open_program(self, process: ClientProcess, program: Program, server: Mapping[str, Any]) -> None:
+        environment = {**os.environ, **self._environment(), **program.environment(server)}
+        failed = f"{process.name}: `{program.command}` did not print `@fencepost ready`"
+        try:
+            answer = await process.start(program.argv(), environment, self._watch, program.file.parent)
+        except ClientGoneError as gone:
+            raise PlaceError(f"{failed}: {gone}; {process.log_tail()}") from gone
+        if "raised" in answer:
+            raise PlaceError(f"{failed}: {answer['says']}")
+        process.starts_programs = program.wrapper_options is not None or process_tree.only_shells(process.pids())
 
     async def _open_adapter(self, process: ClientProcess, server: Mapping[str, Any]) -> None:
         adapter = self.adapter
@@ -149,7 +171,10 @@ class LibraryClients:
         try:
             answer = await process.start([str(word) for word in argv], self._environment(), self._watch)
             if "raised" in answer:
-                raise PlaceError(f"{adapter.file} can't be loaded: {answer['raised']}: {answer['says']}")
+                raise PlaceError(
+                    f"{adapter.file} can't be loaded: {answer['raised']}: {answer['says']} (Python {answer['python']};"
+                    f" `packages` are {', '.join(adapter.packages) or 'none'}; `python` selects another interpreter)"
+                )
             stage = f"{process.name}: {adapter.class_name}(server)"
             answer = await process.ask(OPEN_BUDGET_S, "open", server=server)
         except ClientGoneError as gone:

@@ -62,7 +62,8 @@ class LineProtocol:
 
     uses_stdio = True
 
-    def __init__(self, calls: Collection[str]) -> None:
+    def __init__(self, calls: Collection[str], *, releases_once: bool = False) -> None:
+        self._releases_once = releases_once
         self._calls = calls
         self._open: Message | None = {"id": 0, "call": "start"}
         self._buffer = b""
@@ -85,6 +86,10 @@ class LineProtocol:
             return {"fail": FORGOTTEN}
         elif from_notices:
             return {"ok": {"held": grant not in self._lost}}
+        elif name == "release" and self._releases_once:
+            if grant not in self._held:
+                return {"fail": UNABLE}
+            self._held.remove(grant)
         self._open = call
         return " ".join(map(str, words)).encode() + b"\n"
 

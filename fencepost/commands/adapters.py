@@ -34,6 +34,9 @@ def new(
     kind: Annotated[str, typer.Argument(metavar="library|system|scenario|ci", help="What it is for.")],
     name: Annotated[str | None, typer.Argument(metavar="NAME", help="Its name. For ci: github or gitlab.")] = None,
     folder: Annotated[Path, typer.Option("--folder", metavar="DIR", help="Where the files go.")] = Path(),
+    language: Annotated[
+        str, typer.Option(metavar="NAME", help=f"The language of a library: {', '.join(skeleton.LANGUAGES)}.")
+    ] = "python",
 ) -> None:
     """Write the first files for a lock, or a scenario, of your own.
 
@@ -47,7 +50,10 @@ def new(
     if kind not in KINDS:
         raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
     write = {"library": skeleton.library, "system": skeleton.system, "scenario": skeleton.scenario}[kind]
-    written = write(name, folder)
+    language = language.lower()
+    if language != "python" and kind != "library":
+        raise UserError("new: --language applies only to a library")
+    written = write(name, folder) if language == "python" else skeleton.program(name, folder, language)
     print(f"wrote {', '.join(map(str, written.files))}")
     print("they run as they are; put your own in its place, and see after each step:")
     for command in written.next:
@@ -56,7 +62,7 @@ def new(
 
 @app.command("try")
 def try_adapter(
-    library: Annotated[str, typer.Argument(metavar="MODULE:CLASS", help="An adapter, as a scenario names it.")],
+    library: Annotated[str, typer.Argument(metavar="ADAPTER", help="MODULE:CLASS, or the YAML file of a program.")],
     system: Annotated[str | None, typer.Option(metavar="NAME", help="The system, instead of the adapter's.")] = None,
     installed: Annotated[
         bool, typer.Option("--installed", help="Take the library as it is installed beside Fencepost.")

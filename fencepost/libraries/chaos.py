@@ -28,8 +28,15 @@ FAULTS: Mapping[str, Sequence[Mapping[str, Any]]] = {
 CALM_S = 3
 
 
-def header(adapter: Callable[..., Any], name: str, server: str | None) -> dict[str, Any]:
+def header(adapter: Callable[..., Any] | str | Path, name: str, server: str | None) -> dict[str, Any]:
     """Return the fields of a scenario that name the adapter, as installed here. Raises UserError."""
+    system = {} if server is None else {"system": server}
+    if isinstance(adapter, str | Path):
+        return {
+            "name": name,
+            "library": os.path.abspath(adapter) if os.path.isfile(adapter) else str(adapter),
+            **system,
+        }
     if "<locals>" in adapter.__qualname__:
         raise UserError(f"{adapter.__name__} is defined in a function; clients can only load it from a module's top")
     file = inspect.getsourcefile(adapter)
@@ -39,12 +46,12 @@ def header(adapter: Callable[..., Any], name: str, server: str | None) -> dict[s
         "name": name,
         "library": f"{Path(file).resolve().with_suffix('')}:{adapter.__name__}",
         "version": INSTALLED,
-        **({} if server is None else {"system": server}),
+        **system,
     }
 
 
 def scenario(
-    adapter: Callable[..., Any],
+    adapter: Callable[..., Any] | str | Path,
     faults: Sequence[str | Mapping[str, Any]],
     workload: Mapping[str, Any],
     name: str,

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from cluster import places, systems, venvs
 from cluster.errors import PlaceError
+from cluster.libraries import program
 from cluster.libraries.adapter import Adapter
 from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import CutsClients
@@ -25,6 +26,8 @@ async def opened(
 ) -> AsyncIterator[LibraryClients]:
     """The fewest nodes that the system has, on this machine, and clients that have connected; all gone afterwards.
     Raises PlaceError, UnknownName, EnvironmentProblem."""
+    if library.program is not None:
+        program.prepare(library.program, say)
     python = venvs.build(library.packages, say, python=library.python).python
     system = systems.create(system_name)
     if (lacking := missing(system)) is not None:

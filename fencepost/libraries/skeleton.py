@@ -16,6 +16,28 @@ from fencepost.store.folders import folder_name
 
 TEMPLATES = Path(__file__).parents[1] / "templates" / "new"
 
+#: For each language: the client's files by template, and the lines of the adapter that build and start it.
+_PROGRAMS = {
+    "java": (
+        {"client.java": "MODULE_client/CLASSClient.java"},
+        'build: javac -d "$BUILD" MODULE_client/*.java\n'
+        'command: java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$BUILD" CLASSClient',
+    ),
+    "go": (
+        {"client.go": "MODULE_client/main.go"},
+        'build: go build -o "$BUILD/client" MODULE_client/*.go\ncommand: exec "$BUILD/client"',
+    ),
+    "php": ({"client.php": "MODULE_client/client.php"}, "command: php MODULE_client/client.php"),
+    "node": ({"client.mjs": "MODULE_client/client.mjs"}, "command: node MODULE_client/client.mjs"),
+    "rust": (
+        {"client.rs": "MODULE_client/src/main.rs", "Cargo.toml": "MODULE_client/Cargo.toml"},
+        'build: cargo build --manifest-path MODULE_client/Cargo.toml --target-dir "$BUILD"\n'
+        'command: exec "$BUILD/debug/lock-client"',
+    ),
+    "sh": ({"client.sh": "MODULE_client/client.sh"}, "command: sh MODULE_client/client.sh"),
+}
+LANGUAGES = ("python", *_PROGRAMS)
+
 
 @dataclass(frozen=True, slots=True)
 class Skeleton:
@@ -29,6 +51,21 @@ def library(name: str, folder: Path) -> Skeleton:
     """An adapter of a client library, and a scenario. Raises UserError."""
     module = _module(name)
     return _write(folder, module, {f"{module}.py": _adapter(module, "redis"), f"{module}.yaml": _scenario(module)})
+
+
+def program(name: str, folder: Path, language: str) -> Skeleton:
+    """Write a client in another language, its adapter and a scenario. Raises UserError."""
+    if language not in _PROGRAMS:
+        raise UserError(f"--language: found {language!r}; expected one of {', '.join(LANGUAGES)}")
+    module = _module(name)
+    templates, commands = _PROGRAMS[language]
+    adapter = f"{module}.yaml"
+    files = {
+        adapter: _filled("program.yaml", module).replace("COMMANDS", _named(commands, module)),
+        **{_named(file, module): _filled(template, module) for template, file in templates.items()},
+        f"{module}-calm.yaml": _scenario(module).replace(f"library: {module}", f"library: {adapter}"),
+    }
+    return _write(folder, adapter, files)
 
 
 def system(name: str, folder: Path) -> Skeleton:
@@ -74,7 +111,10 @@ def _scenario(module: str) -> str:
 
 
 def _filled(template: str, module: str) -> str:
-    text = (TEMPLATES / f"{template}.txt").read_text()
+    return _named((TEMPLATES / f"{template}.txt").read_text(), module)
+
+
+def _named(text: str, module: str) -> str:
     return text.replace("CLASS", _class(module)).replace("MODULE", module)
 
 
@@ -84,6 +124,7 @@ def _write(folder: Path, adapter: str, texts: Mapping[str, str]) -> Skeleton:
         raise UserError(f"new: {' and '.join(there)} {'exist' if there[1:] else 'exists'} already: nothing was written")
     try:
         for file, text in zip(files, texts.values(), strict=True):
+            file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text)
     except OSError as problem:
         raise UserError(f"new: {problem.filename}: {problem.strerror}") from problem

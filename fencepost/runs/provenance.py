@@ -17,6 +17,7 @@ from typing import Any
 import cluster.node
 from cluster import registry, subject, venvs
 from cluster.libraries.adapter import Adapter
+from cluster.libraries.program import Program, prepare
 from cluster.requirements import is_folder
 from cluster.subject import Subject, SupportsSubjects
 from cluster.systems.base import Launch, NodeView
@@ -27,6 +28,8 @@ from fencepost.runs import sources
 from fencepost.scenario import Scenario, adapters, artefacts, replay
 from fencepost.scenario.replay import LIBRARY, SYSTEM
 
+#: A program's sources are copied into each run directory only up to this size.
+PROGRAM_BYTES_MAX = 20_000_000
 #: The subject is the first component of the earliest kind.
 _PRECEDENCE = (("wheel", "sdist", "folder"), ("program",), ("image",), ("package",), ("file", "server"))
 
@@ -44,6 +47,8 @@ class Provenance:
 
     def add_library(self, adapter: Adapter, environment: venvs.Environment) -> dict[str, Any]:
         """Store the adapter and its packages. Return the `library` section of versions.json. Raises OSError."""
+        if adapter.program is not None:
+            return self._add_program(adapter, adapter.program)
         installed = venvs.installed(environment.python)
         stored = {}
         for source, wheel in environment.wheels.items():
@@ -68,6 +73,25 @@ class Provenance:
             "python": environment.python_version,
             "wheels": [stored.get(package, substitute) for package in adapter.packages if is_folder(package)],
             "substitute": substitute,
+        }
+
+    def _add_program(self, adapter: Adapter, client: Program) -> dict[str, Any]:
+        identity = prepare(client, lambda _: None)
+        local = [file for file in client.sources() if file.is_relative_to(adapter.root)]
+        # Hidden files, such as .env, may hold secrets.
+        files = [file for file in local if "/." not in f"/{file.relative_to(adapter.root)}"]
+        if sum(file.stat().st_size for file in files) > PROGRAM_BYTES_MAX:
+            files = [adapter.file]
+        sources.copy(files, adapter.root, self.folder.code / LIBRARY)
+        self._locations[LIBRARY] = replay.location(adapter.root)
+        self._clients.append(identity)
+        return {
+            "name": adapter.name,
+            "folder": str(adapter.root),
+            "promises": adapters.promised(adapter).to_dict(),
+            "packages": {identity.name: identity.version} if identity.version else {},
+            "adapter": adapter.file.name,
+            "shipped": adapter.root == adapters.SHIPPED.resolve(),
         }
 
     def add_system(self, system: object) -> None:

@@ -24,7 +24,7 @@ from checker.claims import (
 )
 from checker.promises import missing
 from cluster import systems, venvs
-from cluster.libraries import adapter
+from cluster.libraries import adapter, program
 from cluster.libraries.adapter import Adapter
 from cluster.registry import UnknownNameError
 from cluster.requirements import INSTALLED, is_folder, located
@@ -32,7 +32,7 @@ from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
 from cluster.venvs.wheels import is_distribution
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import replay
+from fencepost.scenario import program_file, replay
 from fencepost.scenario.model import Scenario
 
 #: Those that come with Fencepost.
@@ -48,7 +48,10 @@ MOVED = {
 
 def of(scenario: Scenario) -> Adapter | None:
     """None where the system's own client is used. Raises UnknownNameError."""
-    return None if scenario.library is None else find(scenario.library, scenario.path)
+    found = None if scenario.library is None else find(scenario.library, scenario.path)
+    if found is None or found.program is None or scenario.subject is None:
+        return found
+    return replace(found, program=found.program.with_artefact(Path(scenario.subject)))
 
 
 def promises(scenario: Scenario) -> Promises | None:
@@ -88,6 +91,11 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
     """
     found, earlier = of(scenario), replayed(scenario)
     assert found is not None
+    if found.program is not None:
+        if scenario.version not in (None, INSTALLED, version := program.prepare(found.program, say).version):
+            has = f"has version {version}" if version else "reports no version"
+            raise venvs.InstallError(f"version {scenario.version} cannot be installed: the program {found.name} {has}")
+        return venvs.build((), say)
     python = scenario.python or found.python
     if scenario.python is None and earlier is not None and (used := earlier.section(replay.LIBRARY).get("python")):
         minor = str(used).rpartition(".")[0]
@@ -145,10 +153,12 @@ def find(name: str, scenario: Path | None) -> Adapter:
         if recorded.get("name") == name and "adapter" in recorded:
             for folder in [SHIPPED, *earlier] if recorded.get("shipped") else earlier:
                 with contextlib.suppress(UnknownNameError):  # an unrelated file can have the same name
-                    return _with_stored_wheels(replace(adapter.find(str(recorded["adapter"]), [folder]), name=name))
+                    return _with_stored_wheels(
+                        replace(program_file.find(str(recorded["adapter"]), [folder]), name=name)
+                    )
         folders[:0] = earlier
     try:
-        return _with_stored_wheels(adapter.find(name, folders))
+        return _with_stored_wheels(program_file.find(name, folders))
     except UnknownNameError:
         moved = MOVED.get(name.replace("_", "-"))
         if moved is None or adapter.find(name.partition(":")[0], folders).root != SHIPPED.resolve():

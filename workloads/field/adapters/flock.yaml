@@ -1,0 +1,4 @@
+# Debian: util-linux
+server: files
+wrap: flock -w {wait_s} $LOCK_FOLDER/{key}
+version: flock --version
