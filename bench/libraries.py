@@ -1,8 +1,8 @@
 """What random work and faults find in the newest release of each library that has an adapter.
 
-python -m bench.libraries [ADAPTER...] [--seeds 5] [--jobs 16] [--store store] [--page docs/libraries.md]
+python -m bench.libraries [ADAPTER...] [--seeds 5] [--jobs 16] [--store store]
 
-With --page, the rows of these adapters replace theirs in the page's table. It installs every library and takes
+It installs every library and takes
 half an hour, so it has no `main` and is no part of `make bench`.
 """
 
@@ -13,7 +13,7 @@ import json
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from cluster.libraries import adapter
@@ -54,14 +54,6 @@ def row(scenario: Scenario, runs: Sequence[Ran]) -> str:
     return f"| `{scenario.library}` | {release} | {found} | {which} |"
 
 
-def with_rows(page: str, rows: Mapping[str, str]) -> str:
-    """The page, whose table has these rows, by adapter, and keeps all others."""
-    before, rest = page.split(HEAD)
-    table, _, after = f"\n{rest}".partition("\n\n")
-    kept = {line.split("`")[1]: line for line in table.splitlines() if line}
-    return before + HEAD + "".join(f"{line}\n" for _, line in sorted({**kept, **rows}.items())) + f"\n{after}"
-
-
 def _say(line: str) -> None:
     print(line, file=sys.stderr, flush=True)
 
@@ -72,12 +64,9 @@ def search() -> int:
     parser.add_argument("--seeds", type=int, default=len(libraries.WORKS), help="how many, from 0 on")
     parser.add_argument("--jobs", type=int, default=16, help="runs side by side")
     parser.add_argument("--store", type=Path, default=Path("store"), help="where the folders of runs go")
-    parser.add_argument("--page", type=Path, help="write the rows into its table")
     chosen = parser.parse_args()
     if unknown := set(chosen.adapters) - set(names()):
         parser.error(f"there is no adapter {', '.join(sorted(unknown))}; there are {', '.join(names())}")
-    if chosen.page is not None and not (chosen.page.is_file() and HEAD in chosen.page.read_text(encoding="utf-8")):
-        parser.error(f"{chosen.page} has no table that begins with\n{HEAD}")
     runs: list[Ran] = []
 
     def told(ran: Ran, folder: Path | None) -> None:
@@ -91,8 +80,6 @@ def search() -> int:
         tally = searched.run(chosen.jobs, chosen.store, told)
     rows = {str(one.library): row(one, [ran for ran in runs if ran.scenario == one.name]) for one in scenarios}
     print(HEAD + "\n".join(rows.values()), searched.words(), sep="\n\n")
-    if chosen.page is not None and not tally.interrupted:
-        chosen.page.write_text(with_rows(chosen.page.read_text(encoding="utf-8"), rows), encoding="utf-8")
     return int(tally.interrupted or bool(tally.failed))
 
 

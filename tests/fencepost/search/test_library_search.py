@@ -74,9 +74,7 @@ def test_every_adapter_can_be_searched_and_readers_come_where_it_has_some(tmp_pa
     assert (drawn["kazoo"].workload.kind, drawn["kazoo-read-write"].workload.kind) == ("worker", "read-write")
 
 
-def test_a_row_of_the_table_replaces_its_own_and_counts_no_failure_of_the_harness(tmp_path: Path) -> None:
+def test_a_row_of_the_table_counts_no_failure_of_the_harness(tmp_path: Path) -> None:
     runs = [Ran("", 0, ("told",), "invalid", 0, {}), Ran("", 1, (), "valid", 0, {}, failure="no server")]
     row = bench.row(bench.entry("etcd-lock", tmp_path).load(), runs)
     assert row == "| `etcd-lock` |  | 1 of 1 | `told` 1 |"
-    page = f"before\n\n{bench.HEAD}{{}}\n| `kazoo` | kept |\n\nafter\n"
-    assert bench.with_rows(page.format("| `etcd-lock` | old |"), {"etcd-lock": row}) == page.format(row)
