@@ -42,6 +42,8 @@ def of(file: Path, store: Path, runs: Iterable[index.Run]) -> Seen | None:
     scenario = load(file)
     library = adapters.of(scenario)
     names = [requirements.bare(one) for one in ([] if library is None else library.packages)]
+    if library is not None and library.program is not None:
+        names = [library.program.library]
     found: list[tuple[RunFolder, bool, tuple[dict[str, str], str]]] = []
     for run in runs:
         if run.scenario == scenario.name and run.expected is not None and run.verdict in ("valid", "invalid"):

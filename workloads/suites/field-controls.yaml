@@ -78,3 +78,13 @@ scenarios:
   - {scenario: walrus-release-retry-control, seeds: 0..19}
   - {scenario: walrus-short-ttl-control, seeds: 0..19}
   - {scenario: zookeeper-lock, seeds: 0..19}
+  - {scenario: curator-deaf-control, seeds: 0..19}
+  - {scenario: etcdctl-dead-waiter-control, seeds: 0..19}
+  - {scenario: etcdctl-goes-on-control, seeds: 0..19}
+  - {scenario: go-etcd-left-key-control, seeds: 0..19}
+  - {scenario: laravel-old-replies-control, seeds: 0..19}
+  - {scenario: laravel-whole-seconds-control, seeds: 0..19}
+  - {scenario: lockfile-stale-race-control, seeds: 0..19}
+  - {scenario: symfony-300s-control, seeds: 0..19}
+  - {scenario: symfony-old-replies-control, seeds: 0..19}
+  - {scenario: symfony-whole-seconds-control, seeds: 0..19}

@@ -147,3 +147,23 @@ scenarios:
   - walrus-short-ttl
   - walrus-short-ttl-control
   - zookeeper-lock
+  - curator-deaf
+  - curator-deaf-control
+  - etcdctl-dead-waiter
+  - etcdctl-dead-waiter-control
+  - etcdctl-goes-on
+  - etcdctl-goes-on-control
+  - go-etcd-left-key
+  - go-etcd-left-key-control
+  - laravel-old-replies
+  - laravel-old-replies-control
+  - laravel-whole-seconds
+  - laravel-whole-seconds-control
+  - lockfile-stale-race
+  - lockfile-stale-race-control
+  - symfony-300s
+  - symfony-300s-control
+  - symfony-old-replies
+  - symfony-old-replies-control
+  - symfony-whole-seconds
+  - symfony-whole-seconds-control
