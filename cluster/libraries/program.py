@@ -22,7 +22,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from cluster import subject, venvs
+from cluster import registry, subject, venvs
 from cluster.subject import Subject
 
 RUNTIME = Path(__file__).with_name("runtime")
@@ -119,6 +119,8 @@ def _address(node: Mapping[str, Any]) -> str:
 
 def prepare(program: Program, say: Callable[[str], object]) -> Subject:
     """Build the program if its sources changed, and return its identity. Raises venvs.InstallError."""
+    # Clients' hosts have a private /tmp, of which only directories on the search path remain visible.
+    registry.look_in(program.file.parent, program.build_folder, (program.artefact or program.file).parent)
     try:
         _require_tool(program)
         if program.build is not None:
