@@ -75,6 +75,9 @@ LOST = "lost"
 #: The error of a client whose process ended by itself, some time after it was heard of last.
 ENDED = "the process ended"
 
+#: The error of a release by an elected leader that cannot resign: it has stopped, and its lease is left to expire.
+STEPPED_DOWN = "stepped down"
+
 #: The errors of a waiter that gave up, and of a call that its caller cancelled.
 GAVE_UP = ("gave up", "gave-up")
 CANCELLED = "cancelled"

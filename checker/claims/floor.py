@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from checker import incidents
 from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
 from checker.events import NEMESIS, Event
-from checker.operations import OPEN, Operation
+from checker.operations import OPEN, STEPPED_DOWN, Operation
 from checker.options import ANY_FAULT, Options, Plan
 from checker.timeline import Timeline
 from checker.verdict import BELOW_FLOOR, COVERAGE, Finding, Verdict
@@ -37,7 +37,9 @@ def measure(
     for operations in by_key:
         workload = [one for one in operations if one.index < final]
         found["grants"] += sum(one.f == "acquire" and one.outcome == "ok" for one in workload)
-        found["releases"] += sum(one.f == "release" and one.outcome == "ok" for one in operations)
+        found["releases"] += sum(
+            one.f == "release" and (one.outcome == "ok" or one.error == STEPPED_DOWN) for one in operations
+        )
         found["contended"] += _contended(workload, plan.clients, expires=expires)
     found["fault_kinds"] = len(_effective_kinds(timeline))
     return found

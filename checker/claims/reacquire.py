@@ -21,7 +21,7 @@ from checker.claims.impact import FOREVER, nanoseconds
 from checker.claims.occupancy import GRACE_NS, Span, possible, refused
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
-from checker.operations import CANCELLED
+from checker.operations import CANCELLED, STEPPED_DOWN
 from checker.options import Options
 from checker.promises import Promises
 from checker.timeline import NANOSECONDS
@@ -34,7 +34,7 @@ LONG_LEASE_NS = 300 * NANOSECONDS
 #: Fewer failures can be stale connections, each of which fails once.
 FAILURES_MIN = 3
 #: Outcomes that the workload or the testbed caused.
-_STAGED = ("killed", "died", "request-lost", "reply-lost", "unable", "its process is gone", CANCELLED)
+_STAGED = ("killed", "died", "request-lost", "reply-lost", "unable", "its process is gone", CANCELLED, STEPPED_DOWN)
 
 
 def patience_ns(promises: Promises, lease_ns: int) -> int:

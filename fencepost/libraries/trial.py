@@ -15,6 +15,7 @@ from enum import StrEnum
 
 from checker import Promises
 from checker.claims.exemptions import RENEWED_WITH_LEFT
+from checker.operations import STEPPED_DOWN
 from checker.promises import Lease
 from cluster.errors import PlaceError
 from cluster.libraries.clients import GAVE_UP, HELD, LibraryClient, LibraryClients
@@ -101,7 +102,7 @@ class Trial:
         if not self._had:
             return Answer("a free lock", f"could not be had: {_words(outcome)}", Mark.WRONG)
         released = await self._release(0, key, outcome)
-        if released.type != "ok":
+        if released.type != "ok" and released.error != STEPPED_DOWN:
             return Answer("a free lock", f"was had, and its release came to: {_words(released)}", Mark.WRONG)
         return Answer("a free lock", f"is given after {seconds:.2f} s, and released")
 
@@ -112,7 +113,7 @@ class Trial:
             yield Answer(what, _UNTIMELY)
         elif second.type == "ok":
             yield Answer(what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault", Mark.WRONG)
-        elif second.error == HELD:
+        elif second.error in (HELD, GAVE_UP):  # an election has no try-lock
             slow = ", though it was not to wait" if seconds > 2 else ""
             yield Answer(what, f"is refused after {seconds:.2f} s{slow}", Mark.NOTE if slow else Mark.FINE)
         else:
@@ -339,6 +340,8 @@ class Trial:
         self, number: int, key: str, *, lease_s: float = LONG_LEASE_S, wait_s: float = 0, shared: bool = False
     ) -> tuple[Outcome, float]:
         client, before = await self._client(number), time.monotonic()
+        if self._clients.adapter.form == "election":
+            lease_s = SHORT_LEASE_S  # a successor may have to wait for it to expire
         acquire = client.acquire_shared if shared else client.acquire
         outcome = await acquire(key, round(lease_s * 1000), round(wait_s * 1000))
         if outcome.type == "ok" and (token := (outcome.value or {}).get("token")) is not None:

@@ -85,7 +85,7 @@ class Election(Plain):
         was_leading = candidate.leading
         await self._withdraw(candidate)
         if was_leading and not hasattr(self.adapter, "resign"):
-            raise UnknownOutcomeError("killed")  # its lease remains until it expires
+            raise UnknownOutcomeError("stepped down")  # checker.operations.STEPPED_DOWN
         return was_leading
 
     async def held(self, grant: Grant) -> bool:
