@@ -29,7 +29,9 @@ from fencepost.locktest.verdicts import state_of
 
 CONFIRMATIONS_MAX = 2
 #: A case that passed with more CPU starvation than this may have missed its violation.
-STARVED_NS = 2 * NANOSECONDS
+STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
+#: If more cases than this are starved, the machine stays busy and repeating them only adds to that.
+STARVED_REPEATS_MAX = 12
 
 
 @dataclass(slots=True)
@@ -61,6 +63,7 @@ class Scheduler:
         self._selected = subject.spec.selects
         self._slots = asyncio.Semaphore(jobs)
         self._confirming: defaultdict[Cause, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._starved = 0
         self._group = asyncio.TaskGroup()
         self._traces: dict[str, asyncio.Task[Attempt]] = {}
 
@@ -116,7 +119,7 @@ class Scheduler:
     async def _run(self, case: Case) -> Attempt:
         async with self._slots:
             attempt = await self._executor.run(case)
-            if _inconclusive(attempt):
+            if self._needs_repeat(attempt):
                 attempt = await self._executor.run(case)
         self._findings.attempts.append(attempt)
         if attempt.violated:
@@ -125,6 +128,13 @@ class Scheduler:
             if case.promised:
                 self._spawn(self._confirm(cause, case))
         return attempt
+
+    def _needs_repeat(self, attempt: Attempt) -> bool:
+        state, _ = state_of(attempt)
+        if state is State.HELD and starved(attempt):
+            self._starved += 1
+            return self._starved <= STARVED_REPEATS_MAX
+        return state in (State.UNKNOWN, State.ERROR)
 
     async def _confirm(self, cause: Cause, case: Case) -> None:
         async with self._confirming[cause]:
@@ -145,11 +155,8 @@ class Scheduler:
         self._findings.basics = answers
 
 
-def _inconclusive(attempt: Attempt) -> bool:
-    state, _ = state_of(attempt)
-    return state in (State.UNKNOWN, State.ERROR) or (state is State.HELD and starved(attempt))
-
-
 def starved(attempt: Attempt) -> bool:
-    busy = () if attempt.history is None else Timeline.of(attempt.history.events).busy
-    return sum(end - start for start, end in busy) > STARVED_NS
+    if attempt.history is None or not (events := attempt.history.events):
+        return False
+    end = events[-1].time
+    return Timeline.of(events).busy_ns(0, end) > max(STARVED_NS, STARVED_SHARE * end)

@@ -70,10 +70,11 @@ def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
 
 
 def _failures(findings: Findings, folder: Path) -> Iterator[Failure]:
-    sent = [request.label for requests in findings.protocol.values() for request in requests]
     for cause in sorted(findings.confirmed, key=lambda one: (causes.severity(one.claim), one.late is None, one.origin)):
         attempt = findings.confirmed[cause]
         labels = {one.label for one in map(causes.suspect, findings.by_cause[cause]) if one is not None}
+        traces = ([request.label for request in requests] for requests in findings.protocol.values())
+        sent = next((trace for trace in traces if labels.issubset(trace)), [])
         ordered = [label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels]
         yield Failure(
             cause.claim,
