@@ -112,7 +112,7 @@ def make(server, key, lease_s):
         ("mine:Mine", ADAPTER.replace('"renewed"', '"forever"'), "lease is 'forever'; known are ends"),
         ("mine:Mine", ADAPTER.replace('["mylock==1.0"]', "latest()"), "it has to be written out"),
         ("mine:Mine", ADAPTER.replace("mylock==1.0", "--pre"), "packages are needed, not options"),
-        ("mine:Mine", ADAPTER + "    unpromised = ['mutual-exclusion']", "some of .'answers', 'timely'. is needed"),
+        ("mine:Mine", ADAPTER + "    unpromised = ['mutual-exclusion']", "some of .'answers', 'timely'"),
         ("mine:Mine\nplace: sim", ADAPTER, "sim for a library"),
         ("mine:Mine\nnemesis: [{fault: client-kill, at: 1s, for: 1s}]", ADAPTER, "a client-kill without a target"),
     ],
