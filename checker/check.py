@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from checker import claims, incidents, precedence
+from checker import claims, incidents
 from checker.claims import coverage, floor, reacquire
 from checker.claims.exemptions import Exemptions
 from checker.explain.narrator import Narrator
 from checker.history import Event, History, Operation, paused_collector, read
-from checker.lock import overlaps
+from checker.lock import overlaps, precedence
 from checker.options import Options, OptionsError
 from checker.promises import BY_TOKENS, EVERYTHING, Promises, missing, seen_in
 from checker.settle import Settled, settle
@@ -188,7 +188,7 @@ def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: 
 
 
 def precedence_graph(history: History | Iterable[Event], options: Options | None = None) -> nx.DiGraph[str]:
-    """Return the precedence graph of the history's grants, in which a violation is a cycle (see `checker.precedence`).
+    """Return the precedence graph of the history's grants, in which a violation is a cycle.
 
     Raises HistoryError for malformed events, and OptionsError for a lock that several clients may hold at once.
     """

@@ -1,7 +1,7 @@
 """The claim `fencing`: tokens are unique, and an acquire that starts after another has completed gets a larger one.
 
 Only successful acquires count. Concurrent ones may get their tokens in either order, and a nested acquire may repeat
-its owner's token. All keys are judged together if the system promises one sequence. `checker.precedence` decides.
+its owner's token. All keys are judged together if the system promises one sequence. `checker.lock.precedence` decides.
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import accumulate
 
-from checker import precedence
 from checker.explain import pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
 from checker.history import History, Operation
+from checker.lock import precedence
 from checker.lock.grants import reentries
 from checker.verdict import ClaimResult, Finding, Verdict
 

@@ -16,11 +16,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from checker import precedence
 from checker.claims.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.explain import pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
+from checker.lock import precedence
 from checker.lock.grants import PROOFS, Terms
 from checker.lock.holds import NEVER, Clash, Undecided
 from checker.lock.overlaps import clashes

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker import precedence
+from checker.lock import precedence
 from checker.lock.any_order import in_any_order
 from checker.lock.grants import Terms, by_time, by_token
 from checker.lock.holds import Clash, Hold, Undecided, in_order

@@ -120,7 +120,7 @@ class FinalPhase:
             if self._promises.lease == "ends":
                 self._orphan(grant)
                 continue
-            caller = {name: grant.value[name] for name in ("thread", "child") if name in grant.value}
+            caller: dict[str, Any] = {name: grant.value[name] for name in ("thread", "child") if name in grant.value}
             release = Step("release", grant.key, {**(names(grant.completion) or {}), **caller})
             await clients.run(turns([(grant.process % (self._spec.clients * lanes.count(self._spec)), release)]))
 

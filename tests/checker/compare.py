@@ -28,7 +28,6 @@ from functools import partial
 import msgspec
 import networkx as nx
 
-from checker import precedence
 from checker.claims import fencing
 from checker.columns import sweep as column_sweep
 from checker.columns.joint import Locks
@@ -36,7 +35,7 @@ from checker.columns.table import Columns
 from checker.explain.narrator import Narrator
 from checker.history import Event, History
 from checker.live import online
-from checker.lock import dense
+from checker.lock import dense, precedence
 from checker.lock import joint as together
 from checker.lock.grants import Terms, by_time, reentries
 from checker.lock.holds import Undecided
