@@ -1,4 +1,4 @@
-"""Finds out whether a distributed lock really locks. `docs/python.md` has what can be used from Python.
+"""Finds out whether a distributed lock really locks. `fencepost docs python` lists the public names.
 
 Importing it takes next to no time, as programs do that only watch their locks: each name is loaded when it is used.
 """

@@ -150,9 +150,9 @@ def _expect_passed(test: pytest.Item, result: Result) -> None:
 def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[..., Result]:
     """Puts a lock of one's own under chaos: `fencepost_lock(MyLock, faults=["client-pause", "kill"])`.
 
-    `MyLock` is an adapter, or a function that makes a lock (docs/libraries.md). Its clients run in this environment, so
-    they use the library that is tested here. The test fails, with the story of what happened, where the lock did not
-    hold.
+    `MyLock` is an adapter, or a function that makes a lock (`fencepost docs libraries`).
+    Its clients run in this environment, so they use the library under test. A violation fails the test, with an
+    explanation.
     """
 
     def check(

@@ -1,4 +1,4 @@
-"""Decides, for all claims, when a fault can have ended a grant or kept it alive. docs/checker.md has the table.
+"""Decides, for all claims, when a fault can have ended a grant or kept it alive. See `fencepost docs checker`.
 
 A fault exempts a grant only if it could have ended it under the lock's promises:
 

@@ -58,7 +58,7 @@ class JsonProtocol:
 
 
 class LineProtocol:
-    """Spoken by programs, one call at a time; docs/programs.md specifies it. `calls` are those that it supports."""
+    """Spoken by programs, one call at a time (`fencepost docs programs`). `calls` are those that it supports."""
 
     uses_stdio = True
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shutil
 import sys
 from collections.abc import Mapping
@@ -97,13 +96,13 @@ def docs(page: Annotated[str | None, typer.Argument(metavar="PAGE", help="Its na
 
     Without a page: list them.
     """
-    pages = {file.stem: file for file in sorted(DOCS.glob("*.md"))}
+    pages = {file.stem: file for file in sorted(DOCS.rglob("*.md"))}
     if page is None:
         width = max(map(len, pages))
         for name, file in pages.items():
             print(f"{name:<{width}}  {file.open(encoding='utf-8').readline().lstrip('# ').strip()}")
         raise Finished(Exit.VALID)
-    name = re.sub(r"^docs/|\.md$", "", page)
+    name = Path(page).name.removesuffix(".md")
     if name not in pages:
         raise UserError(f"{page}: there is no such page; there are {', '.join(pages)}")
     text = pages[name].read_text(encoding="utf-8")

@@ -67,7 +67,7 @@ def scenario(
         if isinstance(fault, str):
             if fault not in FAULTS:
                 known = ", ".join(FAULTS)
-                raise UserError(f"{fault!r} needs more than its name, as in docs/faults.md; by name there are {known}")
+                raise UserError(f"{fault!r} needs more than its name, see `fencepost docs faults`; by name: {known}")
             begun_s = at_s
             for part in FAULTS[fault]:
                 from_s = begun_s + part.get("after", 0)

@@ -1,4 +1,4 @@
-"""What docs/checker.md says about models, formats and the example of one's own model."""
+"""What docs/internals/checker.md says about models, formats and the example of one's own model."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from checker.formats import Format
 from checker.search import Call
 from tests.docs.markdown import DOCS, blocks, table
 
-PAGE = DOCS / "checker.md"
+PAGE = DOCS / "internals/checker.md"
 
 
 def named(heading: str) -> set[str]:
@@ -23,7 +23,7 @@ def named(heading: str) -> set[str]:
 
 def test_every_model_format_and_claim_is_listed() -> None:
     assert named("Without tokens: models and the search") == set(search.MODELS)
-    histories = (DOCS / "histories.md").read_text(encoding="utf-8")
+    histories = (DOCS / "reference/histories.md").read_text(encoding="utf-8")
     assert all(f"`{name}`" in histories for name in set(Format) - {Format.AUTO, Format.JSONL})
     assert set(CLAIMS) <= named("What is exact, and what is only sound")
 

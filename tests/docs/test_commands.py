@@ -25,7 +25,7 @@ from fencepost.commands import app
 from tests.compatibility.interface import command_line
 from tests.docs.markdown import DOCS, ROOT, all_blocks, blocks
 
-PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted(DOCS.glob("*.md"))]
+PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted(DOCS.rglob("*.md"))]
 COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.split()[:1] == ["sh"]]
 #: Run in `make test` as well; all others take minutes.
 QUICK = {"histories.md", "logs.md", "watch.md"}
@@ -149,8 +149,8 @@ def test_text_wraps_at_120_columns() -> None:
 
 
 def test_the_readme_names_every_page() -> None:
-    named = set(re.findall(r"`docs/([a-z-]+\.md)`", (ROOT / "README.md").read_text(encoding="utf-8")))
-    assert named == {page.name for page in DOCS.glob("*.md")}
+    named = set(re.findall(r"`docs/(?:[a-z]+/)?([a-z-]+\.md)`", (ROOT / "README.md").read_text(encoding="utf-8")))
+    assert named == {page.name for page in DOCS.rglob("*.md")}
 
 
 def test_names_in_sentences_are_those_of_commands() -> None:

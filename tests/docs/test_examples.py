@@ -27,7 +27,7 @@ from workloads import kinds
 
 README = ROOT / "README.md"
 GUIDE, FAULTS, PLACES, SUITES, SERVERS = (
-    DOCS / f"{name}.md" for name in ("scenarios", "faults", "places", "suites", "servers")
+    DOCS / "reference" / f"{name}.md" for name in ("scenarios", "faults", "places", "suites", "servers")
 )
 SCENARIOS = [block for file in (README, GUIDE, FAULTS, PLACES, SERVERS) for block in blocks(file, "yaml")]
 WRONG = list(zip(blocks(GUIDE, "yaml wrong"), blocks(GUIDE, "text"), strict=True))
@@ -144,6 +144,6 @@ def test_what_a_fault_counts_for_is_there() -> None:
 
 
 def test_every_feature_of_a_system_is_there() -> None:
-    text = (DOCS / "systems.md").read_text(encoding="utf-8")
+    text = (DOCS / "reference/systems.md").read_text(encoding="utf-8")
     for feature in Feature:
         assert f"`Feature.{feature.name}`" in text

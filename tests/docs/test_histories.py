@@ -1,4 +1,4 @@
-"""docs/histories.md: its history, its messages and its names are those of the checker."""
+"""docs/reference/histories.md: its history, its messages and its names are those of the checker."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from checker.operations import OPERATIONS
 from fencepost.runs.outcome import NOTHING_CHECKED
 from tests.docs.markdown import DOCS, blocks, first_column
 
-GUIDE = DOCS / "histories.md"
+GUIDE = DOCS / "reference/histories.md"
 TEXT = GUIDE.read_text(encoding="utf-8")
 
 ACQUIRE = '{"index":0,"time":5,"process":0,"type":"invoke","f":"acquire","key":"a"}\n'

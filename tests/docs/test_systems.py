@@ -1,4 +1,4 @@
-"""docs/systems.md: its code is that of docs/examples, and the scenario there finds the bug, with a real process."""
+"""The code in systems.md is that of docs/examples, and its scenario finds the bug with a real process."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.patience import PATIENCE_S
 from tests.tinylock_runs import long_enough
 
 EXAMPLES = DOCS / "examples"
-GUIDE = DOCS / "systems.md"
+GUIDE = DOCS / "reference/systems.md"
 
 
 def run(*arguments: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:

@@ -1,4 +1,4 @@
-"""docs/watch.md and docs/logs.md: the examples give the results shown, and the tables are complete."""
+"""docs/guides/watch.md and docs/guides/logs.md: the examples give the results shown, and the tables are complete."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from fencepost.histories import field_map
 from fencepost.watching.recorder import VARIABLE
 from tests.docs.markdown import DOCS, blocks, first_column
 
-PAGE, LOGS = DOCS / "watch.md", DOCS / "logs.md"
+PAGE, LOGS = DOCS / "guides/watch.md", DOCS / "guides/logs.md"
 #: The lock kept its promise, and one process worked on all the same.
 EXAMPLE = {"alone": "invalid", "mutual-exclusion": "valid"}
 

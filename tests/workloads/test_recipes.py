@@ -15,7 +15,7 @@ from fencepost.search.simulation import simulate
 from tests.docs.markdown import DOCS, ROOT, table
 
 SCENARIOS = ROOT / "workloads" / "scenarios"
-GUIDE = DOCS / "suites.md"
+GUIDE = DOCS / "reference/suites.md"
 
 #: A seed with which the mutant is found, beside the claim that finds it.
 FOUND = [

@@ -88,7 +88,7 @@ class Wildcard:
 
 @dataclass(frozen=True, slots=True)
 class Meaning:
-    """`events` has the rules that the field `event` is matched against. `docs/logs.md` describes every field."""
+    """`events` has the rules that the field `event` is matched against. `docs/guides/logs.md` describes every field."""
 
     time: str
     event: str

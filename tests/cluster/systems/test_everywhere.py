@@ -1,5 +1,5 @@
 """Servers that everybody has, at every place: they serve, lose a member, and come together; and from outside they are
-servers that run already. docs/servers.md says so in a table."""
+servers that run already. docs/reference/servers.md says so in a table."""
 
 from __future__ import annotations
 

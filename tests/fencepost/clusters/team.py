@@ -50,7 +50,7 @@ def certificate(folder):
 
 def example(kind):
     """Return the first code block of that kind in the guide."""
-    return re.search(rf"```{kind}\n(.*?)```", (ROOT / "docs" / "clusters.md").read_text("utf-8"), re.S)[1]
+    return re.search(rf"```{kind}\n(.*?)```", (ROOT / "docs" / "guides/clusters.md").read_text("utf-8"), re.S)[1]
 
 
 def etcd_project(folder):

@@ -10,7 +10,7 @@ from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.docs.markdown import DOCS, blocks
 
-EXAMPLE = blocks(DOCS / "test.md", "yaml")[0].text
+EXAMPLE = blocks(DOCS / "guides/test.md", "yaml")[0].text
 OTHER_KINDS = (
     "redis-py",
     "redis-py:WithoutTimeout",

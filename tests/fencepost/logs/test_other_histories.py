@@ -82,7 +82,7 @@ def test_call_and_return_under_other_names(check, put_returns, code):
     assert check(f"{command} --map-field in.kind=f")[0] == code
 
 
-@pytest.mark.parametrize("block", blocks(DOCS / "histories.md", "jsonl"), ids=["tokens", "no tokens"])
+@pytest.mark.parametrize("block", blocks(DOCS / "reference/histories.md", "jsonl"), ids=["tokens", "no tokens"])
 @pytest.mark.parametrize("numbers", [r'"time":\d+', r":\d+"])
 def test_whole_floats_mean_the_same_as_integers(check, block, numbers):
     def verdicts(text):

@@ -125,7 +125,7 @@ def test_the_command_line_may_say_which_hosts_or_that_none_are_needed(tmp_path: 
 def test_the_page_names_every_field_and_shows_a_file_that_is_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    page = DOCS / "ssh.md"
+    page = DOCS / "guides/ssh.md"
     assert sorted(first_column(page, "The hosts file")) == sorted({*hosts_file.FIELDS, *hosts_file.HOST_FIELDS})
     least, more = blocks(page, "yaml hosts")
     assert [str(host) for host in load(tmp_path, least.text)] == [f"admin@10.0.0.{number}" for number in range(11, 16)]
