@@ -1,7 +1,7 @@
-"""What the clients do: generators that say it, and what carries it out.
+"""Client workloads: the generators that choose operations, and the interpreter that executes them.
 
-spec           a scenario's workload as data
-kinds          the kinds of workload by name; `kinds.build` makes one
-generator      what a generator is; combinators, threads, clients: how they are made
-dispatch       who is free, who is which process; driven by interpreter (real time) and simulate (virtual time)
+- `spec`: a scenario's workload as data.
+- `kinds`: the workload kinds by name; `kinds.build` creates one.
+- `generator`: the generator protocol. `combinators`, `threads` and `behaviours` build generators.
+- `dispatch`: tracks free threads and process numbers for the `interpreter`.
 """

@@ -1,7 +1,7 @@
-"""Locks that are left: taken for longer than a run lasts by clients that never give them back.
+"""Abandoned locks: acquired with a lease longer than the run, and never released.
 
-They are what a service has to remember over restarts, snapshots and changes of leaders while it is busy with others,
-and what its countdowns have to get right though nothing else ever waits for them. Any kind of client may leave some.
+A service must keep them across restarts, snapshots and leader changes while it serves other keys, and must time them
+correctly although no client waits for them. Any kind of workload can abandon locks (`left`).
 """
 
 from __future__ import annotations
@@ -13,18 +13,19 @@ from workloads.behaviours import Agenda, Behaviour, Persistent, Step
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 
-#: The share of the turns that take a lock to leave it, or find it taken: where there are a few such locks, and many.
+#: The share of turns that try to acquire a lock to abandon: with up to `FEW` such locks, and with more.
 FEW, FEW_SHARE, MANY_SHARE = 10, 0.2, 0.8
 
-#: Leases in ms: an hour or two, and a power of two, of which a counter that is too narrow leaves nothing. What is drawn
-#: comes on top. None may end within a run: a node that starts counts it anew, and nobody waits for that in the end.
+#: Leases in ms: one hour, two hours, and a power of two that a too-narrow counter truncates to 0. Up to `MORE_MS` is
+#: added at random. None may expire during a run: a restarted node restarts the lease, and the final phase does not wait
+#: for that.
 LEASES_MS = (3_600_000, 7_200_000, 1 << 22)
 MORE_MS = 2_000
 
 
 @dataclass(frozen=True, slots=True)
 class Leaves:
-    """One client's behaviour: that of `inner`, and some turns in between."""
+    """A client that behaves like `inner`, but spends some turns acquiring a lock to abandon."""
 
     spec: WorkloadSpec
     inner: Behaviour

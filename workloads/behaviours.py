@@ -1,8 +1,8 @@
-"""A client of a lock service as a generator for one thread: turns, made of steps, with answers acted upon.
+"""Models one client as a single-threaded generator: a series of turns, each made of steps that depend on the answers.
 
-A client is sequential, and what it does next depends on what it was told: a lock that was granted is held and given
-back, one that was refused is not. A `Behaviour` says this in two pure functions; `client` runs it. What a client
-still means to do in its turn is its agenda, a tuple of steps, the first of which is the one being done.
+A client is sequential. It holds and releases a lock that was granted, but not one that was refused. A `Behaviour`
+describes this in two pure functions, and `client` runs it. The *agenda* is the tuple of steps left in the current turn;
+its first step is the one in progress.
 """
 
 from __future__ import annotations
@@ -18,13 +18,12 @@ from workloads.seeds import Seed
 
 NS_PER_MS = 1_000_000
 
-#: Refusals that are answers about the lock; any other `fail` says only that nothing happened.
+#: Errors that report the state of the lock. Any other `fail` means only that the call had no effect.
 OBSERVATIONS = frozenset({"held", "not-held"})
 
 
 class Step(msgspec.Struct, frozen=True):
-    """One call, `after_ns` after the end of the step before it. `attempt` counts from 0 where a behaviour tries
-    again."""
+    """One call, made `after_ns` after the previous step ended. `attempt` counts retries from 0."""
 
     f: str
     key: str
@@ -37,33 +36,38 @@ Agenda = tuple[Step, ...]
 
 
 class Behaviour(Protocol):
-    """What a kind of client does. `seed` is the turn's own."""
+    """The logic of one kind of client. Each turn has its own `seed`."""
 
     def begin(self, seed: Seed, turn: int) -> Agenda | None:
-        """The steps with which the turn (numbered from 0) begins, at least one; None when there are no more turns."""
+        """Return the first steps, at least one, of the turn numbered `turn` (from 0); None if there are no more
+        turns."""
 
     def react(self, seed: Seed, agenda: Agenda, event: Event) -> Agenda:
-        """What is left to do after `event`, which completed the first step of `agenda` as `ok` or `fail`."""
+        """Return the remaining steps after `event` completed the first step of `agenda` as `ok` or `fail`."""
 
 
 @runtime_checkable
 class Persistent(Behaviour, Protocol):
-    """One that also goes on after an unknown outcome, over a new connection and under a new process number."""
+    """A behaviour that continues its turn after an unknown outcome, with a new connection and process number."""
 
     def persist(self, agenda: Agenda) -> Agenda:
-        """What is left to do after an `info` ended the first step of `agenda`."""
+        """Return the remaining steps after an `info` ended the first step of `agenda`."""
 
 
 def client(behaviour: Behaviour, seed: Seed) -> Generator:
-    """Turn after turn of `behaviour` on one thread. The first step of a turn may be held back by a rate, the others
-    are prompt. An `info` ends the turn, as the process is retired and its successor knows nothing; unless the behaviour
-    is `Persistent`."""
+    """Return a generator that runs the turns of `behaviour` on one thread.
+
+    A rate limit may delay the first step of a turn; the other steps are prompt. Unless the behaviour is `Persistent`,
+    an `info` ends the turn, because the process is retired and its successor has no state.
+    """
     return _Client(behaviour, seed)
 
 
 def names(event: Event) -> dict[str, Any] | None:
-    """What the operations on a grant name it by: its fencing token, the number that the testbed gave it, or both. None
-    for an event that brought no grant, or one that can't be named: that is for the claims to judge."""
+    """Return the fields that identify the event's grant: its fencing token, the testbed's grant number, or both.
+
+    Return None if the event is no grant, or if the grant has no identifier, which is left for the checker to judge.
+    """
     if event.f != "acquire" or event.type != "ok" or event.value == {"token": None}:
         return None
     return {name: value for name, value in (event.value or {}).items() if name in ("token", "grant")}
@@ -76,7 +80,7 @@ def retried(step: Step, after_ns: int) -> Step:
 class _Client(msgspec.Struct, frozen=True):
     behaviour: Behaviour
     seed: Seed
-    #: Turns begun.
+    #: The number of turns started.
     turns: int = 0
     agenda: Agenda = ()
     due_ns: int = 0
@@ -101,8 +105,8 @@ class _Client(msgspec.Struct, frozen=True):
     def update(self, ctx: Context, event: Event) -> Generator:
         if not self.waiting and event.type == "info" and self.agenda:
             if self.agenda[0].f == "acquire":
-                return self  # it held nothing that this needs
-            return _Client(self.behaviour, self.seed, self.turns)  # its process was killed, and what it held is gone
+                return self  # the next step needs no earlier grant
+            return _Client(self.behaviour, self.seed, self.turns)  # its process was killed, with all its grants
         if not self.waiting or event.type == "invoke":
             return self
         agenda: Agenda = ()

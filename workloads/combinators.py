@@ -1,6 +1,6 @@
-"""Generators made of generators: order, limits, rates.
+"""Generator combinators: ordering, limits and rates.
 
-Times are nanoseconds; a limit counts from the moment at which its generator was first asked.
+Times are in nanoseconds. A time limit starts when its generator is first polled.
 """
 
 from __future__ import annotations
@@ -16,43 +16,43 @@ from workloads.generator import PENDING, Answer, Context, Generator, Op, Wait
 from workloads.seeds import Seed
 
 NS_PER_S = 1_000_000_000
-#: After all that a generator may wait for.
+#: Later than any time that a generator can wait for.
 _LATE_NS = 1 << 62
 
 
 def limit(count: int, generator: Generator) -> Generator:
-    """At most `count` ops."""
+    """Limit the generator to `count` ops."""
     return _Limit(count, generator)
 
 
 def time_limit(duration_ns: int, generator: Generator, grace_ns: int = 0) -> Generator:
-    """No op once `duration_ns` have passed; but within `grace_ns` from then on whoever holds a lock gives it back."""
+    """Stop the generator after `duration_ns`. Holders may still release their locks for another `grace_ns`."""
     return _TimeLimit(duration_ns, generator, grace_ns)
 
 
 def stagger(seed: Seed, rate: float, generator: Generator) -> Generator:
-    """At most `rate` ops a second on average, at random distances (even between 0 and twice the mean).
+    """Limit the generator to `rate` ops per second on average, with intervals uniform between 0 and twice the mean.
 
-    A prompt op is not held back, but moves what follows. Time lost to a slow client is not made up for, beyond one
-    mean distance. Put it under `each_thread`, one for each client: above it, one client's op that is held back would
-    hide the prompt ops of the others.
+    A prompt op is not delayed, but postpones the ops after it. A slow client catches up by at most one mean interval.
+    Use one per client, inside `each_thread`: outside it, one client's delayed op would hide the prompt ops of the
+    others.
     """
     return _Stagger(seed, NS_PER_S / rate, generator)
 
 
 def sequence(generators: Sequence[Generator]) -> Generator:
-    """One after the other; the next begins when nothing more comes from the one before, while its last ops may
-    still be open."""
+    """Run the generators in order. Each starts when the previous one is exhausted, even if its last ops are still
+    open."""
     return _Sequence(tuple(generators))
 
 
 def synchronize(generator: Generator) -> Generator:
-    """Begins when every thread is free."""
+    """Start the generator once every thread is free."""
     return _Synchronize(generator)
 
 
 def phases(generators: Sequence[Generator]) -> Generator:
-    """One after the other, each once everything that the one before started has come back."""
+    """Run the generators in order, each after all ops of the previous one have completed."""
     return sequence([synchronize(generator) for generator in generators])
 
 
@@ -82,14 +82,14 @@ class _TimeLimit(msgspec.Struct, frozen=True):
         if ctx.time >= end_ns + self.grace_ns:
             return None, self
         if ctx.time >= end_ns:
-            return self._give_back(ctx, end_ns)
+            return self._release_pending(ctx, end_ns)
         answer, inner = self.inner.op(ctx)
         if isinstance(answer, Wait) and (answer.until_ns is None or answer.until_ns > end_ns):
             answer = Wait(end_ns)
         return answer, _TimeLimit(self.duration_ns, inner, self.grace_ns, end_ns)
 
-    def _give_back(self, ctx: Context, end_ns: int) -> Answer:
-        """What would be released at any later time is released now; nothing else that would follow comes."""
+    def _release_pending(self, ctx: Context, end_ns: int) -> Answer:
+        """Emit the pending releases immediately, and no other ops."""
         free = ctx.free
         while free:
             answer, inner = self.inner.op(Context(_LATE_NS, ctx.threads, free, ctx.processes))
@@ -98,7 +98,7 @@ class _TimeLimit(msgspec.Struct, frozen=True):
             if answer.f == "release":
                 return answer, _TimeLimit(self.duration_ns, inner, self.grace_ns, end_ns)
             free = tuple(thread for thread in free if thread != answer.thread)
-        # Who waits for a lock may still get it.
+        # A waiting acquire may still succeed and need a release.
         return (Wait(end_ns + self.grace_ns) if len(ctx.free) < len(ctx.threads) else None), self
 
     def update(self, ctx: Context, event: Event) -> Generator:
@@ -111,9 +111,9 @@ class _Stagger(msgspec.Struct, frozen=True):
     mean_ns: float
     inner: Generator
     sent: int = 0
-    #: When the next op may go; None before the first question.
+    #: The earliest time of the next op; None before the first poll.
     slot_ns: float | None = None
-    #: What `inner` answered when it was asked too early. That stands until something happens.
+    #: The answer of `inner` that the rate delayed. It stays valid until the next event.
     held: tuple[Op, Generator] | None = None
 
     def op(self, ctx: Context) -> Answer:

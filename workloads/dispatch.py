@@ -1,8 +1,7 @@
-"""The bookkeeping between a generator and whatever carries its ops out: who is free, who is which process, what is
-recorded and when.
+"""The bookkeeping between a generator and its executor: free threads, process numbers, and which events are recorded.
 
-No clock, no socket, no waiting: the interpreter drives it in real time, the simulation in virtual time, and both
-record the same histories for the same answers.
+It has no clock, I/O or waiting. The interpreter drives it in real time and the simulation in virtual time, and both
+record the same history for the same answers.
 """
 
 from __future__ import annotations
@@ -21,11 +20,11 @@ from workloads.generator import Context, Generator, Op, Wait, sooner
 
 
 class WorkloadError(Exception):
-    """A generator does not keep its contract (workloads.generator)."""
+    """A generator broke the contract in `workloads.generator`."""
 
 
 class Recorder(Protocol):
-    """What records events; `checker.history.HistoryWriter.append` is one."""
+    """A function that records an event, such as `checker.history.HistoryWriter.append`."""
 
     def __call__(
         self,
@@ -41,7 +40,7 @@ class Recorder(Protocol):
 
 
 class Invocation(msgspec.Struct, frozen=True):
-    """An op whose invocation is recorded, at `index` of the history, to be carried out now."""
+    """An op that is ready to execute. Its invocation is already recorded at history position `index`."""
 
     op: Op
     process: int
@@ -50,8 +49,10 @@ class Invocation(msgspec.Struct, frozen=True):
 
 
 class Dispatcher:
-    """Threads 0..count-1, thread i pinned to node i mod the number of nodes, over any number of generators, one
-    after the other. `now` is nanoseconds since the start of the run, everywhere."""
+    """Assigns the ops of successive generators to threads.
+
+    Thread i is pinned to node i mod the number of nodes. `now` is always in nanoseconds since the start of the run.
+    """
 
     def __init__(self, threads: int, nodes: Sequence[str], record: Recorder, lanes: int = 1) -> None:
         self._clients = threads
@@ -67,7 +68,7 @@ class Dispatcher:
 
     @property
     def outstanding(self) -> Mapping[int, Op]:
-        """The ops that were invoked and have not come back, by thread."""
+        """The ops that were invoked and have not completed, by thread."""
         return self._open
 
     def node(self, thread: int) -> str:
@@ -78,19 +79,21 @@ class Dispatcher:
         return self._frozen
 
     def freeze(self, threads: Collection[int]) -> None:
-        """These begin nothing more until `thaw`; what they have begun may be completed."""
+        """Give these threads no new ops until `thaw`. Their open ops may still complete."""
         self._frozen |= frozenset(threads)
 
     def thaw(self, threads: Collection[int]) -> None:
         self._frozen -= frozenset(threads)
 
     def start(self, generator: Generator) -> None:
-        """From now on do what `generator` says."""
+        """Take ops from `generator` from now on."""
         self._generator = generator
 
     def poll(self, now: int) -> Invocation | Wait | None:
-        """The next thing to do. None: the generator is over (operations may still be open). Raises
-        WorkloadError."""
+        """Return the next invocation or wait; None if the generator is exhausted, although ops may still be open.
+
+        Raises WorkloadError if the generator breaks its contract.
+        """
         while self._resting and self._resting[0][0] <= now:
             self._free = (*self._free, heapq.heappop(self._resting)[1])
         if self._generator is None:
@@ -108,7 +111,7 @@ class Dispatcher:
         return answer
 
     def complete(self, thread: int, outcome: Outcome, now: int, *, rest_ns: int = 0) -> Event:
-        """Record how the open op of `thread` ended; the thread is free again after `rest_ns`. An `info` retires its
+        """Record the outcome of the thread's open op, and free the thread after `rest_ns`. `info` retires its
         process."""
         op = self._open.pop(thread)
         event = self._write(op, outcome.type, outcome.value, outcome.error)
@@ -122,8 +125,10 @@ class Dispatcher:
         return event
 
     def give_up(self, release: Op, error: str, now: int) -> None:
-        """Record that a thread's process is gone, and with it a grant, which may end at once: as a release of unknown
-        outcome that nobody asked for."""
+        """Record that a thread's process died while holding a grant.
+
+        The grant may end at once, so this is recorded as a release of unknown outcome.
+        """
         self.tell(now, self._write(release, "invoke", release.value))
         event = self._write(release, "info", None, error)
         self.retire(release.thread)
@@ -158,7 +163,7 @@ class Dispatcher:
         return Invocation(op, process, self.node(op.thread), event.index)
 
     def tell(self, now: int, event: Event) -> None:
-        """Let the generator know of an event."""
+        """Pass an event to the generator."""
         if self._generator is not None:
             self._generator = self._generator.update(self._context(now), event)
 
@@ -166,7 +171,7 @@ class Dispatcher:
         return Context(now, self._threads, self._awake(), self._processes)
 
     def _awake(self) -> tuple[int, ...]:
-        """The threads that are free and not frozen."""
+        """Return the threads that are free and not frozen."""
         if not self._frozen:
             return self._free
         return tuple(thread for thread in self._free if thread not in self._frozen)

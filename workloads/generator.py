@@ -1,32 +1,32 @@
-"""Generators: what the clients do next, as immutable values.
+"""Generators: immutable values that decide what the clients do next.
 
-Theory of operation. A generator answers two calls and changes in neither:
+A generator has two methods, and neither mutates it.
 
-`op(ctx)`
-    What should happen now? The answer is one of
-      - an `Op`, which is sent at once, on the thread that it names; that thread is free in `ctx`;
-      - a `Wait`: nothing now. Ask again at `until_ns` (nanoseconds, the same clock as `ctx.time`), or as soon as
-        anything happened; with `until_ns` None only an event can change the answer;
-      - None: never anything again.
-    Beside the answer comes the generator to ask next time. It is adopted whatever the answer was, except by a
-    combinator that had asked several and took another one's op.
+`op(ctx)` returns what should happen now:
 
-`update(ctx, event)`
-    An event of a client was recorded: an invocation, or a completion. Returns the generator that knows of it. `ctx`
-    is the state after the event, in which a thread whose operation has completed is free.
+- an `Op`, which is sent immediately on the thread that it names. That thread must be free in `ctx`;
+- a `Wait`: poll again at `until_ns` (on the clock of `ctx.time`) or after the next event. If `until_ns` is None, only
+  an event can change the answer;
+- None: the generator is exhausted.
 
-The rules that combinators rely on:
-  1. Both are functions of their arguments alone. Randomness comes from a `Seed` that the generator carries.
-  2. An op is answered only when it is due, never for later. So whoever holds an op back (a rate, a barrier) may drop
-     it and its successor, and ask the old generator again: the op will still be there.
-  3. A generator that is asked with no free thread answers `Wait` or None.
-  4. An op that is `prompt` belongs to work already begun (the release at the end of a hold) and is not slowed down
-     by a rate; it is counted, so that the rate holds on average.
+It also returns the generator to poll next. The caller adopts it whatever the answer, unless the caller is a combinator
+that polled several generators and chose another one's op.
 
-The model is that of Jepsen's generators (jepsen.generator), with two changes. There an op may carry a time in the
-future, and is thrown away if something happens first, and with it whatever its generator had learnt; here waiting is
-an answer of its own. And there ops without a thread are placed by the outermost context; here the generator at the
-leaf does it, so every op is complete.
+`update(ctx, event)` returns the generator after a client's invocation or completion was recorded. `ctx` is the state
+after the event, so a thread whose operation has just completed is free.
+
+Combinators rely on these rules:
+
+1. Both methods are pure. Randomness comes from a `Seed` that the generator carries.
+2. An op is returned only when it is due. A combinator that delays it (a rate, a barrier) may therefore discard the op
+   and its successor, and poll the old generator again to get the same op.
+3. With no free thread, a generator returns `Wait` or None.
+4. A `prompt` op continues work that has begun, such as the release that ends a hold. A rate does not delay it but
+   counts it, so that the rate holds on average.
+
+This is the model of jepsen.generator, with two changes. Jepsen's ops may carry a future time, and are discarded with
+their generator's new state if an event comes first; here waiting is a separate answer. And Jepsen's outermost context
+assigns threads to ops; here the leaf generator does, so every op is complete.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ from checker.history import Event
 
 
 class CallFault(StrEnum):
-    """What befalls a client in its call, after which nobody knows more of it."""
+    """A fault injected into one client call, which leaves the call's outcome unknown."""
 
-    #: It closes its connection `abandon_ms` after it began, answered or not; a release is not even sent.
+    #: The client disconnects `abandon_ms` after the call began, answered or not. A release is not even sent.
     DIES = "dies"
-    #: The request, or the answer to it, is lost on its way.
+    #: The request or the reply is lost in transit.
     LOSES_REQUEST = "request"
     LOSES_REPLY = "reply"
 
@@ -62,20 +62,20 @@ class Op(msgspec.Struct, frozen=True):
 
 
 class Wait(msgspec.Struct, frozen=True):
-    """Nothing now; ask again at `until_ns`, or after an event."""
+    """No op is due: poll again at `until_ns`, or after an event."""
 
     until_ns: int | None = None
 
 
-#: Nothing before something happens.
+#: Wait for the next event.
 PENDING = Wait()
 
 
 class Context(msgspec.Struct, frozen=True):
-    """What a generator may know of the run.
+    """The state of the run that a generator can see.
 
-    `threads` are those that it may use, `free` those among them with nothing to do, the longest idle first.
-    `processes` gives the process number of every thread of the run.
+    `threads` are the threads that it may use, and `free` the idle ones among them, longest idle first. `processes` has
+    the process number of every thread of the run.
     """
 
     time: int
@@ -84,7 +84,7 @@ class Context(msgspec.Struct, frozen=True):
     processes: tuple[int, ...]
 
     def thread_of(self, event: Event) -> int | None:
-        """The thread behind a client's event, None for another one's."""
+        """Return the thread of a client's event; None for any other event."""
         return event.process % len(self.processes) if isinstance(event.process, int) else None
 
     def only(self, thread: int) -> Context:
@@ -101,10 +101,10 @@ class Context(msgspec.Struct, frozen=True):
 
 class Generator(Protocol):
     def op(self, ctx: Context) -> Answer:
-        """What to do now, and the generator to ask next."""
+        """Return what to do now, and the generator to poll next."""
 
     def update(self, ctx: Context, event: Event) -> Generator:
-        """The generator after `event`."""
+        """Return the generator's state after `event`."""
 
 
 Answer = tuple[Op | Wait | None, Generator]
@@ -112,7 +112,7 @@ Answer = tuple[Op | Wait | None, Generator]
 
 @dataclass(frozen=True, slots=True)
 class Nothing:
-    """The generator that is over."""
+    """The exhausted generator."""
 
     def op(self, ctx: Context) -> Answer:
         return None, self
@@ -122,7 +122,7 @@ class Nothing:
 
 
 def sooner(left: Wait, right: Wait) -> Wait:
-    """The wait that is over first."""
+    """Return the wait that ends first."""
     if left.until_ns is None:
         return right
     if right.until_ns is None:

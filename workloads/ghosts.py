@@ -1,9 +1,9 @@
-"""The kinds `ghost` and `late-ghost`: clients that ask for a lock and are gone before they learn that they have it.
+"""The workloads `ghost` and `late-ghost`: clients that disconnect before they learn the outcome of an acquire.
 
-Most turns send an acquire and close the connection. A `ghost` does so at once: it can't have acknowledged anything, so
-the service has to clean its lock up at once, whatever the lease. A `late-ghost` does so within some milliseconds, and
-meets every moment of the acquire; where it had acknowledged the grant and was not told so, the lock lasts as long as
-its lease. The other turns are those of `mutex`, with no holder that outlives its lease.
+Most turns send an acquire and close the connection. A `ghost` closes it immediately: it cannot have acknowledged the
+grant, so the service must release the lock at once, whatever the lease. A `late-ghost` closes it within a few
+milliseconds, which hits every stage of the acquire; if it had already acknowledged the grant, the lock lasts for its
+lease. The other turns are those of `mutex`, but no holder outlives its lease.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from workloads.spec import WorkloadSpec
 
 GHOST_SHARE = 0.6
 
-#: When a late one closes the connection, in ms: from before its request arrives to after a grant was confirmed.
+#: A late ghost disconnects within this many ms, which spans from before its request arrives to after the grant.
 LATE_MS = 30
 
 
 @dataclass(frozen=True, slots=True)
 class Ghost:
-    """One client's behaviour."""
+    """The behaviour of one `ghost` or `late-ghost` client."""
 
     spec: WorkloadSpec
     late: bool
@@ -38,7 +38,7 @@ class Ghost:
         return (Step(step.f, key, {**(step.value or {}), "abandon_ms": abandon_ms}),)
 
     def react(self, seed: Seed, agenda: Agenda, event: Event) -> Agenda:
-        """One that came back before it was abandoned is a holder like any other."""
+        """Treat an acquire that completed before the disconnect like any other."""
         return self._calm().react(seed, agenda, event)
 
     def _calm(self) -> Mutex:

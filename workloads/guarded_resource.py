@@ -1,10 +1,10 @@
-"""The kind `guarded-resource`: what fencing tokens are for.
+"""The workload `guarded-resource`, which shows what fencing tokens prevent.
 
-Under the lock a client writes, with its token, to a resource that checks tokens, and right after it the same to a
-twin that does not. A share of the holders (`overrun`) sleeps past its lease before it writes, as a client does that
-was paused: the guard must refuse what comes too late, and the twin shows what would have been lost.
+A holder writes with its token to a resource that checks tokens, and then writes the same to a twin that does not. A
+share of the holders (`overrun`) sleeps past its lease before writing, like a paused client. The guard must refuse the
+stale writes, and the twin shows the updates that would have been lost.
 
-The resource is the testbed's own (`workloads.resource`); only the lock is the service's.
+The resource belongs to the testbed (`workloads.resource`); only the lock is under test.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ UNGUARDED: dict[str, Any] = {"guarded": False}
 
 @dataclass(frozen=True, slots=True)
 class GuardedResource:
-    """One client's behaviour. The data that thread t writes are t, t + threads, t + 2 * threads, ...: no two alike."""
+    """The behaviour of one client. Thread t writes t, t + threads, t + 2 * threads, ..., so all values are unique."""
 
     spec: WorkloadSpec
     thread: int
@@ -49,12 +49,12 @@ class GuardedResource:
         grant = names(event)
         if grant is None:
             return ()
-        if grant.get("token") is None:  # a guard has nothing to go by
+        if grant.get("token") is None:  # a guard needs a token
             left = tuple(step for step in left if step.f != "write" or (step.value or {}).get("guarded") is False)
         return self._hold(seed, left, grant)
 
     def _hold(self, seed: Seed, work: Agenda, grant: dict[str, Any]) -> Agenda:
-        """The hold is split between the time before the writes and the time after them."""
+        """Return `work` under the grant, with the hold time split before and after the writes."""
         hold_ms = seed.split("hold").between(*self.spec.hold_ms)
         before_ms = seed.split("before").between(0, hold_ms)
         after_ms = hold_ms - before_ms

@@ -1,7 +1,7 @@
-"""Two threads as one client: what the first one releases, the second one releases too, over its own connection.
+"""Hedged releases: a second thread repeats the first thread's release over its own connection.
 
-That is what a client does that does not wait for a time-out before it asks another node: the same release is on its way
-twice, at the same time. Only one of the two may find the lock, and neither may take it from whoever has it next.
+This models a client that asks another node without waiting for a timeout, so the same release is in flight twice. Only
+one of the two may succeed, and neither may release the next holder's lock.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from workloads.behaviours import NS_PER_MS
 from workloads.generator import PENDING, Answer, Context, Generator, Op, Wait, sooner
 from workloads.seeds import Seed
 
-#: How much later the second one asks, in ms.
+#: The range of the delay before the second release, in ms.
 LATER_MS = (0, 12)
 
 HEDGED_SHARE = 0.5
@@ -21,7 +21,7 @@ HEDGED_SHARE = 0.5
 
 @dataclass(frozen=True, slots=True)
 class Hedged:
-    """`inner` runs on the thread `first`; `second` only repeats its releases, a share of them. `seen` counts them."""
+    """Runs `inner` on the thread `first`, and repeats a share of its releases on `second`. `seen` counts releases."""
 
     inner: Generator
     first: int

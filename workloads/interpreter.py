@@ -1,25 +1,24 @@
-"""Drives real clients over a generator, in real time.
+"""Executes a generator's ops on real clients, in real time.
 
-One loop decides and records; workers, one for each thread, only carry calls out. The loop's rules, in this order:
+One loop decides and records; workers, one per thread, only execute calls. The loop's rules, in order:
 
-1. Completions first. What has come back is recorded before the next op is chosen, so a generator never decides on
-   less than is known, and a window in the history is never wider than it was.
-2. An invocation is recorded before its call starts, a completion after its call ended. Whatever the clocks do, the
-   order of the file is an order that was possible.
-3. Then the generator is asked, and the loop sleeps until the moment that the generator named or until a call comes
-   back. It never polls.
+1. Completions are recorded before the next op is chosen, so a generator always has the latest information, and no
+   operation looks longer in the history than it was.
+2. An invocation is recorded before its call starts, and a completion after its call ends. The order of the file is
+   therefore a possible real-time order, whatever the clocks do.
+3. The generator is then polled, and the loop sleeps until the time that it names or until a call completes.
 
-What a call may end in:
-- its outcome. An `info` retires the process: the connection is closed, and the thread goes on under a new number,
-  over a new connection;
-- no connection: the call was never sent, so this is a `fail` that says nothing; the thread rests before it tries
-  again, longer each time;
-- an exception, which a client never raises for what a service did: the harness is at fault. Nobody knows what became
-  of the call, so it is recorded as `info`; the run ends with everything recorded, and HarnessError says why;
-- nothing: a client's call that goes on long after its own time-out is given up as an `info`. It is cancelled, and not
-  waited for, since a client that ignores its time-out may ignore that as well.
+A call ends in one of four ways:
 
-At the end, calls that are open have `drain_s` to come back. The rest are given up and recorded as `info`.
+- With an outcome. An `info` retires the process: the thread continues with a new number and a new connection.
+- Without a connection. The call was never sent, so it is a `fail` that says nothing about the lock. The thread backs
+  off before it retries.
+- With an exception. Clients never raise for a service's behaviour, so the harness is at fault. The call is recorded as
+  `info`, the run ends with a complete history, and HarnessError gives the reason.
+- Not at all. A call that runs far beyond its own timeout is recorded as `info`. It is cancelled but not awaited,
+  because a client that ignores its timeout may ignore cancellation too.
+
+At the end, open calls have `drain_s` to complete. The rest are abandoned and recorded as `info`.
 """
 
 from __future__ import annotations
@@ -53,18 +52,18 @@ from cluster.systems.contract import SLACK_S, foreign
 from workloads.dispatch import Dispatcher, Invocation, Recorder, WorkloadError
 from workloads.generator import CallFault, Generator, Nothing, Op
 
-#: For a node and the number of a thread.
+#: Opens a client, given a node and a thread number.
 Connect = Callable[[str, int], Awaitable[LockClient]]
 Call = Callable[[Op], Awaitable[Outcome]]
 
-#: The error of a call that was never sent; clients use the same word when they notice it themselves.
+#: The error of a call that was never sent. Clients report the same error when they detect this themselves.
 NOT_CONNECTED = "not-connected"
 ABANDONED = "abandoned"
 KILLED = "killed"
 UNENDING = "no-end"
 REST_MS_MIN = 50
 REST_MS_MAX = 1000
-#: Closing a connection to a node that is paused or cut off may hang; nobody waits longer for it.
+#: The time limit for closing a connection, which can hang if the node is paused or cut off.
 CLOSE_S_MAX = 1.0
 
 _NS_PER_MS = 1_000_000
@@ -73,12 +72,12 @@ logger = logging.getLogger(__name__)
 
 
 class HarnessError(Exception):
-    """The testbed itself failed, not the service under test; the history up to then is whole."""
+    """The testbed failed, not the service under test. The history is complete up to the failure."""
 
 
 @dataclass(slots=True)
 class _Worker:
-    """One thread's client. `refused` counts connections that could not be opened since the last that could."""
+    """One thread's client. `refused` counts consecutive failures to connect."""
 
     node: str
     client: LockClient | None = None
@@ -98,8 +97,7 @@ class ProcessBackedClient(Protocol):
 
 @runtime_checkable
 class SupportsDetach(Protocol):
-    """A `ProcessBackedClient` client whose process goes on when it is closed, with the locks that it has; unless it is
-    doomed."""
+    """A `ProcessBackedClient` whose process keeps running with its locks after `close`, unless `doom` was called."""
 
     def doom(self) -> None: ...
 
@@ -115,25 +113,25 @@ class _Completion(msgspec.Struct, frozen=True):
     outcome: Outcome
     rest_ms: int = 0
     failure: BaseException | None = None
-    #: The client's process has to be replaced before it can be asked.
+    #: The client's process must be replaced before the next call.
     outdated: bool = False
 
 
 @dataclass(slots=True)
 class _Inbox:
-    """What has come back, and the bell that wakes the loop."""
+    """The completions that are not recorded yet, and the event that wakes the loop."""
 
     completions: deque[_Completion] = field(default_factory=deque)
-    bell: asyncio.Event = field(default_factory=asyncio.Event)
+    wakeup: asyncio.Event = field(default_factory=asyncio.Event)
 
 
 class Interpreter:
-    """The clients of one run, for one generator after another.
+    """The clients of one run. It executes successive generators, and process numbers continue across them.
 
-    `connect` opens a thread's client of its node, or raises NodeUnreachable. `record` and `clock` are those of the
-    run's history (nanoseconds since the start of the run). `calls` carries out functions that are not the lock
-    service's. `timeout_s` is what the clients were given for a call, beside its own wait; `complain` hears of those
-    that ignore it. Process numbers go on from one generator to the next.
+    `connect` opens a thread's client, or raises NodeUnreachable. `record` and `clock` (nanoseconds since the start of
+    the run) belong to the run's history. `calls` implements the operations that do not go to the lock service.
+    `timeout_s` is the clients' timeout per call, on top of the call's own wait; `complain` receives a message about
+    each call that ignores it.
     """
 
     def __init__(
@@ -163,17 +161,17 @@ class Interpreter:
         self._inbox = _Inbox()
         self._closing: set[asyncio.Task[None]] = set()
         self._holding: set[int] = set()
-        self._grants: dict[
-            int, list[Op]
-        ] = {}  # of clients that are `ProcessBackedClient`, as the releases that are to come
-        self._inherited: dict[int, list[Op]] = {}  # of these, what a thread got under an earlier number
-        self._kept: list[_Completion] = []  # of frozen threads
+        self._grants: dict[int, list[Op]] = {}  # the pending releases of each thread that has a `ProcessBackedClient`
+        self._inherited: dict[int, list[Op]] = {}  # those of `_grants` from an earlier process number
+        self._kept: list[_Completion] = []  # the withheld completions of frozen threads
         self._stopped = False
         self._failure: tuple[str, BaseException] | None = None
 
     async def run(self, generator: Generator) -> None:
-        """Do what the generator says until it is over, `stop` was called, or the harness failed (HarnessError). No
-        operation is open when it returns, however it ends."""
+        """Execute the generator until it is exhausted, `stop` is called, or the harness fails (HarnessError).
+
+        No operation is left open, however this ends.
+        """
         self._dispatcher.start(generator)
         try:
             going = True
@@ -189,16 +187,16 @@ class Interpreter:
             raise HarnessError(f"a client failed: {call}: {reason!r}") from reason
 
     def tell(self, event: Event) -> None:
-        """Let the generator know of something that no client did."""
+        """Pass the generator an event that did not come from a client."""
         self._dispatcher.tell(self._clock(), event)
-        self._inbox.bell.set()
+        self._inbox.wakeup.set()
 
     def stop(self) -> None:
-        """End the current run soon, and every later one at once."""
+        """End the current `run` soon, and make every later one return immediately."""
         self._stopped = True
-        self._inbox.bell.set()
+        self._inbox.wakeup.set()
 
-    # ---- freezing clients: as nemesis.faults.clients.Freezer asks for it
+    # ---- nemesis.faults.clients.Freezer
 
     @property
     def threads(self) -> Sequence[int]:
@@ -209,27 +207,28 @@ class Interpreter:
         return [one for client in clients for one in range(client % self._clients, len(self._workers), self._clients)]
 
     def holding(self) -> Collection[int]:
-        """The threads that hold a lock as far as they know: granted, and no release begun."""
+        """Return the clients that believe that they hold a lock: it was granted, and no release has begun."""
         return {thread % self._clients for thread in self._holding}
 
     def frozen(self) -> Collection[int]:
         return self._dispatcher.frozen
 
     def freeze(self, threads: Collection[int]) -> None:
-        """As if the processes of these threads were stopped: they begin nothing, and what comes back to them stays
-        unknown, until `thaw`."""
+        """Simulate a pause of these clients: until `thaw`, they start no call and their completions are withheld."""
         self._dispatcher.freeze(self._lanes(threads))
 
     def thaw(self, threads: Collection[int]) -> None:
         self._dispatcher.thaw(self._lanes(threads))
         kept, self._kept = self._kept, []
         for done in kept:
-            self._hand_in(done)
-        self._inbox.bell.set()
+            self._deliver(done)
+        self._inbox.wakeup.set()
 
     def bury(self, threads: Collection[int]) -> None:
-        """The processes of these threads are about to be killed: what they are doing comes to an unknown end, and what
-        they hold is given up. Written down first, since somebody else may have it a moment later."""
+        """Record that these clients are about to be killed: their open calls become `info` and their grants end.
+
+        Call this before the kill, because another client may acquire the lock right after it.
+        """
         for thread in self._lanes(threads):
             worker = self._workers[thread]
             if thread in self._dispatcher.outstanding:
@@ -237,7 +236,7 @@ class Interpreter:
                     worker.call.cancel()
                 self._complete(_Completion(thread, Outcome("info", error=KILLED)))
             self._give_up_grants(thread)
-        self._inbox.bell.set()
+        self._inbox.wakeup.set()
 
     def _give_up_grants(self, thread: int, why: str = KILLED) -> None:
         for release in self._grants.pop(thread, ()):
@@ -245,7 +244,7 @@ class Interpreter:
         self._holding.discard(thread)
 
     def reconnect(self, client: int) -> None:
-        """Make an idle client a new one: it gives up its grants, and gets a new connection and process number."""
+        """Reset an idle client: it gives up its grants, and gets a new connection and process number."""
         self.bury([client])
         self._disconnect(self._workers[client])
         self._dispatcher.retire(client)
@@ -258,7 +257,7 @@ class Interpreter:
             await asyncio.wait(self._closing, timeout=2 * CLOSE_S_MAX)
 
     async def _step(self) -> bool:
-        """One turn of the loop; False when the generator is over."""
+        """Run one iteration of the loop. Return False when the generator is exhausted."""
         self._record_completions()
         step = self._dispatcher.poll(self._clock())
         if step is None:
@@ -268,32 +267,32 @@ class Interpreter:
                 self._holding.discard(step.op.thread)
                 self._forget(step.op)
             worker = self._workers[step.op.thread]
-            worker.call = asyncio.create_task(self._carry_out(worker, step))
+            worker.call = asyncio.create_task(self._execute(worker, step))
             if self._timeout_s is not None and step.op.f not in self._calls:
                 wait_s = (step.op.value or {}).get("wait_ms", 0) / 1000
-                # Twice, since a client may have to be connected first.
+                # Doubled, because the client may have to connect first.
                 limit_s = 2 * (self._timeout_s + SLACK_S) + wait_s
                 loop = asyncio.get_running_loop()
                 worker.limit = loop.call_later(limit_s, self._give_up, worker, step.op, limit_s)
-            # The call starts now, not after further invocations: its window stays as narrow as it can be.
+            # Start the call before further invocations, to keep its interval in the history narrow.
             await asyncio.sleep(0)
         else:
             await self._sleep_until(step.until_ns)
         return True
 
     async def _sleep_until(self, until_ns: int | None) -> None:
-        """Until then, or until the bell rings."""
-        bell = self._inbox.bell
+        """Sleep until `until_ns`, or until the loop is woken."""
+        wakeup = self._inbox.wakeup
         timer = None
         if until_ns is not None:
             delay_s = max(0.0, (until_ns - self._clock()) / 1e9)
-            timer = asyncio.get_running_loop().call_later(delay_s, bell.set)
+            timer = asyncio.get_running_loop().call_later(delay_s, wakeup.set)
         try:
-            await bell.wait()
+            await wakeup.wait()
         finally:
             if timer is not None:
                 timer.cancel()
-        bell.clear()
+        wakeup.clear()
 
     def _record_completions(self) -> None:
         completions = self._inbox.completions
@@ -309,14 +308,14 @@ class Interpreter:
             worker.limit.cancel()
             worker.limit = None
         op = self._dispatcher.outstanding[done.thread]
-        mortal = worker.client if isinstance(worker.client, ProcessBackedClient) else None
-        if mortal is not None and op.f == "acquire" and done.outcome.type == "ok":
+        backed = worker.client if isinstance(worker.client, ProcessBackedClient) else None
+        if backed is not None and op.f == "acquire" and done.outcome.type == "ok":
             release = Op(done.thread, "release", op.key, {**(done.outcome.value or {})})
             self._grants.setdefault(done.thread, []).append(release)
         if done.outdated and isinstance(worker.client, SupportsDetach):
             worker.client.doom()
         ended = done.outcome.type == "info" or done.outdated
-        gone = mortal is not None and ended and mortal.gone
+        gone = backed is not None and ended and backed.gone
         if ended:
             self._inherited[done.thread] = [*self._grants.get(done.thread, ())]
             self._disconnect(worker)
@@ -339,7 +338,7 @@ class Interpreter:
         self._record_notices()
 
     def _record_notices(self) -> None:
-        """A notice that overtakes the completion of its acquire waits for it."""
+        """Record the loss notices. One that overtakes the completion of its acquire waits for that completion."""
         for thread, grants in self._grants.items():
             for grant in grants:
                 if (number := (grant.value or {}).get("grant")) in self._lost:
@@ -348,12 +347,12 @@ class Interpreter:
                     self._dispatcher.notice(grant)
 
     def _inherits(self, acquire: Op) -> bool:
-        """Whether the thread was granted this key under an earlier number, and never began to give it back."""
+        """Return whether the thread acquired this key under an earlier process number and never began to release it."""
         kept = self._grants.get(acquire.thread, ())
         return any(grant.key == acquire.key and grant in kept for grant in self._inherited.get(acquire.thread, ()))
 
     def _forget(self, release: Op) -> None:
-        """Of the grants, the one that is being released."""
+        """Stop tracking the grant that is being released."""
         if not self._grants:
             return
         named = {name: part for name, part in (release.value or {}).items() if name not in usage.FIELDS}
@@ -362,15 +361,15 @@ class Interpreter:
             grants[:] = [one for one in grants if (one.key, one.value) != (release.key, named)]
 
     def _give_up(self, worker: _Worker, op: Op, limit_s: float) -> None:
-        """Its call does not end. What it still comes to is nobody's any more."""
+        """Cancel a call that ignores its timeout and record it as `info`. A late result is discarded."""
         if worker.call is not None and not worker.call.done():
             worker.call.cancel()
             worker.call = None
             self._complain(f"{op.f} did not end within {limit_s:g} s")
-            self._hand_in(_Completion(op.thread, Outcome("info", error=UNENDING)))
+            self._deliver(_Completion(op.thread, Outcome("info", error=UNENDING)))
 
     async def _drain(self) -> None:
-        """Let open calls come back, for a bounded time."""
+        """Wait up to `drain_s` for the open calls to complete."""
         deadline_ns = self._clock() + int(self._drain_s * 1e9)
         self._record_completions()
         while self._dispatcher.outstanding and self._clock() < deadline_ns:
@@ -378,32 +377,32 @@ class Interpreter:
             self._record_completions()
 
     async def _abandon(self) -> None:
-        """Give up what is still open: an `info` each, of which a generator that may have failed hears nothing."""
+        """Record each open call as `info`, without notifying the generator, which may have failed."""
         self._dispatcher.start(Nothing())
         calls = [worker.call for worker in self._workers if worker.call is not None]
         for call in calls:
             call.cancel()
         if calls:
             await asyncio.wait(calls, timeout=CLOSE_S_MAX)
-        self._record_completions()  # some may have come back in the meantime
+        self._record_completions()  # some may have completed in the meantime
         self._kept.clear()
         for thread in tuple(self._dispatcher.outstanding):
             self._complete(_Completion(thread, Outcome("info", error=ABANDONED)))
 
-    async def _carry_out(self, worker: _Worker, invoked: Invocation) -> None:
+    async def _execute(self, worker: _Worker, invoked: Invocation) -> None:
         try:
             done = await self._perform(worker, invoked)
         except Exception as problem:
             done = _Completion(invoked.op.thread, Outcome("info", error=f"harness: {problem!r}"), failure=problem)
-        if worker.call is asyncio.current_task():  # and nobody has given it up
-            self._hand_in(done)
+        if worker.call is asyncio.current_task():  # otherwise the call was abandoned
+            self._deliver(done)
 
-    def _hand_in(self, done: _Completion) -> None:
+    def _deliver(self, done: _Completion) -> None:
         if done.thread in self._dispatcher.frozen:
             self._kept.append(done)
             return
         self._inbox.completions.append(done)
-        self._inbox.bell.set()
+        self._inbox.wakeup.set()
 
     async def _perform(self, worker: _Worker, invoked: Invocation) -> _Completion:
         op = invoked.op
@@ -422,14 +421,14 @@ class Interpreter:
                 worker.client.report_losses(self._notice)
             worker.tagged = worker.client if isinstance(worker.client, TagsRequests) else None
         if op.f == "acquire" and isinstance(worker.client, SupportsDetach) and self._inherits(op):
-            # A library that gives a lock to its own process once more would seem to give it to two.
+            # A reentrant library would grant the lock to this process again, which would look like two holders.
             return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), REST_MS_MIN, outdated=True)
         if worker.tagged is not None:
-            # So the nodes' own records can be brought together with the history.
+            # The tag links the nodes' own records to the history.
             worker.tagged.tag = str(invoked.index)
-        outcome = await (_ask(worker.client, op) if op.fate is None else _befall(worker.client, op))
+        outcome = await (_ask(worker.client, op) if op.fate is None else _call_with_fault(worker.client, op))
         if outcome.type == "fail" and (outcome.error == NOT_CONNECTED or _is_cut_off(worker.client)):
-            # Nothing more would come of this client: each further call would fail at once.
+            # Every further call on this client would fail immediately.
             self._disconnect(worker)
         return _Completion(op.thread, outcome)
 
@@ -472,21 +471,21 @@ async def _ask(client: LockClient, op: Op) -> Outcome:
             return Outcome("fail", error=UNABLE)
         case "inspect":
             return await foreign("inspect", client.inspect, key)
-    raise ValueError(f"no client can do {op.f!r}")
+    raise ValueError(f"unknown client operation {op.f!r}")
 
 
 def _grant(value: dict[str, Any]) -> int:
-    """What a client knows the grant by."""
+    """Return the number by which the client identifies the grant."""
     grant: int = value["grant"] if "grant" in value else value["token"]
     return grant
 
 
-async def _befall(client: LockClient, op: Op) -> Outcome:
-    """Make the call and let happen what is fated."""
+async def _call_with_fault(client: LockClient, op: Op) -> Outcome:
+    """Make the call with its `CallFault` injected."""
     if op.fate is CallFault.LOSES_REQUEST:
         return Outcome("info", error="request-lost")
     if op.fate is CallFault.DIES and op.f != "acquire":
-        return Outcome("info", error="died")  # its connection is closed as after each call of unknown outcome
+        return Outcome("info", error="died")  # as after any `info`, the connection is then closed
     began_s = asyncio.get_running_loop().time()
     outcome = await _ask(client, op)
     if op.fate is CallFault.LOSES_REPLY:
@@ -499,7 +498,7 @@ async def _befall(client: LockClient, op: Op) -> Outcome:
 
 
 async def _abandon(client: LockClient, call: Coroutine[Any, Any, Outcome], after_ms: int) -> Outcome:
-    """Close the connection in the middle of a call, unless it comes back before that."""
+    """Close the connection `after_ms` into the call, unless the call completes first."""
     task = asyncio.create_task(call)
     await asyncio.wait({task}, timeout=after_ms / 1000)
     if not task.done():
@@ -511,5 +510,5 @@ async def _close(client: LockClient) -> None:
     try:
         await within(foreign("close", client.close), CLOSE_S_MAX)
     except Exception:
-        # The connection is given up; how it went down is of no interest.
+        # The connection is discarded anyway.
         return

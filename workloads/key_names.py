@@ -1,14 +1,14 @@
-"""What keys are called. A service that compares names in another way than its clients takes two of them for one."""
+"""Pairs of nearly identical key names. A service that compares names loosely treats such a pair as one key."""
 
 from __future__ import annotations
 
-#: What a scenario may say of its keys' names: `k1`, `k2`, ..., or two and two that are nearly the same.
+#: The values of a workload's `names`: `k1`, `k2`, ..., or pairs of nearly identical names.
 PLAIN, ALIKE = "plain", "alike"
 
-#: Longer than what columns for names usually hold.
+#: Longer than a typical database column for names.
 _LONG = "tenant/0123456789abcdef/" * 11
 
-#: They differ in their ends, capital letters, spaces, accents (one character or two), zeros in front, and slashes.
+#: The pairs differ in the last character, case, a trailing space, Unicode normalisation, a leading zero, and slashes.
 _PAIRS = (
     (f"{_LONG}a", f"{_LONG}b"),
     ("Lock", "lock"),
@@ -20,7 +20,7 @@ _PAIRS = (
 
 
 def alike(number: int) -> str:
-    """The name of the key `number`, from 1 on; 1 and 2 are a pair, 3 and 4, and so on."""
+    """Return the name of key `number`, counted from 1. Keys 1 and 2 are a pair, as are 3 and 4, and so on."""
     turn, place = divmod(number - 1, 2 * len(_PAIRS))
     name = _PAIRS[place // 2][place % 2]
     return name if turn == 0 else f"{turn}{name}"

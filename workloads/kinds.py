@@ -1,4 +1,4 @@
-"""The kinds of workload by name, and a workload as the runner uses it."""
+"""The registry of workload kinds, and `build`, which turns a spec into the generators of a run."""
 
 from __future__ import annotations
 
@@ -32,8 +32,11 @@ from workloads.worker import Worker
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """`main` is what the clients do while faults come and go, `final` what the threads that it is given do when all is
-    healed. `calls` are the functions that are not the lock service's (see workloads.interpreter)."""
+    """The generators of a run.
+
+    `main` runs during the faults. `final` builds the generator for the given threads after healing. `calls` implements
+    the operations that do not go to the lock service; see `workloads.interpreter`.
+    """
 
     main: Generator
     final: Callable[[Sequence[int]], Generator]
@@ -42,7 +45,7 @@ class Workload:
 
 @dataclass(frozen=True, slots=True)
 class _Kind:
-    """`leases`: how many times the spec's lease a client of this kind may hold a lock at the end, when all are done."""
+    """A workload kind. `leases` is the longest lease that its clients can leave behind, as a multiple of the spec's."""
 
     behaviour: Callable[[WorkloadSpec, int], Behaviour]
     uses_resource: bool = False
@@ -70,45 +73,50 @@ _KINDS: Mapping[str, _Kind] = MappingProxyType(
 
 
 def names() -> tuple[str, ...]:
-    """Every kind that a scenario may name."""
+    """Return every kind that a scenario may name."""
     return tuple(_KINDS)
 
 
 def uses_resource(kind: str) -> bool:
-    """Whether clients of this kind write to the guarded resource."""
+    """Return whether clients of this kind write to the guarded resource."""
     return _KINDS[kind].uses_resource
 
 
 def abandons(kind: str) -> bool:
-    """Whether clients of this kind close their connection in the middle of an acquire."""
+    """Return whether clients of this kind close their connection in the middle of an acquire."""
     return _KINDS[kind].abandons
 
 
 def shares(kind: str) -> bool:
-    """Whether clients of this kind ask for locks to read, beside others."""
+    """Return whether clients of this kind acquire shared (read) locks."""
     return _KINDS[kind].shares
 
 
-#: Longer leases are not meant to end within a run, and not waited for at its end.
+#: Longer leases are meant to outlast the run, so the final phase does not wait for them.
 OUTLASTED_MS_MAX = 600_000
 
 
 def longest_lease_ms(spec: WorkloadSpec) -> int:
-    """The longest lease that has to be outlasted when all clients are done, to get a lock that somebody may hold. 0
-    where that takes too long: then a lock has to be free, unless the history says who may hold it."""
+    """Return the longest lease that the final phase must wait for.
+
+    Return 0 if that would take too long. A lock must then be free, unless the history shows a possible holder.
+    """
     longest_ms = _KINDS[spec.kind].leases * spec.lease_ms
     return longest_ms if longest_ms <= OUTLASTED_MS_MAX else 0
 
 
-#: How long clients may take to give back what they hold when the time is over.
+#: How long clients may take to release their locks after the time limit.
 GRACE_NS = 1_000_000_000
 
 
 def build(
     spec: WorkloadSpec, seed: int, time_limit_ns: int, *, gives_back: bool = False, notify: Notify | None = None
 ) -> Workload:
-    """The workload that `spec` describes; every random choice in it comes from `seed`. `spec.clients` threads. Unless
-    it `gives_back` what clients hold when the time is over, the final operations have to outlast their leases."""
+    """Build the workload of `spec` for `spec.clients` threads. Every random choice derives from `seed`.
+
+    With `gives_back`, clients release their locks at the time limit. Otherwise the final phase must outlast their
+    leases.
+    """
     kind = _KINDS[spec.kind]
     root = Seed(seed).split("workload")
     threads = range(spec.clients)
@@ -137,7 +145,8 @@ def build(
 
 
 def _pair(threads: Sequence[int], one: Callable[[int], Generator], root: Seed) -> tuple[Sequence[int], Generator]:
-    """Two threads of which the second repeats what the first one releases; a single one is left alone."""
+    """Return a group of two threads, in which the second repeats the first one's releases. A lone thread has no
+    hedge."""
     first = threads[0]
     if len(threads) == 1:
         return threads, one(first)

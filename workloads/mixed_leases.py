@@ -1,6 +1,6 @@
-"""The kind `mixed-leases`: short leases beside long ones on the same keys.
+"""The workload `mixed-leases`: short and long leases on the same keys.
 
-A service that keeps its countdowns in one order too many, or looks at them too seldom, ends the wrong one.
+It catches a service that assumes leases expire in grant order, or checks its timers too rarely.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from workloads.mutex import Mutex
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 
-#: A long lease, as a multiple of the scenario's; and the share of the turns that ask for one.
+#: A long lease as a multiple of the scenario's, and the share of turns that request one.
 LONG_LEASES = 8
 LONG_SHARE = 0.3
 
 
 @dataclass(frozen=True, slots=True)
 class MixedLeases:
-    """One client's behaviour. Who holds a long lease does so no longer than others, or not at all: it is forgotten."""
+    """The behaviour of one client. A long lease is held no longer than a short one, or else is never released."""
 
     spec: WorkloadSpec
 

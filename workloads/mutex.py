@@ -1,7 +1,7 @@
-"""The kind `mutex`: acquire, hold, release; now and then a look at who holds the lock.
+"""The workload `mutex`: acquire, hold and release, with an occasional inspect.
 
-A share of the holders (`overrun`) outlives its lease: half of them give the lock back late, when somebody else may
-have it, and half never do. So leases end by expiry as well as by release.
+A share of the holders (`overrun`) outlives its lease. Half of them release late, when another client may hold the lock,
+and half never release. Leases therefore end by expiry as well as by release.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from workloads.behaviours import NS_PER_MS, OBSERVATIONS, Agenda, Step, names, r
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 
-#: A release that certainly did not happen is sent again, this often at most, this long after.
+#: The attempt limit and the retry interval for a release that certainly had no effect.
 RELEASE_ATTEMPTS_MAX = 5
 RELEASE_PAUSE_NS = 100 * NS_PER_MS
 
 
 @dataclass(frozen=True, slots=True)
 class Mutex:
-    """One client's behaviour."""
+    """The behaviour of one `mutex` client."""
 
     spec: WorkloadSpec
 
@@ -50,18 +50,18 @@ class Mutex:
 
 
 def acquisition(spec: WorkloadSpec, seed: Seed, key: str) -> Step:
-    """An acquire. Where clients may wait, half of them queue and half ask for an answer at once."""
+    """Return an acquire step. If the spec allows waiting, half of the acquires queue and half do not."""
     wait_ms = spec.wait_ms if seed.split("waits").chance(0.5) else 0
     return Step("acquire", key, {"lease_ms": spec.lease_ms, "wait_ms": wait_ms})
 
 
 def overrun_ms(spec: WorkloadSpec, seed: Seed) -> int:
-    """How long a holder who outlives the lease sleeps: a whole lease, and up to half of one more."""
+    """Return how long a holder sleeps to outlive its lease: between 1 and 1.5 leases."""
     return spec.lease_ms + seed.split("late").between(0, spec.lease_ms // 2)
 
 
 def release_again(done: Step, event: Event) -> Agenda:
-    """The release once more, where it certainly did not happen and nothing was learnt of the lock."""
+    """Return a retry of the release, if it certainly had no effect and revealed nothing about the lock."""
     unsent = event.type == "fail" and event.error not in OBSERVATIONS and event.error != UNABLE
     if not unsent or done.attempt + 1 >= RELEASE_ATTEMPTS_MAX:
         return ()

@@ -1,7 +1,7 @@
-"""The kind `holder-queries`: some clients take and release locks, the others keep asking on every node who holds them.
+"""The workload `holder-queries`: some clients acquire and release locks, while the others inspect them on every node.
 
-Two of three clients only look. What they are told must fit what the holders do, wherever they ask: an answer from a
-node that no longer leads, or does not know yet what is committed, does not.
+Two in three clients only inspect. Their answers must be consistent with the holders' operations, which catches stale
+reads from a deposed leader or from a node that lags behind the commit index.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ HOLDERS_EVERY = 3
 
 @dataclass(frozen=True, slots=True)
 class HolderQueries:
-    """One client's behaviour; thread 0, 3, 6, ... are those that take locks."""
+    """The behaviour of one client. Threads 0, 3, 6, ... acquire locks."""
 
     spec: WorkloadSpec
     thread: int

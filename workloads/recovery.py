@@ -1,7 +1,7 @@
-"""What the clients do at the very end, when every fault is healed: every key must be there for the taking.
+"""The final phase, after every fault is healed: each key must be available again.
 
-For each key one acquire, patient enough to outlast any lease, and its release; then one look, from another thread
-and so, with more than one node, from another node. Dead leases and ghosts show as a lock that cannot be had.
+Each key gets one acquire that waits long enough to outlast any lease, and its release. Another thread then inspects the
+key, through another node if there is one. A lease that never expires, or a ghost grant, makes the acquire fail.
 """
 
 from __future__ import annotations
@@ -20,18 +20,20 @@ from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 from workloads.threads import each_thread, per_key
 
-#: How long past its lease a lock may live before its acquire gives up.
+#: How long the acquire keeps waiting after the longest lease.
 PATIENCE_MS = 5000
-#: A call that certainly did not happen is sent again, this often at most, this long after.
+#: The attempt limit and the retry interval for a call that certainly had no effect.
 ATTEMPTS_MAX = 10
 PAUSE_NS = 200 * NS_PER_MS
 
 
 def recovery(spec: WorkloadSpec, threads: Sequence[int], longest_ms: int | None = None) -> Generator:
-    """The final operations on every key of `spec`. `longest_ms` is the longest lease that may be left: the spec's,
-    unless told otherwise; 0 where every lock must have been given back."""
+    """Return the final operations on every key of `spec`.
+
+    `longest_ms` is the longest lease that may remain: by default the spec's; 0 if every lock must have been released.
+    """
     longest_ms = spec.lease_ms if longest_ms is None else longest_ms
-    # Each key that was left takes the whole patience, so of many none is asked for.
+    # Each abandoned key costs a full wait, so they are skipped if there are many.
     keys = spec.key_names()[: spec.keys + (spec.left if spec.left <= FEW else 0)]
     neighbours = [*threads[1:], *threads[:1]]
     take = Step("acquire", "", {"lease_ms": spec.lease_ms, "wait_ms": longest_ms + PATIENCE_MS})
@@ -54,7 +56,7 @@ def turns(steps: Sequence[tuple[int, Step]]) -> Generator:
 
 @dataclass(frozen=True, slots=True)
 class _Final:
-    """One turn on one key; nothing in it is random."""
+    """A single, deterministic turn on one key."""
 
     key: str
     first: Step

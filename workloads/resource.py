@@ -1,9 +1,8 @@
-"""The resource that a lock protects: a register for each key, which writes reach after a delay.
+"""The resource that a lock protects: one register per key, which writes reach after a delay.
 
-It is part of the testbed, not of the service under test, so it is always there and its answers are certain. A write
-is on its way for a random time, so that of two clients who both believe that they hold the lock either may come
-first. The guarded register refuses a write under a token lower than the highest that it accepted; the unguarded twin
-accepts everything.
+It belongs to the testbed, so it is always available and its outcomes are never unknown. Each write is delayed at
+random, so if two clients both believe that they hold the lock, either write may arrive first. The guarded register
+refuses a token lower than the highest that it has accepted; the unguarded twin accepts everything.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ class Register:
     highest: int = 0
 
     def write(self, token: int | None, data: int) -> bool:
-        """Whether the write was accepted. Without a token only an unguarded register can be written to."""
+        """Write `data`, and return whether it was accepted. A guarded register requires a token."""
         if self.guarded and (token is None or token < self.highest):
             return False
         self.data, self.token, self.highest = data, token, max(self.highest, token or 0)
@@ -37,9 +36,9 @@ class Register:
 
 
 class Resource:
-    """Registers by key, guarded ones and their unguarded twins, behind a network with random delays.
+    """The guarded and unguarded registers of each key, behind a simulated network.
 
-    `delay_ms` is the range of a write's way to the register; `sleep` takes seconds.
+    `delay_ms` is the range of a write's random delay. `sleep` takes seconds.
     """
 
     def __init__(

@@ -1,10 +1,10 @@
-"""The kind `retries`: clients that do the same again when they don't know what became of it.
+"""The workload `retries`: clients that retry a call whose outcome is unknown.
 
-What a careful client does after a time-out: it opens a new connection and asks again, for the same lock or, what
-matters more, to release the same token. The first request may still be on its way, take effect later, or have done so:
-another client may have the lock by then, and the second release must not take it away.
+After a timeout, a client reconnects and repeats its acquire or, more importantly, its release of the same token. The
+first request may have taken effect or may still be in flight. Another client may hold the lock by then, and the second
+release must not release that grant.
 
-Every second client of this kind is the other hand of the one before it: see `workloads.hedged`.
+Every second client hedges the releases of the one before it; see `workloads.hedged`.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ PAUSE_NS = 5 * NS_PER_MS
 
 @dataclass(frozen=True, slots=True)
 class Retries:
-    """One client's behaviour."""
+    """The behaviour of one `retries` client."""
 
     spec: WorkloadSpec
 

@@ -1,11 +1,11 @@
-"""Splittable seeds: randomness as a value.
+"""Immutable, splittable random seeds.
 
-A `random.Random` remembers where it is, so a generator that is asked twice would answer differently, and leaving one
-client out would change what all others do. A `Seed` is a number that never changes. Draws are functions of it, and
-`split` gives an independent seed for every name: one per thread, per turn, per decision.
+A `random.Random` is stateful: a generator that is polled twice would answer differently, and removing one client would
+change what all others do. A `Seed` never changes. Draws are pure functions of it, and `split` derives an independent
+seed for each name: one per thread, per turn and per decision.
 
-The mixing function is the finalizer of SplitMix64 (Steele, Lea, Flood 2014). Nothing here depends on the platform,
-the Python version or PYTHONHASHSEED.
+The mixing function is the finalizer of SplitMix64 (Steele, Lea, Flood 2014). Nothing here depends on the platform, the
+Python version or PYTHONHASHSEED.
 """
 
 from __future__ import annotations
@@ -29,23 +29,23 @@ class Seed(msgspec.Struct, frozen=True):
     bits: int
 
     def split(self, name: str | int) -> Seed:
-        """The seed of that name below this one; the same every time."""
+        """Derive the child seed for `name`, deterministically."""
         step = _digest(name) if isinstance(name, str) else (2 * name + 1) * _GOLDEN
         return Seed(_mix((_mix(self.bits) + step) & _MASK))
 
     def fraction(self) -> float:
-        """Even in [0, 1)."""
+        """Return a uniform number in [0, 1)."""
         return (_mix(self.bits ^ _GOLDEN) >> 11) * 2.0**-53
 
     def between(self, low: int, high: int) -> int:
-        """Even over the integers low..high, both included."""
+        """Return a uniform integer from `low` to `high`, inclusive."""
         return low + int(self.fraction() * (high - low + 1))
 
     def pick(self, choices: Sequence[T]) -> T:
         return choices[int(self.fraction() * len(choices))]
 
     def chance(self, share: float) -> bool:
-        """True with the probability `share`."""
+        """Return True with probability `share`."""
         return self.fraction() < share
 
 

@@ -1,4 +1,4 @@
-"""What a scenario says about its clients, as data."""
+"""The workload section of a scenario, as data."""
 
 from __future__ import annotations
 
@@ -11,9 +11,12 @@ from workloads.key_names import ALIKE, PLAIN, alike
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One call of one client, not before `at_ns`. `value` is the operation's, such as lease_ms and wait_ms. `grant` is
-    how the list calls the grant that an acquire may bring, or the one whose token the call is about. `when`: nor before
-    this moment, which is waited for from `at_ns` on. `lose`: the "request" or the "reply" is lost on its way."""
+    """One scripted call of one client, made no earlier than `at_ns`.
+
+    `value` is the operation's value, such as lease_ms and wait_ms. `grant` is the script's name for the grant that an
+    acquire may produce, or that another call uses. `when` is a trigger to wait for, from `at_ns` on. `lose` drops the
+    "request" or the "reply".
+    """
 
     at_ns: int
     client: int
@@ -45,9 +48,9 @@ class Step:
 class WorkloadSpec:
     """The clients of one run.
 
-    `kind` is a name of `workloads.kinds`; `rate` is in operations per second over all clients, an upper limit (a
-    client sends nothing while it waits for an answer or holds a lock). Client i is pinned to node i mod the number
-    of nodes.
+    `kind` is a name from `workloads.kinds`. `rate` is in operations per second over all clients. It is an upper limit,
+    because a client sends nothing while it waits for an answer or holds a lock. Client i is pinned to node i mod the
+    number of nodes.
     """
 
     kind: str
@@ -55,29 +58,29 @@ class WorkloadSpec:
     keys: int
     rate: float
     lease_ms: int
-    #: How long a holder keeps its lock, drawn evenly from this range.
+    #: How long a holder keeps its lock, drawn uniformly from this range.
     hold_ms: tuple[int, int]
-    #: How long an acquire may queue at the service; 0 asks for an answer at once.
+    #: How long an acquire may queue at the service; 0 does not wait.
     wait_ms: int = 0
-    #: Share (0 to 1) of the holders that outlive their lease: paused holders, who notice too late or never.
+    #: The share (0 to 1) of holders that outlive their lease, like paused clients that notice too late or never.
     overrun: float = 0.0
-    #: Share (0 to 1) of the turns that only look (at the lock or at the resource) and take nothing.
+    #: The share (0 to 1) of turns that only inspect the lock or read the resource.
     reads: float = 0.1
-    #: How long a client waits for an answer, on top of `wait_ms`, before it calls the outcome unknown.
+    #: How long a client waits for an answer, on top of `wait_ms`, before the outcome is unknown.
     timeout_ms: int = 2000
-    #: The most operations that one client makes before the end; None: as many as fit into the time.
+    #: The most operations per client before the final phase; None: limited only by time.
     operations: int | None = None
-    #: Only for kinds that write to a resource: how long a write is on its way to it.
+    #: For kinds that write to a resource: the range of a write's delay.
     write_delay_ms: tuple[int, int] = (0, 20)
-    #: What holders may ask a library for, beside the release: "renew" and "lost", where it has them.
+    #: The calls that holders may make besides release: "renew" and "lost", if the library supports them.
     asks: tuple[str, ...] = field(default=(), compare=False)
-    #: How keys are called: PLAIN or ALIKE.
+    #: The style of key names: PLAIN or ALIKE.
     names: str = PLAIN
-    #: So many more keys are taken for longer than any run lasts, and never given back.
+    #: The number of extra keys that are acquired for longer than the run and never released.
     left: int = 0
-    #: So many clients of one node share a connection.
+    #: The number of clients of one node that share a connection.
     shared: int = 1
-    #: What clients do, instead of what the kind draws.
+    #: Scripted steps, which replace the kind's random operations.
     steps: tuple[Step, ...] | None = None
     #: Starts the name of every key, so that runs can share a server.
     prefix: str = ""
@@ -85,9 +88,9 @@ class WorkloadSpec:
     wire: bool | None = None
 
     def key_name(self, number: int) -> str:
-        """The name of a key, numbered from 1 to `keys`; those above are `left`."""
+        """Return the name of a key. Numbers 1 to `keys` are the ordinary keys, and higher ones the abandoned keys."""
         return self.prefix + (alike(number) if self.names == ALIKE else f"k{number}")
 
     def key_names(self) -> tuple[str, ...]:
-        """Of all keys; those that are left come last."""
+        """Return the names of all keys, with the abandoned ones last."""
         return tuple(self.key_name(number) for number in range(1, self.keys + self.left + 1))

@@ -21,7 +21,7 @@ from workloads.spec import Step
 
 #: What a step may do.
 ACTIONS = ("acquire", "release", "renew", "lost", "inspect", "write", "read", "die", "raise", "fork")
-#: The event that says of a step, by its place in the list, whether its moment has come.
+#: The event that reports whether a step's `when` trigger fired or was missed. It names the step by its index.
 MOMENT = "moment"
 #: The event that passes a fault's signal to the script; see `nemesis.signals`.
 SIGNAL = "signal"
@@ -32,13 +32,16 @@ Notify = Callable[[str], object]
 
 
 def scripted(steps: Sequence[Step], notify: Notify | None = None) -> Generator:
-    """All steps, over all threads: client i is thread i."""
+    """Return a generator that runs the steps. Client i is thread i."""
     return _Script(tuple(steps), tuple(steps), notify)
 
 
 class _Script(msgspec.Struct, frozen=True):
-    """`steps` are all, `left` those not yet begun, `running` those that are, by thread. `grants` has what names the
-    grant, or None, of each acquire with a name that has come back, `come` the steps whose moment has."""
+    """The state of a script.
+
+    `left` are the `steps` that have not begun, and `running` the open ones by thread. `grants` maps the name of each
+    completed acquire to its grant's identifiers, or None. `come` are the steps whose trigger has fired.
+    """
 
     steps: tuple[Step, ...]
     left: tuple[Step, ...]
@@ -78,7 +81,7 @@ class _Script(msgspec.Struct, frozen=True):
         fate = None if step.lose is None else CallFault(step.lose)
         if step.do == "die" or "abandon_ms" in (value or {}):
             fate = CallFault.DIES
-        # Who dies gives its lock up, and nobody knows whether the service ever hears of it.
+        # A dying client gives up its lock, but whether the service learns of it is unknown.
         return Op(step.client, "release" if step.do == "die" else step.do, step.key, value, fate=fate)
 
     def update(self, ctx: Context, event: Event) -> Generator:
@@ -113,7 +116,7 @@ class _Script(msgspec.Struct, frozen=True):
         return replace(self, signals={**self.signals, name: now})
 
     def _due(self, step: Step) -> bool | None:
-        """Whether the step may be taken once its time has come; None: never."""
+        """Return whether the step may start once its time has come; None if it never can."""
         if step.when is not None and step not in self.come:
             return False
         if step.grant is None or step.do == "acquire":

@@ -1,4 +1,4 @@
-"""Generators that deal the threads out: one for each thread, one for each key."""
+"""Combinators that distribute threads among generators: one generator per thread, per key or per group."""
 
 from __future__ import annotations
 
@@ -10,24 +10,26 @@ from checker.history import Event
 from workloads.combinators import sequence
 from workloads.generator import PENDING, Answer, Context, Generator, Op, Wait
 
-#: A time that never comes, in ns: nothing but an event changes the answer.
+#: A time (ns) that is never reached: only an event can change the answer.
 NEVER = 1 << 63
 
 
 def each_thread(threads: Sequence[int], make: Callable[[int], Generator]) -> Generator:
-    """A generator of its own for every thread, which sees that thread alone. The longest idle thread goes first."""
+    """Run a separate generator on each thread, which sees only that thread. The longest idle thread goes first."""
     return groups([((thread,), make(thread)) for thread in threads])
 
 
 def per_key(
     threads: Sequence[int], keys: Sequence[str], make: Callable[[str], Generator], *, threads_per_key: int = 1
 ) -> Generator:
-    """A generator of its own for every key. The threads form groups of `threads_per_key`, the keys are dealt out to
-    the groups, and each group goes through its keys one after the other. Raises ValueError when the threads are too
-    few for one group."""
+    """Run a separate generator for each key.
+
+    The threads form groups of `threads_per_key`, and each group works through its share of the keys in order. Raises
+    ValueError if there are too few threads for one group.
+    """
     count = min(len(threads) // threads_per_key, len(keys))
     if count == 0 and keys:
-        raise ValueError(f"{len(threads)} threads make no group of {threads_per_key}")
+        raise ValueError(f"{len(threads)} threads are too few for a group of {threads_per_key}")
     return groups(
         [
             (
@@ -40,16 +42,18 @@ def per_key(
 
 
 def groups(parts: Sequence[tuple[Sequence[int], Generator]]) -> Generator:
-    """Generators side by side, each on threads of its own; no thread may be in two groups."""
+    """Run the generators in parallel, each on its own threads. No thread may be in two groups."""
     members = tuple(frozenset(threads) for threads, _ in parts)
     group_of = {thread: group for group, threads in enumerate(members) for thread in threads}
     return _Groups(members, group_of, {group: (generator, 0) for group, (_, generator) in enumerate(parts)})
 
 
 class _Groups(msgspec.Struct, frozen=True):
-    """`running` has the generators that are not over, by group, each with the time before which it need not be asked.
-    With one thread in the group nothing but an event of that thread can change an answer that was to wait, so what an
-    op costs does not grow with the clients that hold or pause."""
+    """Parallel generators. `running` maps each group to its unexhausted generator and the time of its next poll.
+
+    A waiting group of one thread is not polled again until that time or an event of its thread, so the cost of an op
+    does not grow with the number of idle clients.
+    """
 
     members: tuple[frozenset[int], ...]
     group_of: Mapping[int, int]

@@ -1,8 +1,8 @@
-"""The kind `waiters`: long queues, with waiters that lose patience, and some that die in the queue.
+"""The workload `waiters`: long queues, in which waiters time out or die.
 
-Every acquire queues, with a patience from a fifth of the scenario's `wait` to four times that, so that waiters time out
-while others are released at the same moment, and with leases of different lengths. A share of them closes the
-connection while it waits: dead waiters at the head of the queue, which must block nobody.
+Every acquire queues, for between a fifth of the scenario's `wait` and four times it, and with varying leases, so that
+timeouts race with releases. A share of the waiters disconnects while queued; a dead waiter at the head of the queue
+must not block the others.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from workloads.spec import WorkloadSpec
 DEAD_SHARE = 0.2
 PATIENCES = (0.2, 1.0, 1.0, 4.0)
 
-#: Leases, as multiples of the scenario's.
+#: The longest lease, as a multiple of the scenario's.
 WAITER_LEASES_MAX = 2
 
 
 @dataclass(frozen=True, slots=True)
 class Waiters:
-    """One client's behaviour."""
+    """The behaviour of one `waiters` client."""
 
     spec: WorkloadSpec
 

@@ -1,11 +1,11 @@
-"""The kinds `worker`, `several-locks` and `read-write`: what programs do with the lock of a client library.
+"""The workloads `worker`, `several-locks` and `read-write`: how programs use a client library's lock.
 
-A worker takes a lock, works, and gives it back, as programs do that are written with care: it asks now and then whether
-it still has the lock, renews it where the work is long, and releases it again when the release met an error. An
-exception ends none of that. The process goes on, with all that the library keeps in it.
+A worker acquires a lock, works and releases it, like a carefully written program. It sometimes checks that it still
+holds the lock or renews it, and it retries a release that raised an error. An exception does not end the process, so
+the library keeps its state.
 
-`several-locks` takes two at once, in the order of their names, so that nobody waits in a circle.
-`read-write` takes most locks to read, beside others who do.
+`several-locks` holds two locks at once, acquired in key order to avoid deadlock. `read-write` acquires most locks in
+shared mode.
 """
 
 from __future__ import annotations
@@ -20,19 +20,18 @@ from workloads.mutex import overrun_ms, release_again
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 
-#: How often a worker in the middle of its work asks something. Who asks all the time meets each fault with a question.
+#: The share of holds with a loss check or a renewal. If every hold had one, every fault would meet such a call.
 ASKS_SHARE = 0.2
-#: An error at a release is met with another one, this often at most, this long after.
+#: The attempt limit and the retry interval for a release that raises.
 RELEASES_MAX = 4
 AGAIN_NS = 1_000 * NS_PER_MS
-#: Of the locks that are taken to read, where some are: readers have to meet each other as well as writers.
+#: The share of shared acquires in `read-write`. Readers must meet each other as well as writers.
 READERS_SHARE = 0.7
 
 
 @dataclass(frozen=True, slots=True)
 class Worker:
-    """One client's behaviour. `several`: half of the holders take a second lock before they work. `shares`: some only
-    want to read."""
+    """The behaviour of one worker. `several`: half of the holders acquire a second lock. `shares`: some are readers."""
 
     spec: WorkloadSpec
     several: bool = False
@@ -42,7 +41,7 @@ class Worker:
         return (self._acquire(seed, self.spec.key_name(seed.split("key").between(1, self.spec.keys))),)
 
     def _acquire(self, seed: Seed, key: str) -> Step:
-        # Some want an answer at once, some are impatient.
+        # Mix non-blocking acquires with short and full waits.
         wait_ms = int(self.spec.wait_ms * seed.split("wait").pick((0, 0, 0.25, 0.5, 1, 1)))
         reads = self.shares and seed.split("reads").chance(READERS_SHARE)
         value = {"lease_ms": self.spec.lease_ms, "wait_ms": wait_ms}
@@ -67,7 +66,7 @@ class Worker:
         return (self._acquire(seed.split("inner"), seed.split("inner").pick(later)),)
 
     def persist(self, agenda: Agenda) -> Agenda:
-        """An exception of the library: nothing was got, or the work goes on, or the release is tried again."""
+        """Continue after a library exception: retry a release, and skip any other step."""
         done, left = agenda[0], agenda[1:]
         if done.f == "release" and done.attempt + 1 < RELEASES_MAX:
             return (retried(done, AGAIN_NS), *left)

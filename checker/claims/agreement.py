@@ -1,17 +1,17 @@
-"""The claim `agreement`, white box: all nodes applied the same commands with the same results, and nothing that a
-client was told is missing from them.
+"""The white-box claim `agreement`: all nodes applied the same commands with the same results, and their logs contain
+everything that was acknowledged to a client.
 
-It rests on evidence from inside the nodes: what each has applied, in each of its lives, and what went wrong there, such
-as nodes that ended by themselves (one that finds its own rules broken stops), or terms with two leaders. Without
-evidence the claim is unknown.
+It needs evidence from inside the nodes: the entries that each applied in each life (from a start to the next restart),
+and internal failures, such as two leaders in one term or a node that stopped on a broken invariant. Without evidence
+the claim is `unknown`.
 
-1. What was applied at one index is the same everywhere, in every life of every node, and of the same term: two leaders
-   may begin with equal entries, and only one of these can be committed.
-2. Within one life nothing is applied twice, and the order is that of the log.
+1. The entry at an index is the same on every node and in every life, including its term: two leaders may begin with
+   equal entries, and only one of them can be committed.
+2. Within one life, entries are applied once and in log order.
 3. Tokens increase along the log.
-4. Each entry came to what the rules of a lock make of it (`checker.claims.replay`).
-5. The log has every grant and every release that a client was told of, and no grant or release that a client was told
-   has surely failed. Where the nodes say which operation an entry is of, it is that operation's own.
+4. Each entry has the result that the lock model gives it (`checker.claims.replay`).
+5. The log has every acknowledged grant and release, and none that was reported to its client as failed. If the nodes
+   record which operation proposed an entry, the entry must match that operation.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from checker.verdict import ClaimResult, Finding, Verdict
 CLAIM = "agreement"
 
 
-#: What all nodes together applied, by index, with the node that showed it first.
+#: The entries that any node applied, by index, each with the first node to show it.
 _Log = dict[int, tuple[str, Applied]]
 
 
@@ -43,11 +43,11 @@ def check(
     late_s_max: float | None = None,
 ) -> ClaimResult:
     if evidence is None:
-        message = "there is no record of what the nodes applied: this place, or this system, does not give one"
+        message = "there is no record of what the nodes applied: this place or system does not provide one"
         return ClaimResult(Verdict.UNKNOWN, (Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "no-evidence"}),))
     log: _Log = {}
     findings = [
-        Finding(CLAIM, Verdict.INVALID, f"seen from inside: {failure}", data={"kind": "failure"})
+        Finding(CLAIM, Verdict.INVALID, f"internal failure: {failure}", data={"kind": "failure"})
         for failure in evidence.failures
     ]
     findings += _disagreements(evidence, log, narrator)
@@ -62,12 +62,14 @@ def check(
 
 
 def _disagreements(evidence: Evidence, log: _Log, narrator: Narrator) -> Iterator[Finding]:
-    """Rules 1 and 2; fills in `log`."""
+    """Apply rules 1 and 2, and fill in `log`."""
     for node, applied in evidence.applied.items():
         last: Applied | None = None
         for one in applied:
             if last is not None and one.life == last.life and one.index <= last.index:
-                message = f"{node} applied entry {one.index} ({one.command}) after entry {last.index}, in the same life"
+                message = (
+                    f"{node} applied entry {one.index} ({one.command}) after entry {last.index}, without a restart"
+                )
                 data = {"kind": "out-of-order", "index": one.index}
                 yield narrator.inside(CLAIM, message, [(node, last), (node, one)], key=one.key, data=data)
             last = one
@@ -98,7 +100,7 @@ def _tokens(log: _Log, narrator: Narrator) -> Iterator[Finding]:
 
 
 def _broken(broken: Broken, log: _Log, narrator: Narrator) -> Finding:
-    """Rule 4."""
+    """Return the finding for a violation of rule 4."""
     entries = [log[one.index] for one in (broken.before, broken.entry) if one is not None]
     headline = f"key {broken.entry.key!r}, entry {broken.entry.index}: {broken.words}"
     data = {"kind": broken.kind, "index": broken.entry.index}
@@ -106,7 +108,7 @@ def _broken(broken: Broken, log: _Log, narrator: Narrator) -> Finding:
 
 
 def _untrue(history: History, narrator: Narrator, evidence: Evidence) -> Iterator[Finding]:
-    """Rule 5."""
+    """Apply rule 5."""
     log = evidence.log
     granted = {(one.key, one.token) for one in log.entries.values() if one.token is not None}
     hidden = _hidden(log)
@@ -118,7 +120,7 @@ def _untrue(history: History, narrator: Narrator, evidence: Evidence) -> Iterato
             if own:
                 yield _denied(operation, own[0], narrator)
         elif operation.f == "release":
-            # Who released can only be told where proposals say whose entries are.
+            # A release can be matched to its entry only if the nodes recorded their proposals.
             if not own and log.whole and evidence.proposals:
                 yield _missing(operation, "released", narrator)
         elif (operation.key, operation.token) not in granted:
@@ -129,8 +131,11 @@ def _untrue(history: History, narrator: Narrator, evidence: Evidence) -> Iterato
 
 
 def _hidden(log: CommittedLog) -> Callable[[int], bool]:
-    """Whether the grant of a token may be among entries that no node shows: the log has a hole between the last grant
-    before it and the first one after it. What is behind all that is shown is hidden if anything is."""
+    """Return a test for whether a token's grant may be among the entries that no node shows.
+
+    It may be if the log has a hole between the previous grant and the next. A token beyond the last known grant may
+    also be hidden if the log's tail is missing.
+    """
     tokens: list[int] = []
     at: list[int] = []
     for index, one in log.entries.items():
@@ -153,7 +158,9 @@ def _hidden(log: CommittedLog) -> Callable[[int], bool]:
 def _missing(operation: Operation, done: str, narrator: Narrator) -> Finding:
     what = "grant" if done == "granted" else "release"
     headline = f"key {operation.key!r}: token {operation.token} was {done}, and no node has applied that {what}"
-    roles = [(operation, "was told that it has the lock" if done == "granted" else "was told that it gave the lock up")]
+    roles = [
+        (operation, "was told that it held the lock" if done == "granted" else "was told that it released the lock")
+    ]
     data = {"kind": "missing", "tokens": [operation.token]}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=operation.key, data=data)
 

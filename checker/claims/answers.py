@@ -2,11 +2,11 @@
 
 Two answers violate it:
 
-- `not-held` or "lost" for a grant that had to be in force: it was lost early, or the release worked and denies it.
+- `not-held` or "lost" for a grant that had to be in force: it was lost early, or the release worked but denies it.
 - `ok` from a release after the lease, while another client's grant had to be in force.
 
 A library may report a lock as lost out of caution, so that answer is exempt after any fault since the grant. A release
-is exempt only if a fault disturbed the call itself, and not if that fault merely held up or lost a message: a library
+is exempt only if a fault disturbed the call itself, and not if that fault merely delayed or lost a message: a library
 that retries must recognise its own work once it reaches the server. No answer is judged after another release that may
 have worked. Releasing a session lock may succeed although the session is over; `told` covers that case.
 """
@@ -29,7 +29,7 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "answers"
 
-#: A library that is asked may say "no" a little early: some subtract what the question took, and a margin for clocks.
+#: A library may report a loss slightly early: some subtract the round trip and a margin for clock error.
 EARLY_NS = NANOSECONDS // 10
 
 
@@ -72,7 +72,7 @@ def _disturbed(grant: Operation, answer: Operation, exemptions: Exemptions) -> b
 
 
 def _first_answer(own: Sequence[Operation]) -> Operation | None:
-    """What the client was told first that ended its belief; None after a release that may have worked."""
+    """Return the first answer that told the client its hold was over; None after a release that may have worked."""
     for one in own:
         if one.f == "release":
             return one if one.outcome == "ok" or one.error == "not-held" else None
@@ -82,7 +82,7 @@ def _first_answer(own: Sequence[Operation]) -> Operation | None:
 
 
 def _may_have_worked(release: Operation, answer: Operation) -> bool:
-    """Whether another release of the grant, by whomever, can have come before the answer."""
+    """Return whether `release`, another release of the same grant, can have taken effect before the answer."""
     other = release.f == "release" and release is not answer and release.index < answer.end
     return other and (release.outcome != "fail" or release.error == "not-held")
 
@@ -90,11 +90,11 @@ def _may_have_worked(release: Operation, answer: Operation) -> bool:
 def _untrue(
     hold: Hold, answer: Operation, holders: Holders, terms: Terms, narrator: Narrator
 ) -> tuple[str, list[tuple[Operation, str]]] | None:
-    """What is wrong with the answer, and the operations that show it."""
+    """Return the headline and the cited operations if the answer is false, or else None."""
     assert answer.completion is not None
     grant = holders.grant(hold)
     who = f"key {grant.key!r}: {narrator.who(grant)}"
-    # Until the answer came it had not given the lock up, so its lease alone counts, and what may have ended it early.
+    # The client had not released the lock before this answer, so only its lease and the exemptions count.
     promised = hold._replace(given_up=terms.ends(grant)).over(hold.asked)
     leased = [grant, *(one for one in holders.uses(hold) if one.f == "renew" and one.outcome != "fail")]
     if not terms.endless and any(one.lease_ns is None for one in leased):
@@ -103,10 +103,10 @@ def _untrue(
         taken = holders.after(hold, answer)
         if taken is None or promised > (answer.invoke.time, answer.index):
             return None
-        headline = f"{who} released the lock, it was told; but {narrator.who(taken)} held it"
-        return headline, [(grant, "got the lock"), (taken, "had it next"), (answer, "was told that it worked")]
+        headline = f"{who} was told that its release succeeded, but {narrator.who(taken)} held the lock"
+        return headline, [(grant, "acquired the lock"), (taken, "acquired it next"), (answer, "reported success")]
     if (answer.completion.time + EARLY_NS, 0) >= promised:
         return None
-    headline = f"{who} was told that it did not hold the lock, which it had to hold"
-    until = "until it gives it up" if promised >= NEVER else f"until {promised[0] / NANOSECONDS:.3f} s at least"
-    return headline, [(grant, f"got the lock, {until}"), (answer, "was told that it was not held")]
+    headline = f"{who} was told that it did not hold the lock, although its grant was still in force"
+    until = "held until released" if promised >= NEVER else f"held until at least {promised[0] / NANOSECONDS:.3f} s"
+    return headline, [(grant, f"acquired the lock, {until}"), (answer, "reported that it was not held")]

@@ -33,15 +33,15 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "available"
 
-#: The errors of a call that was never answered, and how a library's begins.
+#: The errors of a call that was never answered, and the prefix of that error for libraries.
 UNANSWERED = ("timeout", "no-end", "abandoned")
 SILENT = "no answer within "
 
-#: A waiter that got the lock in the end was only slow, unless it waited this long for a free lock.
+#: A waiter that eventually got the lock was only slow, unless it waited this long for a free lock.
 LONG_NS = 5 * NANOSECONDS
 #: One refusal is enough if no other client asked within this time.
 APART_NS = NANOSECONDS
-#: Otherwise it takes so many refusals, each so long after the key became free: a release may be asynchronous.
+#: Otherwise this many refusals are needed, each this long after the key became free: a release may be asynchronous.
 REFUSALS_MIN = 3
 RELEASED_NS = NANOSECONDS // 4
 
@@ -66,13 +66,13 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions, options:
         if not calls:
             continue
         held = list(possible(operations, exemptions, options.late_s_max))
-        refusals = [one for one in calls if not _may_have_it(one.by)]
-        found = list(_free(refusals, held, _lonely(operations, APART_NS), permits, timeline))
+        refusals = [one for one in calls if not _may_hold(one.by)]
+        found = list(_free(refusals, held, _isolated(operations, APART_NS), permits, timeline))
         for one in calls:
-            if _may_have_it(one.by):
-                # As far as others can tell it may hold the lock, but that does not explain its own wait.
+            if _may_hold(one.by):
+                # This call may itself hold the lock, but that does not explain its own wait.
                 found += _free([one], [span for span in held if span.by is not one.by], (), permits, timeline)
-        found = found or list(_repeated(refusals, held, _lonely(operations, 0), exemptions))
+        found = found or list(_repeated(refusals, held, _isolated(operations, 0), exemptions))
         violations += len(found)
         for asked, free, last in found[: FINDINGS_MAX - len(findings)]:
             findings.append(_finding(asked, free, last, narrator, permits))
@@ -89,16 +89,16 @@ def _unserved(one: Operation) -> bool:
 
 
 def _waited(one: Operation) -> bool:
-    """Return whether it got the lock after a long wait."""
+    """Return whether the operation is an acquire that succeeded after a long wait."""
     return one.f == "acquire" and one.outcome == "ok" and _asked_until(one) - one.invoke.time > LONG_NS
 
 
-def _may_have_it(one: Operation) -> bool:
+def _may_hold(one: Operation) -> bool:
     return _waited(one) or _unanswered(one)
 
 
 def _unanswered(one: Operation) -> bool:
-    """Return whether it waited for its whole limit without an answer."""
+    """Return whether the acquire waited for its whole time limit without an answer."""
     if one.completion is None or one.outcome != "info":
         return False
     if one.error not in UNANSWERED and not (one.error or "").startswith(SILENT):
@@ -107,13 +107,13 @@ def _unanswered(one: Operation) -> bool:
 
 
 def _asked_until(one: Operation) -> int:
-    """Return the time (ns) until which it surely asked. Beyond its limit, the call was only slow."""
+    """Return the time (ns) until which the acquire was certainly waiting. Beyond its limit, the call was only slow."""
     assert one.completion is not None
     return min(one.completion.time, wait_end(one))
 
 
 def _repeated(
-    refusals: Sequence[Asked], held: Sequence[Span], lonely: Collection[int], exemptions: Exemptions
+    refusals: Sequence[Asked], held: Sequence[Span], isolated: Collection[int], exemptions: Exemptions
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
     """Yield, as `_free` does, the first gap in which a free key was refused `REFUSALS_MIN` times."""
     gaps = list(_gaps(held, exemptions.promises.permits))
@@ -122,7 +122,7 @@ def _repeated(
     for one, since in refusals:
         assert one.completion is not None
         place = bisect_right(starts, since - RELEASED_NS) - 1
-        if place < 0 or one.error != "held" or one.index not in lonely or since != one.invoke.time:
+        if place < 0 or one.error != "held" or one.index not in isolated or since != one.invoke.time:
             continue
         start, end, last = gaps[place]
         # A session lock may be released by closing a connection, which a starved server notices late.
@@ -135,19 +135,19 @@ def _repeated(
 
 
 def _free(
-    calls: Sequence[Asked], held: Sequence[Span], lonely: Collection[int], permits: int, timeline: Timeline
+    calls: Sequence[Asked], held: Sequence[Span], isolated: Collection[int], permits: int, timeline: Timeline
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
     """Yield, for each gap in which clients failed to acquire, one of the calls, since when, and the last holder."""
     gaps = list(_gaps(held, permits))
     starts = [start for start, _, _ in gaps]
     served = sorted(span.by.completion.time for span in held if span.by.outcome == "ok" and span.by.completion)
     asked_since: dict[int, int] = {}
-    told: set[int] = set()
+    reported: set[int] = set()
     for one, begin in calls:
         assert one.completion is not None
         end = _asked_until(one) if _unanswered(one) else one.completion.time
         place = bisect_right(starts, end) - 1
-        if place < 0 or place in told:
+        if place < 0 or place in reported:
             continue
         start, over, last = gaps[place]
         since, until = max(begin, start), min(_asked_until(one), over)
@@ -157,11 +157,11 @@ def _free(
         if bisect_right(served, since) > bisect_right(served, first):
             first = asked_since[place] = since
         # A definite refusal, not a late answer, while no other client asked.
-        denied = one.error == "held" and one.index in lonely and begin == one.invoke.time
+        denied = one.error == "held" and one.index in isolated and begin == one.invoke.time
         alone = denied and start <= begin - APART_NS and over >= end + APART_NS
         alone = alone and not timeline.busy_ns(begin - APART_NS, end)
         if alone or until - first - timeline.busy_ns(first, until) > (LONG_NS if one.outcome == "ok" else FREE_NS):
-            told.add(place)
+            reported.add(place)
             yield one, min(first, since), last
 
 
@@ -175,7 +175,7 @@ def _gaps(held: Sequence[Span], permits: int) -> Iterator[tuple[int, int, Operat
         room = ends[0][0] < span.start
         heapreplace(ends, (span.end, place, span.by))
         if room and ends[0][0] <= span.start:
-            continue  # for another one as well
+            continue  # there is still room for another holder
         if room:
             yield free, span.start, last
         free, _, last = ends[0]
@@ -183,7 +183,7 @@ def _gaps(held: Sequence[Span], permits: int) -> Iterator[tuple[int, int, Operat
         yield free, FOREVER, last
 
 
-def _lonely(operations: Sequence[Operation], apart_ns: int) -> set[int]:
+def _isolated(operations: Sequence[Operation], apart_ns: int) -> set[int]:
     """Return the positions of the acquires that are at least `apart_ns` away from every other."""
     acquires = [one for one in operations if one.f == "acquire"]
     found = set()

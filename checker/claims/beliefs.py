@@ -1,9 +1,9 @@
-"""The claim `beliefs`: how often two clients believed at once that they held a key. Information, never a violation.
+"""The claim `beliefs`: how often two clients believed at the same time that they held a key. It is never violated.
 
-A client believes from the completion of its ok acquire until it gives the lock up (`checker.lock.grants` says when).
-One that never does believes until its lease is over, counted by itself from its invoke. Who writes under a grant still
-believes in it, even after giving it up. A client that overruns its lease while the key is granted to another one is how
-a correct service comes to have two believers: fencing tokens are there for that.
+A client believes from the completion of its successful acquire until it gives up the lock, as `checker.lock.grants`
+defines it. If it never does, it believes until its lease, counted from its invoke, is over. A client that writes under
+a grant still believes in it, even after a release. A correct service has two believers when a client overruns its lease
+and the key is granted to another: that is what fencing tokens are for.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ CLAIM = "beliefs"
 
 
 def check(history: History, narrator: Narrator) -> ClaimResult:
-    """`overlaps` counts beliefs that began during another client's, `seconds` the time with two believers or more."""
+    """Count the beliefs that began during another client's (`overlaps`) and the `seconds` with several believers."""
     grants = overlaps = most = shared_ns = 0
     first: tuple[Operation, Operation] | None = None
     for operations in history.by_key.values():
@@ -56,7 +56,7 @@ def check(history: History, narrator: Narrator) -> ClaimResult:
 
 
 def _boundaries(operations: Sequence[Operation]) -> list[tuple[int, bool, Operation]]:
-    """Where beliefs start (True) and end (False), in order of time; what ends goes before what starts then."""
+    """Return the times at which beliefs start (True) and end (False), sorted by time with ends first."""
     boundaries: list[tuple[int, bool, Operation]] = []
     writes = uses(operations, ("write",))
     for hold in by_time(operations, Terms(endless=True)):

@@ -1,4 +1,4 @@
-"""Which clients a fault can have touched, and which of them an operation is from."""
+"""Maps faults to the clients that they can affect, and infers the number of clients from process numbers."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from collections.abc import Iterable
 from checker.operations import Operation
 from checker.verdict import Fault
 
-#: Faults of clients begin so, and so do clients' names; all other faults are of servers and of the links between them.
+#: The prefix of client fault kinds and of client names. All other faults act on servers and the links between them.
 CLIENT = "client-"
 
 
 def touched(fault: Fault) -> frozenset[int] | None:
-    """The numbers of the only clients that can have felt it; None: anybody can."""
+    """Return the numbers of the only clients that the fault can affect; None if it can affect any client."""
     names = [next((end for end in link if end.startswith(CLIENT)), "") for link in fault.cuts]
     if fault.kind.startswith(CLIENT) or not names:
         names = list(fault.targets)
@@ -22,8 +22,10 @@ def touched(fault: Fault) -> frozenset[int] | None:
 
 
 def count(operations: Iterable[Operation]) -> int:
-    """How many clients there were, where the history does not say: after an unknown outcome, and no sooner, each goes
-    on under its number plus so many."""
+    """Infer the number of clients of a history that does not record it.
+
+    After an unknown outcome, and only then, a client continues under its process number plus the number of clients.
+    """
     began: dict[int, int] = {}
     gone: dict[int, int] = {}
     for one in operations:

@@ -13,7 +13,7 @@ from checker.options import OptionsError
 from checker.timeline import Timeline
 from checker.verdict import COVERAGE, ClaimResult, Finding, Verdict
 
-#: Demands that count faults, and the kinds that each counts.
+#: The coverage minimums that count faults, and the fault kinds that each counts.
 FAULT_KINDS: Mapping[str, tuple[str, ...]] = {
     "partitions": ("partition",),
     "kills": ("kill",),
@@ -48,21 +48,21 @@ COVERAGE_KEYS: Mapping[str, str] = {
     "operations": "operations that completed as ok or fail",
     "leader_changes": "changes of leader or term after the first leader",
     "expiries": "leases that the system ended",
-    "ghosts": "grants that the system took back because their client was gone",
+    "ghosts": "grants that the system revoked because their client was gone",
     "faults": "faults of any kind that verifiably took effect",
     "partitions": "partitions that verifiably took effect",
     "kills": "kills that verifiably took effect",
     "pauses": "pauses that verifiably took effect",
     "stops": "clean stops and crash loops that verifiably took effect",
-    "links": "delays, resets and other faults of links that verifiably took effect, beside partitions",
+    "links": "delays, resets and other link faults, except partitions, that verifiably took effect",
     "clocks": "clock faults that verifiably took effect",
     "starvations": "starvations that verifiably took effect",
     "disks": "disk faults that verifiably took effect",
-    "files": "changes of what is on disk that verifiably took effect",
-    "transfers": "moves of leadership that verifiably took effect",
-    "members": "changes of members that verifiably took effect",
-    "clients": "faults of clients that verifiably took effect",
-    "nodes_with_clients": "nodes on which at least one operation of a client completed",
+    "files": "changes to files on disk that verifiably took effect",
+    "transfers": "leadership transfers that verifiably took effect",
+    "members": "membership changes that verifiably took effect",
+    "clients": "client faults that verifiably took effect",
+    "nodes_with_clients": "nodes on which at least one client operation completed",
 }
 
 #: What the floor counts. These are measured only for a run, or if one of them has a minimum.
@@ -85,7 +85,7 @@ def measure(history: History, timeline: Timeline) -> dict[str, int]:
 
 
 def measured(operations: int, nodes: int, timeline: Timeline) -> dict[str, int]:
-    """Return the same counts, given the completed operations and the nodes that served them."""
+    """Return a count for each of `COVERAGE_KEYS`, given the numbers of completed operations and of serving nodes."""
     effective = [fault for fault in timeline.faults if fault.took_effect]
     counters = timeline.counters or {}
     return {
@@ -110,7 +110,7 @@ def check(
         if found[name] < needed:
             why = ""
             if name in ("expiries", "ghosts") and (timeline.counters is None or name not in timeline.counters):
-                why = "; the history has no counters of it"
+                why = "; the history has no such counter"
             message = f"{name}: {found[name]} found, {needed} needed ({MINIMUM_KEYS[name]}){why}"
             data = {"demand": name, "found": found[name], "needed": needed}
             findings.append(Finding(COVERAGE, Verdict.UNKNOWN, message, data=data))

@@ -1,4 +1,4 @@
-"""When a call ran undisturbed. Promises about answers and waiting times hold only then."""
+"""Finds the periods in which no fault disturbed a call. Promises about answers and waiting times hold only then."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from checker.claims.impact import HOLD_UPS, Impact, Impacts
 from checker.history import Operation
 from checker.timeline import NANOSECONDS
 
-#: A client that is paused for no longer, as by garbage collection, may be late by that much and no more.
+#: A client pause up to this long, such as a garbage collection, exempts a delay of the same length and nothing more.
 MOMENT_NS = 2 * NANOSECONDS
 
 #: The reason under which claims count the calls that they do not judge.

@@ -1,4 +1,4 @@
-"""Who surely held a key during an operation, as its clients were told."""
+"""Finds the client that certainly held a key during an operation, from the answers that clients received."""
 
 from __future__ import annotations
 
@@ -11,8 +11,10 @@ from checker.lock.holds import Hold
 
 
 class Holders:
-    """Those of one key. `holds` are in the order in which their clients heard of them. `alone`: whoever gets the lock
-    has taken it from the one before."""
+    """The holds of one key, in the order in which their clients learned of them.
+
+    `alone`: the lock is exclusive, so each grant ends the previous one.
+    """
 
     def __init__(self, operations: Sequence[Operation], terms: Terms, *, alone: bool = True) -> None:
         self._alone = alone
@@ -30,7 +32,7 @@ class Holders:
         return [one for one in own if not is_stray(one, grant, own)]
 
     def after(self, hold: Hold, during: Operation) -> Operation | None:
-        """The grant of another client that came later, and was in force during the whole operation."""
+        """Return a later grant to another client that was in force throughout the operation `during`, if any."""
         if not self._alone:
             return None
         assert during.completion is not None

@@ -1,21 +1,19 @@
-"""The claim `leases`: no lock is lost before its lease can be over, and how long past its lease one lives.
+"""The claim `leases`: no grant ends before its lease can have expired, or outlives it by more than a bound.
 
-EARLY. A lease begins when the lock is granted, never while its client waits for it. That was not before the acquire was
-invoked, nor before the last invoke of an operation that shows an earlier token to hold the key: call the later of the
-two its start. The grant is in force from its completion until `start + lease * (1 - e)`, unless a release of it was
-invoked that did not surely fail. No operation that completed while it is in force may show that it no longer holds: one
-that shows a later token to hold the key, or, invoked after the grant completed, an inspect that saw the key free or a
-release or renewal of the grant that was refused as "not-held".
+Early loss. A lease begins at the grant, never while its client waits. So its *start* is no earlier than the acquire's
+invoke, or the last invoke of an operation that shows an earlier token holding the key. The grant is in force from its
+completion until `start + lease * (1 - e)`, where e is the clock error, unless a release that may have worked was
+invoked. No operation that completes in that period may show that the grant has ended. These show it: a later token
+holding the key; and, if invoked after the grant completed, an inspect that saw the key free, or a release or renewal of
+the grant that failed with "not-held".
 
-What several operations together say of leases, and of renewed ones, is decided by `checker.lock.joint`, exactly:
-whether the history of the key fits at all if no grant that its client was told of ends before its lease can be over. It
-is asked where no single operation shows a loss, and reported where it is the leases alone that the history does not
-fit. If it would fit but for leases during which a fault broke the assumption about clocks, nobody knows.
+If no single operation shows a loss, `checker.lock.joint` decides exactly whether the key's history is linearizable when
+no acknowledged grant ends early, renewals included. A failure is reported here only if the history is linearizable
+without leases. It is `unknown` if it depends on leases during which a fault broke the clock assumption.
 
-LATE. A lock that is shown to hold past its lease, by an inspect that saw its token or an ok release. With the answer to
-an acquire on its way, failovers and restarts, a lock may live past its lease; the claim is violated when it lives
-longer than `late_s_max` past it, counted from the acquire's completion. Without a bound LATE is information alone.
-Renewed grants are passed over.
+Late expiry. An inspect that saw the token, or a successful release, shows that a grant outlived its lease. Slow
+replies, failovers and restarts can cause that, so it is a violation only beyond `late_s_max`, counted from the
+acquire's completion plus the lease. Without that bound it is only measured. Renewed grants are skipped.
 """
 
 from __future__ import annotations
@@ -61,17 +59,17 @@ def check(
             later = chain(successors.get(grant.token, ()), islice(operations, position + 1, None))
             observation = next(_lost(grant, own, later, until), None)
             if observation is not None:
-                excused = broken_assumption(timeline, grant.index, observation.end) is not None
-                early += not excused
+                exempt = broken_assumption(timeline, grant.index, observation.end) is not None
+                early += not exempt
                 lost = True
-                findings.append(_early(grant, observation, shown_before, narrator, excused=excused))
+                findings.append(_early(grant, observation, shown_before, narrator, exempt=exempt))
             late = _late(grant, [*own, *seen.get(grant.token, ())], lease_ns)
             if late is not None:
                 latest_s = max(latest_s, late[1])
                 if late_s_max is not None and late[1] > late_s_max:
                     active = timeline.active(grant.index, late[0].end)
-                    excused = any(CLOCK_ERROR in fault.breaks for fault in active)
-                    findings.append(_too_late(grant, *late, narrator, late_s_max, excused=excused))
+                    exempt = any(CLOCK_ERROR in fault.breaks for fault in active)
+                    findings.append(_too_late(grant, *late, narrator, late_s_max, exempt=exempt))
         if not lost and decide(operations) is None:
             together = decide_timed(key, Timed.of(operations, clock_error))
             if isinstance(together, Undecided):
@@ -79,39 +77,41 @@ def check(
             elif isinstance(together, Refused):
                 timed = Timed.of(operations, clock_error, lambda grant, end: _trusted(grant, end, timeline))
                 trusted = decide_timed(key, timed)
-                excused = not isinstance(trusted, Refused)
-                early += not excused
-                reason = together if excused else trusted
+                exempt = not isinstance(trusted, Refused)
+                early += not exempt
+                reason = together if exempt else trusted
                 assert isinstance(reason, Refused)
-                findings.append(_together(history, reason, timed, narrator, excused=excused))
+                findings.append(_together(history, reason, timed, narrator, exempt=exempt))
     verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])
     numbers = {"early": early, "latest_s": round(latest_s, 3)}
     return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, judged)
 
 
 def _trusted(grant: Operation, end: int, timeline: Timeline) -> bool:
-    """Whether no fault broke the assumption about clocks from the grant to the event at `end`."""
+    """Return whether no fault broke the clock assumption between the grant and the history position `end`."""
     return broken_assumption(timeline, grant.invoke.index, end) is None
 
 
 def _undecided(key: str, together: Undecided) -> Finding:
     headline = (
-        f"key {key!r}: whether the history fits with its leases is not known; so far {together.cases} ways to use the"
-        " acquires of unknown outcome were tried"
+        f"key {key!r}: could not decide whether every lease was honoured; stopped after {together.cases} ways to "
+        "assign the acquires of unknown outcome"
     )
     return Finding(CLAIM, Verdict.UNKNOWN, headline, key, data={"kind": "undecided", "cases": together.cases})
 
 
-def _together(history: History, refused: Refused, timed: Timed, narrator: Narrator, *, excused: bool) -> Finding:
-    """Where it takes several observations to show that some grant was lost."""
+def _together(history: History, refused: Refused, timed: Timed, narrator: Narrator, *, exempt: bool) -> Finding:
+    """Return the finding for an early loss that only several operations together show."""
     assert isinstance(refused.reason, Refusal)
     given = {operation.invoke.index: operation for operation in history.by_key[refused.key]}
     cited = linearizable.cited(refused.reason)
     roles = [(given[operation.invoke.index], words) for operation, words in cited]
     tokens = sorted({operation.token for operation, _ in roles if operation.f == "acquire" and operation.token})
-    headline = f"key {refused.key!r}: some grant was lost before its lease could be over; together these say so"
+    headline = (
+        f"key {refused.key!r}: these operations together show that a grant was lost before its lease could be over"
+    )
     data: dict[str, Any] = {"kind": "early", "tokens": tokens, "together": True}
-    if excused:
+    if exempt:
         headline += "; the assumed clock error was broken"
         data["kind"] = ASSUMPTION_BROKEN
     elif refused.split is not None:
@@ -120,12 +120,12 @@ def _together(history: History, refused: Refused, timed: Timed, narrator: Narrat
     else:
         cycle = graph.cycle_of(refused.reason, [operation for operation, _ in cited], timed)
         data["cycle"] = [edge.to_dict() for edge in cycle]
-    verdict = Verdict.UNKNOWN if excused else Verdict.INVALID
+    verdict = Verdict.UNKNOWN if exempt else Verdict.INVALID
     return narrator.finding(CLAIM, verdict, headline, roles, key=refused.key, data=data)
 
 
 def _moves(operations: Sequence[Operation]) -> tuple[dict[int, list[Operation]], dict[int, list[Operation]]]:
-    """What clients did with each token, and which inspects saw it, in the order of their invokes."""
+    """Return the releases and renewals of each token, and the inspects that saw it, in invocation order."""
     moves: dict[int, list[Operation]] = {}
     seen: dict[int, list[Operation]] = {}
     for operation in operations:
@@ -139,8 +139,10 @@ def _moves(operations: Sequence[Operation]) -> tuple[dict[int, list[Operation]],
 
 
 def _starts(operations: Sequence[Operation]) -> dict[int, tuple[int, Operation | None]]:
-    """For each grant, by the position of its invoke, the time before which its lease can't have begun, and what showed
-    an earlier token and was invoked last, if anything did."""
+    """Map each grant's invoke position to the earliest start of its lease (ns) and the evidence for it.
+
+    The evidence is the last-invoked operation that showed an earlier token, or None.
+    """
     last_shown: dict[int, Operation] = {}
     granted: dict[int, list[Operation]] = {}
     for operation in operations:
@@ -162,7 +164,7 @@ def _starts(operations: Sequence[Operation]) -> dict[int, tuple[int, Operation |
 
 
 def _successors(operations: Sequence[Operation]) -> dict[int, list[Operation]]:
-    """For each token, the operation that showed a later one first; it may have been invoked before the grant."""
+    """Map each token to the first operation to show a later token. It may have been invoked before the grant."""
     first: dict[int, Operation] = {}
     for operation in operations:
         if operation.outcome != "ok" or operation.token is None or operation.f not in PROOFS:
@@ -180,7 +182,7 @@ def _successors(operations: Sequence[Operation]) -> dict[int, list[Operation]]:
 
 
 def _lost(grant: Operation, own: Sequence[Operation], later: Iterable[Operation], until_ns: int) -> Iterator[Operation]:
-    """Observations that the grant no longer holds, in the order of their invokes, while it must."""
+    """Yield the operations that show the grant to have ended while it had to be in force, in invocation order."""
     given_up = min((move.index for move in own if move.outcome != "fail"), default=None)
     for operation in later:
         if operation.invoke.time >= until_ns:
@@ -205,8 +207,7 @@ def _shows_end(operation: Operation, grant: Operation) -> bool:
 
 
 def _late(grant: Operation, shows: Sequence[Operation], lease_ns: int) -> tuple[Operation, float] | None:
-    """The last proof that the grant still held, among the operations on its token, and how many seconds past its lease
-    that was."""
+    """Return the last operation that shows the grant held past its lease, and by how many seconds; or None."""
     assert grant.completion is not None
     over = grant.completion.time + lease_ns
     proofs = [operation for operation in shows if operation.outcome == "ok" and operation.invoke.time > over]
@@ -217,34 +218,34 @@ def _late(grant: Operation, shows: Sequence[Operation], lease_ns: int) -> tuple[
 
 
 def _early(
-    grant: Operation, observation: Operation, shown_before: Operation | None, narrator: Narrator, *, excused: bool
+    grant: Operation, observation: Operation, shown_before: Operation | None, narrator: Narrator, *, exempt: bool
 ) -> Finding:
     headline = f"key {grant.key!r}: token {grant.token} was lost before its lease could be over"
-    if excused:
+    if exempt:
         headline += "; the assumed clock error was broken"
     roles = [
         (grant, f"granted for {(grant.lease_ns or 0) / NANOSECONDS:g} s, and not released before"),
         (observation, "shows that it no longer holds"),
     ]
-    verdict = Verdict.UNKNOWN if excused else Verdict.INVALID
-    data: dict[str, Any] = {"kind": ASSUMPTION_BROKEN if excused else "early", "tokens": [grant.token]}
-    if not excused:
+    verdict = Verdict.UNKNOWN if exempt else Verdict.INVALID
+    data: dict[str, Any] = {"kind": ASSUMPTION_BROKEN if exempt else "early", "tokens": [grant.token]}
+    if not exempt:
         data["cycle"] = pair_graph.too_early(grant, observation, shown_before)
     return narrator.finding(CLAIM, verdict, headline, roles, key=grant.key, data=data)
 
 
 def _too_late(
-    grant: Operation, proof: Operation, late_s: float, narrator: Narrator, late_s_max: float, *, excused: bool
+    grant: Operation, proof: Operation, late_s: float, narrator: Narrator, late_s_max: float, *, exempt: bool
 ) -> Finding:
     headline = (
         f"key {grant.key!r}: token {grant.token} held {late_s:.3f} s past its lease; {late_s_max:g} s are allowed"
     )
-    if excused:
+    if exempt:
         headline += "; the assumed clock error was broken"
     roles = [
         (grant, f"granted for {(grant.lease_ns or 0) / NANOSECONDS:g} s"),
         (proof, "shows that it still holds"),
     ]
-    data = {"kind": ASSUMPTION_BROKEN if excused else "late", "tokens": [grant.token], "late_s": late_s}
-    verdict = Verdict.UNKNOWN if excused else Verdict.INVALID
+    data = {"kind": ASSUMPTION_BROKEN if exempt else "late", "tokens": [grant.token], "late_s": late_s}
+    verdict = Verdict.UNKNOWN if exempt else Verdict.INVALID
     return narrator.finding(CLAIM, verdict, headline, roles, key=grant.key, data=data)

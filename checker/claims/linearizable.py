@@ -1,10 +1,12 @@
-"""The claim `linearizable`: the history of each key fits the fenced lease lock, or a handful of operations say why not.
+"""The claim `linearizable`: each key's history is linearizable as a fenced lease lock, or a few operations show why
+not.
 
-A refusal of the sweep is a moment whose latest and earliest gaps cross. Why it can't be earlier is one operation. Why
-it can't be later is a chain: an observation forced the moment, since the state before it was entered too early for the
-observation to see anything else; and that was entered so early because of another one, and so on, back to an operation
-that bounds a moment by itself, or to the start of the history. A link needs only "before the next observation was
-invoked", not the tightest bound, so the chain ends at the first operation that says so.
+The sweep (`checker.lock.sweep`) rejects a history at a *moment*, the grant or the end of a token, whose upper bound
+lies before its lower bound. One operation explains the lower bound. The upper bound is explained by a chain: an
+observation forced the moment, because the previous state was entered too early for it to see anything else; another
+observation forced that entry; and so on, back to an operation that bounds a moment directly, or to the start of the
+history. Each link needs only "before the next observation was invoked", not the tightest bound, so the chain ends at
+the first operation that shows this.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ Keys = Mapping[str, Sequence[Operation]]
 def check(
     history: History, narrator: Narrator, *, tokens_span_keys: bool = False, tokens_dense: bool = False
 ) -> ClaimResult:
-    """Decide every key by itself; and all together, where tokens grow over all of them."""
+    """Check each key separately, and all keys together if they share one token sequence."""
     result = _decide_keys(history.by_key, narrator, tokens_span_keys, tokens_dense)
     return replace(result, judged=sum(map(_observes_lock, history.operations)))
 
@@ -72,7 +74,7 @@ def _decide_keys(keys: Keys, narrator: Narrator, tokens_span_keys: bool, tokens_
 
 
 def _counted(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Finding:
-    """Of a key that fits but for the numbers of its tokens."""
+    """Return the finding for a key that is linearizable only if its tokens may have gaps."""
     assert isinstance(reason, Refusal)
     headline = f"key {key!r}, as tokens leave no gaps: {_headline(reason)}"
     data = {"kind": "no-moment-left", **_moment(reason), "dense": True, "cycle": _cycle(reason)}
@@ -82,12 +84,14 @@ def _counted(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Findi
 def together_result(
     joint: together.Refused | together.Undecided, decided: Keys, keys: int, narrator: Narrator
 ) -> ClaimResult:
-    """What is found where each key fits by itself. `decided` are the operations that were looked at for it, of all
-    `keys` or of fewer."""
+    """Return the result of a failed or undecided joint check of keys that are each linearizable.
+
+    `decided` has the operations that were examined, which may cover fewer than all `keys`.
+    """
     if isinstance(joint, together.Undecided):
         headline = (
-            "all keys together: whether one order of tokens fits them is not known; so far"
-            f" {joint.cases} ways to use the acquires of unknown outcome were tried"
+            f"all keys together: could not decide whether one token order fits them; stopped after {joint.cases} ways "
+            "to assign the acquires of unknown outcome"
         )
         unknown = Finding(CLAIM, Verdict.UNKNOWN, headline, data={"kind": "undecided", "cases": joint.cases})
         return ClaimResult(Verdict.UNKNOWN, (unknown,), {"keys": keys, "violations": 0})
@@ -100,8 +104,8 @@ def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Fin
     if isinstance(reason, together.Shortage):
         token = reason.shown_by.token
         headline = (
-            f"all keys together, as tokens leave no gaps: by the grant of token {token}, {reason.needed} that no ok"
-            f" acquire got were granted, but only {reason.available} acquires of unknown outcome had been invoked"
+            f"all keys together, as tokens leave no gaps: token {token} implies {reason.needed} grants that no "
+            f"successful acquire received, but only {reason.available} acquires of unknown outcome had been invoked"
         )
         data = {"kind": "shortage", "token": token, "needed": reason.needed, "available": reason.available}
         told = [(reason.shown_by, f"shows token {token}")]
@@ -113,7 +117,7 @@ def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Fin
         told = cited(reason)
         headline = f"all keys together: {_headline(reason)} (key {joint.key!r})"
         if joint.cases > 1:
-            headline += f", in whichever of {joint.cases} ways the acquires of unknown outcome are used; in the first"
+            headline += f", in all {joint.cases} ways to assign the acquires of unknown outcome; the first is shown"
         data = {"kind": "no-moment-left", **_moment(reason), "cases": joint.cases}
     data["cycle"] = [edge.to_dict() for edge in joint_cycle(joint, decided)]
     if joint.split is not None:
@@ -123,8 +127,11 @@ def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Fin
 
 
 class _Step(msgspec.Struct, frozen=True):
-    """One operation of an explanation. `says` is "not-after", "must-leave", "lasts" or "not-before"; `gap` is what it
-    says, and `moments` are the tokens whose moments it is about."""
+    """One operation of an explanation.
+
+    `says` is the kind of bound: "not-after", "must-leave", "lasts" or "not-before". `gap` is the bound's position in
+    the history, and `moments` are the tokens that it constrains.
+    """
 
     operation: Operation
     says: str
@@ -151,7 +158,7 @@ def finding(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Findin
 
 
 def joint_cycle(joint: together.Refused, decided: Keys) -> list[Edge]:
-    """Why the operations of several keys can't all be true, as a cycle; empty where there is none."""
+    """Return the contradiction between several keys as a cycle; empty if it has no such form."""
     reason = joint.reason
     if isinstance(reason, together.Shortage):
         return joint_graph.missing(reason, decided)
@@ -163,7 +170,7 @@ def joint_cycle(joint: together.Refused, decided: Keys) -> list[Edge]:
 
 
 def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
-    """The operations that contradict each other, with what each has to do with it."""
+    """Return the operations that contradict each other, each with its role."""
     if isinstance(reason, Duplicate):
         done = "granted" if reason.first.f == "acquire" else "released"
         return [(reason.first, f"{done} token {reason.token}"), (reason.second, f"{done} it as well")]
@@ -171,7 +178,7 @@ def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
 
 
 def _cycle(reason: Duplicate | Refusal) -> list[dict[str, Any]]:
-    """The contradiction edge by edge; empty where one has to count acquires of unknown outcome."""
+    """Return the contradiction as a list of edges; empty if it depends on counting acquires of unknown outcome."""
     return [edge.to_dict() for edge in cycle_of(reason, [operation for operation, _ in cited(reason)])]
 
 
@@ -187,17 +194,17 @@ def _headline(refusal: Refusal) -> str:
     moment = _moment(refusal)
     token = moment["token"]
     if moment["moment"] == "exit":
-        return f"no moment is left at which token {token} can have ended"
+        return f"there is no instant at which token {token} can have ended"
     if moment["moment"] == "end":
         after = "" if token is None else f" after token {token} had ended"
-        return f"somebody held the lock{after}, but nobody can have been granted it"
+        return f"the lock was held{after}, but no client can have been granted it"
     if _candidate(refusal) is None:
-        return f"token {token} was held, but nobody can have been granted it"
-    return f"no moment is left at which token {token} can have been granted"
+        return f"token {token} was held, but no client can have been granted it"
+    return f"there is no instant at which token {token} can have been granted"
 
 
 def _unknown_words(refusal: Refusal, steps: list[_Step]) -> str:
-    """That the acquires of unknown outcome were ruled out, where there are any that a grant might have come of."""
+    """Return a note that the acquires of unknown outcome were ruled out, if any could have produced a grant."""
     candidate = _candidate(refusal)
     if candidate is not None and all(step.says != "must-leave" for step in steps):
         return ""
@@ -206,11 +213,13 @@ def _unknown_words(refusal: Refusal, steps: list[_Step]) -> str:
     if not available:
         return ""
     acquires = "acquire" if available == 1 else "acquires"
-    return f" ({available} earlier {acquires} of unknown outcome can't explain it: used up by other tokens, or no help)"
+    return (
+        f" ({available} earlier {acquires} of unknown outcome can't explain it: needed for other tokens, or irrelevant)"
+    )
 
 
 def _candidate(refusal: Refusal) -> Reach | None:
-    """The way to get there that is told: the one with the fewest unknown acquires that comes too early."""
+    """Choose the path to explain: of those that arrive too early, the one with the fewest unknown acquires."""
     early = (reach for reach in refusal.candidates if reach.latest < refusal.not_before.gap)
     return next(early, refusal.candidates[0] if refusal.candidates else None)
 
@@ -234,7 +243,10 @@ def _steps(refusal: Refusal) -> list[_Step]:
     else:
         unknown = refusal.unknown.operation(candidate.used - 1)
         before = unknown.index
-        enough = f"only now as many acquires have an unknown outcome as grants need one ({candidate.used})"
+        enough = (
+            "only from here on are there enough acquires of unknown outcome for the grants that need one "
+            f"({candidate.used})"
+        )
         steps.append(_Step(unknown, "not-before", unknown.index, enough))
     steps += _upper(refusal, candidate, before)
     steps.reverse()
@@ -242,7 +254,7 @@ def _steps(refusal: Refusal) -> list[_Step]:
 
 
 def _upper(refusal: Refusal, reach: Reach, before: int) -> list[_Step]:
-    """Why the moment lies before gap `before`, from it backwards."""
+    """Return the steps that force the moment before gap `before`, latest first."""
     steps: list[_Step] = []
     token_evidence, limits = refusal.token_evidence, refusal.limits
     then = ""
@@ -254,7 +266,7 @@ def _upper(refusal: Refusal, reach: Reach, before: int) -> list[_Step]:
             if limit.by is None:
                 return steps
             if isinstance(limit.by, Later):
-                # Another moment that this one is not after, nor so near to as a lease allows, comes too early.
+                # The bound comes from a later moment, which follows this one directly or by at least a lease.
                 sweep, reach, lease = limit.by
                 token_evidence, limits = sweep.token_evidence, sweep.limits
                 if lease is not None:
@@ -271,7 +283,9 @@ def _upper(refusal: Refusal, reach: Reach, before: int) -> list[_Step]:
         assert forced_by is not None
         assert entered is not None
         at_start = entered.before is None
-        words = _must_leave_words(forced_by) + (", though nobody had been granted it before" if at_start else "") + then
+        words = (
+            _must_leave_words(forced_by) + (", although no client had been granted it yet" if at_start else "") + then
+        )
         then = ""
         steps.append(_Step(forced_by, "must-leave", forced_by.end - 1, words, passed))
         if at_start:
@@ -296,5 +310,5 @@ def _must_leave_words(operation: Operation) -> str:
     if operation.f == "inspect":
         return "saw the lock free"
     if operation.f == "acquire":
-        return "saw the lock held by somebody"
+        return "saw the lock held"
     return f"saw that token {operation.token} did not hold the lock"

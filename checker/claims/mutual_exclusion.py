@@ -1,12 +1,12 @@
-"""The claim `mutual-exclusion`: the grants of a key can have been in force one after the other.
+"""The claim `mutual-exclusion`: the grants of a key can have been in force one at a time.
 
-`checker.lock.grants` says from when until when a grant is in force, and `checker.lock.overlaps` decides whether
-all of them can have been: in the order of their tokens where these can be in order, else in any order. Whatever else
-shows a token (an ok release, renew or inspect) is a grant too, of which nobody knows how long it was promised.
+`checker.lock.grants` defines when a grant is in force. `checker.lock.overlaps` decides whether a sequence exists: in
+token order if the tokens are consistent, otherwise in any order. A token that appears only in a successful release,
+renew or inspect also counts as a grant, with an unknown lease.
 
-How long a lease lasts rests on the declared clock error. A finding while a fault was active that is known to break that
-assumption (its `breaks` names "clock_error") says nothing about the service: it makes the claim `unknown`, not
-`invalid`. A clock that ran slow is no excuse, since it ends no lease early.
+A lease's length depends on the declared clock error. An overlap during a fault that breaks this assumption (its
+`breaks` names "clock_error") says nothing about the service, and makes the claim `unknown`. A slow clock is no
+exemption, because it ends no lease early.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def check(
     ordered: bool = True,
     prefilter: bool = False,
 ) -> ClaimResult:
-    """`ordered`: the lock promises tokens that grow."""
+    """Judge the claim. `ordered`: the lock promises increasing tokens."""
     tally = Tally(narrator, timeline, terms)
     for key, operations in history.by_key.items():
         tally.add(key, operations, clashes(operations, terms, ordered=ordered, prefilter=prefilter))
@@ -75,14 +75,14 @@ def with_exemptions(
 
 
 def measured(history: History, terms: Terms) -> tuple[int, int]:
-    """How many grants clients were told of, and how many of these have no lease that is known."""
+    """Return the number of acknowledged grants, and how many of them have no known lease."""
     grants = [one for one in history.operations if one.f == "acquire" and one.outcome == "ok" and one.settled is None]
     return len(grants), 0 if terms.endless else sum(grant.lease_ns is None for grant in grants)
 
 
 class Tally:
-    """Makes findings of what is found key by key, and counts what is left out. `claim` may be another one that is about
-    who was in force at once."""
+    """Collects the overlaps of each key into findings and counts. Other claims about concurrent holders pass
+    `claim`."""
 
     def __init__(self, narrator: Narrator, timeline: Timeline, terms: Terms, claim: str = CLAIM) -> None:
         self._claim = claim
@@ -90,7 +90,7 @@ class Tally:
         self._timeline = timeline
         self._terms = terms
         self._findings: list[Finding] = []
-        self._violations = self._excused = self._undecided = 0
+        self._violations = self._exempt = self._undecided = 0
 
     def add(
         self,
@@ -99,27 +99,27 @@ class Tally:
         found: list[Clash] | Undecided,
         whole: Callable[[int], Operation] | None = None,
     ) -> None:
-        """`whole` gives the operation at a place, where `operations` lack what decides nothing."""
+        """Record the overlaps of a key. If `operations` are only outlines, `whole` returns the full one at an index."""
         if isinstance(found, Undecided):
             self._undecided += 1
             headline = (
-                f"key {key!r}: whether its grants can have been in force as promised is not known; so far"
-                f" {found.sets} ways were tried"
+                f"key {key!r}: could not decide whether its grants overlapped; stopped after trying {found.sets} "
+                "combinations"
             )
             self._findings.append(Finding(self._claim, Verdict.UNKNOWN, headline, key, data={"kind": "undecided"}))
             return
         for clash in found:
             holds = (clash.second, clash.first, *clash.waited_for, *clash.beside)
             broken = broken_assumption(self._timeline, min(hold.asked[1] for hold in holds), clash.second.shown[1])
-            self._excused += broken is not None
+            self._exempt += broken is not None
             self._violations += broken is None
             if len(self._findings) < FINDINGS_MAX:
                 found_by = _Cited(operations, whole or operations.__getitem__)
                 self._findings.append(finding(found_by, clash, broken, self._narrator, self._terms, self._claim))
 
     def result(self, grants: int, unmeasured: int) -> ClaimResult:
-        """`unmeasured` grants have no lease that is known."""
-        doubts = self._excused or self._undecided or unmeasured
+        """Return the claim's result. `unmeasured` is the number of grants without a known lease."""
+        doubts = self._exempt or self._undecided or unmeasured
         verdict = Verdict.INVALID if self._violations else Verdict.UNKNOWN if doubts else Verdict.VALID
         findings = self._findings
         if unmeasured:
@@ -129,12 +129,12 @@ class Tally:
             )
             data = {"kind": "no-lease", "grants": unmeasured}
             findings = [*findings, Finding(self._claim, Verdict.UNKNOWN, headline, data=data)]
-        numbers = {"grants": grants, "violations": self._violations, "assumption_broken": self._excused}
+        numbers = {"grants": grants, "violations": self._violations, "assumption_broken": self._exempt}
         return ClaimResult(verdict, tuple(findings), numbers, judged=grants - unmeasured)
 
 
 class _Cited(NamedTuple):
-    """The operations of a key, and each as a whole."""
+    """The operations of a key, possibly as outlines, and a function that returns the full operation at an index."""
 
     outlines: Sequence[Operation]
     at: Callable[[int], Operation]
@@ -149,13 +149,13 @@ def finding(
     known = clash.until < NEVER
     early_s = (clash.until[0] - clash.second.shown[0]) / NANOSECONDS
     if not known:
-        headline = f"key {first.key!r}: {came} had the lock while {held} held it"
+        headline = f"key {first.key!r}: {came} held the lock while {held} still held it"
     elif tokens:
         headline = f"key {first.key!r}: {came} was held {early_s:.3f} s before {held} could end"
     else:
-        headline = f"key {first.key!r}: {came} had the lock {early_s:.3f} s before that of {held} could end"
+        headline = f"key {first.key!r}: {came} held the lock {early_s:.3f} s before the grant of {held} could end"
     if clash.beside:
-        headline += f"; {', '.join(_who(operations.at(hold.grant), narrator) for hold in clash.beside)} had it as well"
+        headline += f"; {', '.join(_who(operations.at(hold.grant), narrator) for hold in clash.beside)} also held it"
     if broken is not None:
         headline += f"; the assumed clock error of {terms.clock_error:g} was broken by {broken.words()}"
     until = f"in force until {clash.until[0] / NANOSECONDS:.3f} s at least" if known else "in force"
@@ -164,11 +164,11 @@ def finding(
     last = _last_lease(clash, operations) or first
     before = [operations.at(hold.grant) for hold in reversed(clash.waited_for)]
     roles = [(one, "came before") for one in before]
-    roles += [(operations.at(hold.grant), "had it as well") for hold in clash.beside]
+    roles += [(operations.at(hold.grant), "also held it") for hold in clash.beside]
     if last.index != first.index:
-        roles.append((first, f"granted {held}" if tokens else "got the lock"))
+        roles.append((first, f"granted {held}" if tokens else "acquired the lock"))
     roles.append((last, f"{until} ({_why(clash, last, terms)})"))
-    shows = f"shows {came}" if tokens else "got the lock"
+    shows = f"shows {came}" if tokens else "acquired the lock"
     roles.append((second, f"{shows} {early_s:.3f} s too early" if known else f"{shows} meanwhile"))
     data: dict[str, Any] = {
         "kind": ASSUMPTION_BROKEN if broken else "overlap",
@@ -194,7 +194,7 @@ def _who(grant: Operation, narrator: Narrator) -> str:
 
 
 def _last_lease(clash: Clash, operations: _Cited) -> Operation | None:
-    """The renewal that says until when the grant was in force; None where its own lease does."""
+    """Return the renewal that determines the end of the grant; None if its own lease or its release does."""
     if clash.until == clash.first.given_up:
         return None
     ends = [since[1] for since, length in clash.first.leases if since[0] + length == clash.until[0]]

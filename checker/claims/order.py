@@ -1,12 +1,10 @@
-"""The claim `order`: who waits for a lock is not overtaken by somebody who asked clearly later.
+"""The claim `order`, for fair locks: a waiter is not overtaken by a client that asked clearly later.
 
-For locks that promise to be fair. Which of two requests came first is not known when they were sent at about the same
-time, so only one that was sent later by more than a margin counts. An acquire that waits was overtaken if a later one
-got the lock before it did, by the order of their tokens, or within the time that it was ready to wait and waited in
-vain.
+The arrival order of nearly simultaneous requests is unknown, so only a request sent more than a margin later counts. A
+waiter was overtaken if such a request got a smaller token, or was granted during a wait that then timed out.
 
-A queue lives in the memory of who leads, and a request can be lost on its way. So nothing is said of a waiter during
-whose wait a fault was active or the leader changed.
+The queue lives in the leader's memory, and requests can be lost. A waiter is therefore exempt if a fault was active or
+the leader changed during its wait.
 """
 
 from __future__ import annotations
@@ -46,14 +44,14 @@ def check(history: History, narrator: Narrator, timeline: Timeline, *, margin_s:
 
 
 def _waited(operation: Operation) -> bool:
-    """Whether it is known to have been in the queue until it got the lock or its time was over."""
+    """Return whether the acquire is known to have queued until it was granted or timed out."""
     return operation.outcome == "ok" or (operation.outcome == "fail" and operation.error == "timeout")
 
 
 def _overtaken(
     waiting: Sequence[Operation], operations: Sequence[Operation], margin_ns: int
 ) -> Iterator[tuple[Operation, Operation]]:
-    """Each waiter with the last to ask of those that got the lock before it."""
+    """Yield each overtaken waiter with an acquire that overtook it."""
     grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok" and one.token is not None]
     last: Operation | None = None
     before: dict[int, Operation | None] = {}
@@ -61,7 +59,7 @@ def _overtaken(
         before[grant.index] = last
         if last is None or grant.invoke.time > last.invoke.time:
             last = grant
-    first_done: list[Operation] = []  # of all grants that were asked for from here on, the one that was done first
+    first_done: list[Operation] = []  # for each suffix of `by_invoke`, the grant that completed first
     by_invoke = sorted(grants, key=_asked_ns)
     for grant in reversed(by_invoke):
         first_done.append(min([grant, *first_done[-1:]], key=_done_ns))
@@ -98,7 +96,7 @@ def _done_ns(operation: Operation) -> int:
 def _finding(waiter: Operation, other: Operation, narrator: Narrator) -> Finding:
     later_s = (_asked_ns(other) - _asked_ns(waiter)) / NANOSECONDS
     headline = f"key {waiter.key!r}: a waiter was overtaken by one that asked {later_s:.3f} s later"
-    got = "got the lock after it" if waiter.outcome == "ok" else "waited in vain"
-    roles = [(waiter, f"asked first, and {got}"), (other, "asked later, and got the lock before")]
+    got = "acquired the lock second" if waiter.outcome == "ok" else "timed out"
+    roles = [(waiter, f"asked first, and {got}"), (other, "asked later, and acquired the lock first")]
     data = {"kind": "overtaken", "tokens": [waiter.token, other.token], "later_s": later_s}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=waiter.key, data=data)

@@ -1,12 +1,13 @@
-"""The claim `progress`: while a majority of the nodes is alive and connected, and clients ask them, somebody is served.
+"""The claim `progress`: while a majority of the nodes is alive, connected and receiving requests, some client is
+served.
 
-Between two changes of the faults the history says who is alive and which links let something through. Where some
-majority can talk with each other both ways, the service has to answer: an operation that is ok, or one refused for the
-state of the lock. If for longer than the bound nobody had an answer, though each node of such a majority was asked in
-vain and was asked to the end, the claim is violated. The bound leaves room to elect a leader.
+Between two changes of the faults, the history shows which nodes are alive and which links work. If a majority can
+communicate in both directions, the service must answer: with success, or with a refusal due to the lock's state. The
+claim is violated if no client gets an answer for longer than the bound, although every node of such a majority had an
+unanswered request and the requests continued to the end of that period. The bound leaves time to elect a leader.
 
-Only kills, stops, pauses and partitions leave a cluster of which this can be said; while any other fault of nodes or
-links is active, nothing is. Clients that are cut off or stopped, or hang up by themselves, don't count as asking.
+Only kills, stops, pauses and partitions leave the cluster in a known state. Periods with any other node or link fault
+are not judged. Requests of clients that are cut off or paused, or that disconnect by themselves, do not count.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from checker.verdict import ClaimResult, Fault, Finding, Verdict
 
 CLAIM = "progress"
 
-#: Refusals that answer for the state of a lock.
+#: Errors that report the state of a lock, and so count as answers.
 ANSWERS = ("held", "not-held")
 
 DOWN = ("kill", "stop", "pause")
@@ -33,13 +34,16 @@ CLIENT_PARTITION = "client-partition"
 MS = 1_000_000
 
 
-#: Groups of connected nodes that are looked at. Real partitions have a handful.
+#: The most cliques of nodes to examine. Real partitions have a handful.
 GROUPS_MAX = 1_000
 
 
 class _Span(NamedTuple):
-    """Between two changes of the faults: the nodes that are alive and whose clients reach them, the pairs that can't
-    talk with each other, and how many nodes are a majority."""
+    """A period in which the faults do not change.
+
+    `alive` are the running nodes that clients can reach, `cut` the pairs that cannot communicate, and `majority` is the
+    quorum size.
+    """
 
     start_ns: int
     end_ns: int
@@ -48,13 +52,13 @@ class _Span(NamedTuple):
     majority: int
 
     def connected(self, nodes: Collection[str]) -> frozenset[str]:
-        """A majority among these whose nodes can all talk with each other; empty if there is none."""
+        """Return a fully connected majority among `nodes`; empty if there is none."""
         able = self.alive & frozenset(nodes)
         if len(able) < self.majority:
             return frozenset()
         if not self.cut:
             return able
-        import networkx as nx  # it takes long to load, and most histories need none
+        import networkx as nx  # slow to import, and most histories do not need it
 
         links: nx.Graph[str] = nx.Graph()
         links.add_nodes_from(sorted(able))
@@ -74,23 +78,23 @@ def check(history: History, narrator: Narrator, timeline: Timeline, *, seconds_m
         for start_ns, end_ns in _silences(asked, span):
             if end_ns - start_ns <= seconds_max * NANOSECONDS:
                 continue
-            in_vain = [one for one in asked if _in_vain(one, start_ns, end_ns)]
-            majority = span.connected({one.node for one in in_vain if one.node})
-            own = [one for one in in_vain if one.node in majority]
+            unanswered = [one for one in asked if _unanswered(one, start_ns, end_ns)]
+            majority = span.connected({one.node for one in unanswered if one.node})
+            own = [one for one in unanswered if one.node in majority]
             silent_ns = max(map(_ended_ns, own), default=start_ns) - start_ns
             if silent_ns > seconds_max * NANOSECONDS:
                 findings.append(_finding(majority, own, silent_ns, seconds_max, narrator))
     judged_s = round(judged_ns / NANOSECONDS, 3)
     numbers = {"judged_s": judged_s, "seconds_max": seconds_max, "violations": len(findings)}
     if not judged_ns:
-        message = "there was no time at which a majority was surely alive and connected"
+        message = "a majority of the nodes was never known to be alive and connected"
         doubt = Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "never"})
         return ClaimResult(Verdict.UNKNOWN, (doubt,), numbers, judged=0)
     return ClaimResult(Verdict.INVALID if findings else Verdict.VALID, tuple(findings[:FINDINGS_MAX]), numbers, judged)
 
 
 def _spans(history: History, timeline: Timeline) -> Iterator[_Span]:
-    """Until the load ends: what comes then is the claim `recovery`."""
+    """Yield the periods with a connected majority until the load ends. The claim `recovery` covers the rest."""
     events = history.events
     if not events:
         return
@@ -113,7 +117,7 @@ def _ends_load(process: object, f: str, value: object) -> bool:
 
 
 def _nodes(history: History, timeline: Timeline) -> Sequence[str]:
-    """All that the history names. One that it doesn't was never broken, and makes no majority smaller."""
+    """Return the nodes that the history names. Any other node had no fault, and makes no majority smaller."""
     named = {operation.node for operation in history.operations if operation.node}
     named |= {leader.node for leader in timeline.leaders}
     for fault in timeline.faults:
@@ -123,8 +127,8 @@ def _nodes(history: History, timeline: Timeline) -> Sequence[str]:
 
 
 def _span(start_ns: int, end_ns: int, nodes: Sequence[str], active: Sequence[Fault]) -> _Span | None:
-    """None while anything is active that leaves nobody knows what."""
-    # A client that stands still can't be told from one that gets no answer, either.
+    """Return the cluster's state under the active faults; None if one of them has an unknown effect."""
+    # That includes client pauses: a paused client looks like one that gets no answer.
     if any(fault.kind not in (*DOWN, CUT, CLIENT_PARTITION) for fault in active):
         return None
     out = {node for fault in active if fault.kind in (*DOWN, CLIENT_PARTITION) for node in fault.targets}
@@ -133,7 +137,7 @@ def _span(start_ns: int, end_ns: int, nodes: Sequence[str], active: Sequence[Fau
 
 
 def _silences(asked: Sequence[Operation], span: _Span) -> Iterator[tuple[int, int]]:
-    """From one answer to the next, and to the ends of the span."""
+    """Yield the intervals (ns) of the span in which no client got an answer."""
     answers = sorted(
         one.completion.time
         for one in asked
@@ -144,12 +148,12 @@ def _silences(asked: Sequence[Operation], span: _Span) -> Iterator[tuple[int, in
 
 def _answered(operation: Operation) -> bool:
     if operation.outcome == "fail" and operation.error == "timeout":
-        return bool(operation.value.get("wait_ms"))  # it was in the queue, and its time was over
+        return bool(operation.value.get("wait_ms"))  # it queued until its wait was over
     return operation.outcome == "ok" or (operation.outcome == "fail" and operation.error in ANSWERS)
 
 
-def _in_vain(operation: Operation, start_ns: int, end_ns: int) -> bool:
-    """Whether it began and ended in between, without an answer."""
+def _unanswered(operation: Operation, start_ns: int, end_ns: int) -> bool:
+    """Return whether the operation began and ended within the interval, without an answer."""
     if operation.completion is None or _answered(operation) or "abandon_ms" in operation.value:
         return False
     patient_ns = operation.value.get("wait_ms", 0) * MS
@@ -162,14 +166,17 @@ def _ended_ns(operation: Operation) -> int:
 
 
 def _finding(
-    majority: frozenset[str], in_vain: Sequence[Operation], silent_ns: int, seconds_max: float, narrator: Narrator
+    majority: frozenset[str], unanswered: Sequence[Operation], silent_ns: int, seconds_max: float, narrator: Narrator
 ) -> Finding:
     silent_s = silent_ns / NANOSECONDS
     headline = (
-        f"for {silent_s:.3f} s nobody was served, though {', '.join(sorted(majority))} were alive and could talk with"
-        f" each other; {seconds_max:g} s are allowed"
+        f"for {silent_s:.3f} s no client was served, although {', '.join(sorted(majority))} were alive and connected; "
+        f"{seconds_max:g} s are allowed"
     )
-    last = {one.node: one for one in sorted(in_vain, key=_ended_ns) if one is not in_vain[0]}
-    roles = [(in_vain[0], "had no answer"), *((one, "the last in vain at this node") for one in last.values())]
+    last = {one.node: one for one in sorted(unanswered, key=_ended_ns) if one is not unanswered[0]}
+    roles = [
+        (unanswered[0], "got no answer"),
+        *((one, "the last unanswered call at this node") for one in last.values()),
+    ]
     data = {"kind": "no-progress", "seconds": silent_s, "seconds_max": seconds_max, "nodes": sorted(majority)}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, data=data)

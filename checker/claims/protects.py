@@ -1,9 +1,9 @@
 """The claim `protects`: under the lock, no update of an unguarded resource is lost.
 
-Clients write under their grants to a resource that accepts everything (`"guarded": false`). An update is lost when a
-later holder had written, and then a write of an earlier holder arrived that began after that. This is what a lock is
-for, whoever is to blame: a service that lets two in, a library that does not notice, a client that works on past its
-lease. Where the scenario says that holders may outlive their lease (`outlive`), what these overwrite is only counted.
+Holders write to a resource that accepts every write (`"guarded": false`). An update is lost when an earlier holder
+begins a write after a later holder's write has arrived. Preventing this is the purpose of a lock, so the cause does not
+matter: a service that admits two holders, a library that misses a loss, or a client that works past its lease. If the
+scenario lets holders outlive their lease (`outlive`), the updates that they overwrite are only counted.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ CLAIM = "protects"
 
 def check(history: History, narrator: Narrator, terms: Terms, *, outlive: bool) -> ClaimResult:
     findings: list[Finding] = []
-    writes = lost = excused = 0
+    writes = lost = exempt = 0
     for operations in history.by_key.values():
         used = uses(operations, ("write",))
         under = [
@@ -34,27 +34,29 @@ def check(history: History, narrator: Narrator, terms: Terms, *, outlive: bool) 
         writes += len(under)
         for (kept, later), (stale, earlier) in _overwritten(under):
             if outlive and earlier.over(earlier.asked) <= (stale.invoke.time, stale.index):
-                excused += 1
+                exempt += 1
                 continue
             lost += 1
             if len(findings) < FINDINGS_MAX:
                 grants = operations[earlier.grant], operations[later.grant]
                 findings.append(_finding(kept, stale, *grants, narrator))
     if not writes:
-        message = "nobody wrote to an unguarded resource, so nothing shows whether the lock protects one"
+        message = "no client wrote to an unguarded resource, so nothing shows whether the lock protects one"
         finding = Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "no-writes"})
         return ClaimResult(Verdict.UNKNOWN, (finding,), {"writes": 0}, judged=0)
-    numbers = {"writes": writes, "lost_updates": lost, "by_holders_past_their_lease": excused}
-    exempted = {"holder outlived its lease": excused} if excused else {}
-    return ClaimResult(Verdict.INVALID if lost else Verdict.VALID, tuple(findings), numbers, writes - excused, exempted)
+    numbers = {"writes": writes, "lost_updates": lost, "by_holders_past_their_lease": exempt}
+    exempted = {"holder outlived its lease": exempt} if exempt else {}
+    return ClaimResult(Verdict.INVALID if lost else Verdict.VALID, tuple(findings), numbers, writes - exempt, exempted)
 
 
 Write = tuple[Operation, Hold]
 
 
 def _overwritten(writes: Sequence[Write]) -> Iterator[tuple[Write, Write]]:
-    """Each write that began after one of a later grant had arrived, with that one. A grant is later if it was asked for
-    after the other one was shown."""
+    """Yield (overwritten, stale) for each write that began after a write under a later grant had arrived.
+
+    A grant is later if it was requested after the other one was observed.
+    """
     latest: Write | None = None
     arriving: list[tuple[int, int]] = []
     ordered = sorted(writes, key=lambda write: write[0].index)
@@ -72,9 +74,9 @@ def _overwritten(writes: Sequence[Write]) -> Iterator[tuple[Write, Write]]:
 def _finding(kept: Operation, stale: Operation, first: Operation, second: Operation, narrator: Narrator) -> Finding:
     headline = f"key {stale.key!r}: an update of {narrator.who(second)} was lost: {narrator.who(first)} overwrote it"
     roles = [
-        (first, "got the lock"),
-        (second, "had it next"),
-        (kept, "wrote under it"),
+        (first, "acquired the lock"),
+        (second, "acquired it next"),
+        (kept, "wrote under the later grant"),
         (stale, "wrote later, under the earlier grant"),
     ]
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=stale.key, data={"kind": "lost-update"})

@@ -18,14 +18,14 @@ def check(timeline: Timeline, *, seconds_max: float, leader_changes_max: int | N
     if leader_changes_max is None:
         return result
     changes = len(timeline.leader_changes())
-    too_many = [] if changes <= leader_changes_max else [_restless(changes, leader_changes_max)]
+    too_many = [] if changes <= leader_changes_max else [_too_many_changes(changes, leader_changes_max)]
     verdict = Verdict.INVALID if too_many else result.verdict
     numbers = {**result.numbers, "leader_changes": changes, "leader_changes_max": leader_changes_max}
     return ClaimResult(verdict, (*too_many, *result.findings), numbers, result.judged)
 
 
-def _restless(changes: int, changes_max: int) -> Finding:
-    message = f"the leader changed more often than allowed: {changes} of {changes_max} times"
+def _too_many_changes(changes: int, changes_max: int) -> Finding:
+    message = f"the leader changed more often than allowed: {changes} times, with a limit of {changes_max}"
     data = {"kind": "leader-changes", "changes": changes, "changes_max": changes_max}
     return Finding(CLAIM, Verdict.INVALID, message, data=data)
 

@@ -1,16 +1,14 @@
-"""Replays the committed log by the rules of a lock: each entry must come to what the entries before it make of it.
+"""Replays the committed log against a lock model: each entry's result must follow from the entries before it.
 
-For each key somebody holds it, nobody does, or that isn't known: behind a hole in the log nothing is, until an entry
-shows it. A grant needs a free key, a release and an expiry a held one, an expiry that of its own token; and what was
-refused must have been refused rightly.
+A key is held, free or unknown. After a hole in the log every key is unknown until an entry reveals its state. A grant
+needs a free key, a release a held key, and an expiry a key held by its own token. Refusals must be justified too.
 
-TIME. An entry had been applied by the earliest time that any node wrote down for it. A lease begins when its grant is
-applied: not before its client asked, nor before the key became free, which was not before its holder began to give it
-back, or before that one's lease was over. So an expiry that had been applied before `that + lease * (1 - e)` came too
-early. One comes too late if it was applied more than `late_s_max` after the lease was over, where that is demanded; not
-while a fault was active, since it takes a leader and a majority to end a lease. Where a fault broke the assumption
-about clocks, time says nothing, unless they can only have run slow: then no lease ended early before they were set
-right.
+Timing. An entry had been applied by the earliest time that any node recorded for it. A lease begins when its grant is
+applied: not before its client asked, nor before the key became free, which in turn is not before the previous holder
+began its release or its lease ran out. An expiry applied before `that time + lease * (1 - e)` is early. An expiry is
+late if it was applied more than `late_s_max` after the lease, but not while a fault was active, because ending a lease
+needs a leader and a majority. Timing is not judged if a fault broke the clock assumption, unless clocks can only have
+run slow: then no lease can have ended early before they were corrected.
 """
 
 from __future__ import annotations
@@ -28,7 +26,7 @@ MS = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class Broken:
-    """A rule that `entry` breaks, and the entry that makes it so, if there is one."""
+    """A rule that `entry` violates, and the earlier entry that it conflicts with, if any."""
 
     kind: str
     entry: Applied
@@ -38,7 +36,7 @@ class Broken:
 
 @dataclass(slots=True)
 class _Key:
-    """Who holds it (None: nobody), by which entry that is so, and before which time that can't have come."""
+    """A key's holder (None: free), the entry that set this state, and the earliest time (ns) of that change."""
 
     holder: Applied | None
     since: Applied | None = None
@@ -46,7 +44,7 @@ class _Key:
 
 
 class Replay:
-    """`events` are those of the history, `excused` says whether a time between two moments can't be judged."""
+    """One replay of a committed log. `events` are those of the history."""
 
     def __init__(
         self,
@@ -71,7 +69,7 @@ class Replay:
                 self._keys.clear()
                 self._whole = False
             before = index
-            if entry.key is not None and (rule := self._rules().get(_came_to(entry))) is not None:
+            if entry.key is not None and (rule := self._rules().get(_result_of(entry))) is not None:
                 yield from rule(entry, self._known(entry.key))
 
     def _rules(self) -> dict[str, Callable[[Applied, _Key | None], Iterator[Broken]]]:
@@ -85,7 +83,7 @@ class Replay:
         }
 
     def _known(self, key: str) -> _Key | None:
-        """None where the log does not show it."""
+        """Return the key's state; None if the log does not show it."""
         return self._keys.get(key) or (_Key(None) if self._whole else None)
 
     def _granted(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
@@ -97,11 +95,11 @@ class Replay:
 
     def _rejected(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
         if key is not None and key.holder is None:
-            yield Broken("refused-while-free", entry, "a grant was refused while nobody held the key", key.since)
+            yield Broken("refused-while-free", entry, "a grant was refused while the key was free", key.since)
 
     def _released(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
         if key is not None and key.holder is None:
-            yield Broken("released-while-free", entry, "a lock was released that nobody held", key.since)
+            yield Broken("released-while-free", entry, "a release succeeded while the key was free", key.since)
         granted_ns = 0 if key is None else key.not_before_ns
         self._set(entry, None, max(granted_ns, self._asked_ns.get(entry.index, 0)))
 
@@ -115,7 +113,7 @@ class Replay:
         if key is not None:
             holder = key.holder
             if holder is None:
-                yield Broken("expired-while-free", entry, "a lock expired that nobody held", key.since)
+                yield Broken("expired-while-free", entry, "a lock expired while the key was free", key.since)
             elif entry.expires is not None and entry.expires != holder.token:
                 words = f"the lease of token {entry.expires} was over, and token {holder.token} lost the key"
                 yield Broken("expired-another", entry, words, holder)
@@ -125,7 +123,7 @@ class Replay:
                 if (
                     known is not None
                     and granted is not None
-                    and not any(_can_have_hurried(fault, known / NANOSECONDS) for fault in faults)
+                    and not any(_can_shorten_leases(fault, known / NANOSECONDS) for fault in faults)
                 ):
                     free_ns += int(holder.lease_ms * MS * (1 - self._clock_error))
                     yield from self._time(entry, holder, free_ns, granted, known, calm=not faults)
@@ -149,7 +147,7 @@ class Replay:
     def _expired_nothing(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
         holder = None if key is None else key.holder
         if holder is not None and entry.expires == holder.token:
-            words = f"the lease of token {holder.token} was over, and it went on holding the key"
+            words = f"the lease of token {holder.token} was over, but it kept holding the key"
             yield Broken("not-expired", entry, words, holder)
 
     def _set(self, entry: Applied, holder: Applied | None, not_before_ns: int) -> None:
@@ -157,12 +155,12 @@ class Replay:
         self._keys[entry.key] = _Key(holder, entry, not_before_ns)
 
 
-def _can_have_hurried(fault: Fault, by_s: float) -> bool:
+def _can_shorten_leases(fault: Fault, by_s: float) -> bool:
     return bool(fault.breaks) and not (fault.slows and (fault.healing_s is None or by_s < fault.healing_s))
 
 
 GRANTED = "Granted"
 
 
-def _came_to(entry: Applied) -> str:
+def _result_of(entry: Applied) -> str:
     return GRANTED if entry.token is not None else entry.result

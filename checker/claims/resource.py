@@ -1,14 +1,14 @@
-"""The claim `resource`: the guarded resource accepts no write with a token lower than one that it had accepted.
+"""The claim `resource`: the guarded resource accepts no write with a token lower than one that it has accepted.
 
-A token was accepted for certain once a guarded write with it has completed `ok`, or a guarded read has shown it as the
-last one. The claim is violated when a later operation (one invoked after that) shows a lower token accepted. Writes
-that overlap may be accepted in either order.
+A token was certainly accepted once a guarded write with it has completed `ok`, or a guarded read has shown it as the
+latest. The claim is violated when an operation invoked after that shows a lower token accepted. Concurrent writes may
+be accepted in either order.
 
-The same resource without the guard (`"guarded": false` in the invoke's value) can't be violated: its stale writes are
-counted, since each overwrote, unseen, what a later holder had written. That is what fencing buys.
+The unguarded resource (`"guarded": false` in the invoke's value) cannot violate the claim. Its stale writes are counted
+as lost updates, which measures what fencing prevents.
 
-A guard protects only by tokens that the lock gave. Where clients were granted a key, and guarded writes carry others
-than those, somebody made them up: the claim is unknown. It is not judged where nobody wrote or read.
+A guard works only with tokens that the lock issued. If guarded writes carry other tokens, the claim is `unknown`. It is
+not judged if no client used the resource.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ CLAIM = "resource"
 
 def check(history: History, narrator: Narrator) -> ClaimResult:
     findings: list[Finding] = []
-    strangers: list[Operation] = []
+    unissued: list[Operation] = []
     violations = guarded_writes = refused = unguarded_writes = lost = 0
     for operations in history.by_key.values():
         guarded: list[Operation] = []
@@ -43,47 +43,46 @@ def check(history: History, narrator: Narrator) -> ClaimResult:
         unguarded_writes += sum(_accepted_write(operation) for operation in unguarded)
         lost += sum(1 for _, late in _stale(unguarded) if late.f == "write")
         if guarded:
-            strangers += _strangers(operations, guarded)
+            unissued += _with_unissued_tokens(operations, guarded)
         for accepted, stale in _stale(guarded):
             violations += 1
             if len(findings) < FINDINGS_MAX:
                 findings.append(finding(accepted, stale, narrator))
     judged = result(findings, violations, guarded_writes, refused, unguarded_writes, lost)
-    if judged.verdict is Verdict.VALID and strangers:
-        return ClaimResult(Verdict.UNKNOWN, (_made_up(strangers, narrator),), judged.numbers)
+    if judged.verdict is Verdict.VALID and unissued:
+        return ClaimResult(Verdict.UNKNOWN, (_unissued_finding(unissued, narrator),), judged.numbers)
     touched = sum(operation.f in ("write", "read") for operation in history.operations)
     return replace(judged, judged=touched) if touched else untouched(judged)
 
 
 def untouched(judged: ClaimResult) -> ClaimResult:
-    """Nobody used the resource."""
-    message = "nobody wrote to a resource under the lock, or read it"
+    """Return the result for a history in which no client used the resource."""
+    message = "no client wrote to or read a resource under the lock"
     finding = Finding(CLAIM, Verdict.NOT_JUDGED, message, data={"kind": "untouched"})
     return ClaimResult(Verdict.NOT_JUDGED, (finding,), judged.numbers, judged=0)
 
 
-def _strangers(operations: Sequence[Operation], guarded: Sequence[Operation]) -> list[Operation]:
-    """Guarded writes under tokens that the lock never showed, if it showed any."""
+def _with_unissued_tokens(operations: Sequence[Operation], guarded: Sequence[Operation]) -> list[Operation]:
+    """Return the guarded writes whose tokens the lock never showed, provided that it showed any."""
     shown = {one.token for one in operations if one.f in ("acquire", "inspect", "renew") and one.outcome == "ok"}
     shown.discard(None)
     written = [one for one in guarded if one.f == "write" and one.token is not None]
     return [one for one in written if one.token not in shown] if shown else []
 
 
-def _made_up(strangers: Sequence[Operation], narrator: Narrator) -> Finding:
+def _unissued_finding(unissued: Sequence[Operation], narrator: Narrator) -> Finding:
     headline = (
-        f"{len(strangers)} guarded writes carry tokens that the lock never gave: such a guard protects nothing, and"
-        " what it refused says nothing of the lock"
+        f"{len(unissued)} guarded writes carry tokens that the lock never issued: such a guard protects nothing, and "
+        "its refusals say nothing about the lock"
     )
-    roles = [(strangers[0], f"wrote with token {strangers[0].token}, which nobody was granted")]
-    data = {"kind": "made-up", "writes": len(strangers)}
-    return narrator.finding(CLAIM, Verdict.UNKNOWN, headline, roles, key=strangers[0].key, data=data)
+    roles = [(unissued[0], f"wrote with token {unissued[0].token}, which no client was granted")]
+    data = {"kind": "made-up", "writes": len(unissued)}
+    return narrator.finding(CLAIM, Verdict.UNKNOWN, headline, roles, key=unissued[0].key, data=data)
 
 
 def result(
     findings: Sequence[Finding], violations: int, guarded_writes: int, refused: int, unguarded_writes: int, lost: int
 ) -> ClaimResult:
-    """From what was counted."""
     numbers: dict[str, int | float] = {
         "guarded_writes": guarded_writes,
         "stale_writes_refused": refused,
@@ -96,7 +95,7 @@ def result(
 
 
 def _stale(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
-    """Each operation that shows an accepted token lower than one accepted before it began, with the one that was."""
+    """Yield (accepted, stale) for each operation that shows a lower token than one accepted before it began."""
     largest: Operation | None = None
     open_until: list[tuple[int, int]] = []
     for position, operation in enumerate(operations):

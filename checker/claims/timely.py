@@ -16,13 +16,12 @@ from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "timely"
 
-#: Libraries poll, and round time-outs up; and they share the processors. On a busy machine, with nothing broken,
-#: waiters of redis-py were up to 0.4 s late, and of kazoo 2.1 s. Limits that people reported as broken were missed by
-#: 5.4 s and more.
+#: Libraries poll, round timeouts up and compete for CPU. On a busy machine without faults, redis-py's waiters were up
+#: to 0.4 s late, and kazoo's 2.1 s. In reported bugs, limits were missed by 5.4 s or more.
 SLACK_S = 5.0
 
-#: How the error of a call begins that ended in an exception of a library; and how long it has waited by then at least,
-#: and would still have to.
+#: The error prefix of a call that ended in a library exception. It is in the middle of its wait if at least `MIDDLE_S`
+#: has passed and at least as much remains.
 RAISED = "raised "
 MIDDLE_S = 2.0
 
@@ -40,26 +39,26 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions) -> Claim
         if first[one.process] is one or "abandon_ms" in one.value:
             continue
         began, end = one.invoke.time, one.completion.time
-        excused_ns = calm.held_up_ns(one)
-        if excused_ns is None:
+        exempt_ns = calm.held_up_ns(one)
+        if exempt_ns is None:
             if (until := calm.until(one)) == began:
                 disturbed += 1
                 continue
-            excused_ns = end - until
-        excused_s = (excused_ns + timeline.busy_ns(began, end)) / NANOSECONDS
+            exempt_ns = end - until
+        exempt_s = (exempt_ns + timeline.busy_ns(began, end)) / NANOSECONDS
         judged += 1
         took_s = (end - began) / NANOSECONDS
         late_s = took_s - wait_ms / 1000
-        longest_s = max(longest_s, late_s - excused_s)
+        longest_s = max(longest_s, late_s - exempt_s)
         raised = (one.error or "").startswith(RAISED) and took_s >= MIDDLE_S and late_s <= -MIDDLE_S
         # Any fault may have cost the client its session.
-        raised = raised and not excused_s and not calm.during(one, began)
-        if late_s - excused_s <= SLACK_S and not raised:
+        raised = raised and not exempt_s and not calm.during(one, began)
+        if late_s - exempt_s <= SLACK_S and not raised:
             continue
         violations += 1
         if len(findings) < FINDINGS_MAX:
             ended = "raised after" if raised else "took"
-            headline = f"key {one.key!r}: an acquire that was to wait {wait_ms / 1000:g} s {ended} {took_s:.3f} s"
+            headline = f"key {one.key!r}: an acquire with a time limit of {wait_ms / 1000:g} s {ended} {took_s:.3f} s"
             data = {"kind": "gave-up-early" if raised else "late-answer", "late_s": late_s}
             roles = [(one, f"was answered {late_s:.3f} s late" if late_s > 0 else f"ended {-late_s:.3f} s early")]
             findings.append(narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=one.key, data=data))

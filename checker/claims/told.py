@@ -1,8 +1,8 @@
-"""The claim `told`: a holder that has lost its lock is not told that it still has it.
+"""The claim `told`: a holder that has lost its lock is not told that it still holds it.
 
-A client asks its library ("do I still hold it?", `lost`), or renews. The claim is violated by a "yes" while somebody
-else's grant must be in force: it was shown before the question, and neither its lease can have been over nor its client
-have given it up before the answer.
+A client asks its library whether it still holds the lock (`lost`), or renews it. A positive answer violates the claim
+if another client's grant must be in force: that grant was observed before the question, and can neither have expired
+nor have been released before the answer.
 """
 
 from __future__ import annotations
@@ -49,5 +49,9 @@ def _finding(question: Operation, grant: Operation, other: Operation, narrator: 
         f"key {grant.key!r}: {narrator.who(grant)} had lost the lock to {narrator.who(other)}, and was told that it"
         " still held it"
     )
-    roles = [(grant, "got the lock"), (other, "had it next, and still did"), (question, "said that it was held")]
+    roles = [
+        (grant, "acquired the lock"),
+        (other, "acquired it next, and still held it"),
+        (question, "reported that it was held"),
+    ]
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=grant.key, data={"kind": "not-told"})

@@ -133,7 +133,7 @@ def test_per_key_runs_every_key_on_one_group_of_threads(threads: int, keys: int,
         return limit(4, Repeat(lambda thread, _: Op(thread, "a", key)))
 
     if threads < group and keys:
-        with pytest.raises(ValueError, match="make no group"):
+        with pytest.raises(ValueError, match="too few for a group"):
             per_key(range(threads), names, make, threads_per_key=group)
         return
     generator = per_key(range(threads), names, make, threads_per_key=group)

@@ -271,7 +271,7 @@ async def test_an_unexpected_error_while_connecting_is_the_harness_fault(tmp_pat
 
 async def test_a_function_that_no_client_has_is_the_harness_fault(tmp_path: Path) -> None:
     cluster = FakeCluster(tmp_path)
-    with pytest.raises(HarnessError, match="no client can do 'dance'"):
+    with pytest.raises(HarnessError, match="unknown client operation 'dance'"):
         await cluster.interpreter(1).run(Repeat(lambda thread, _: Op(thread, "dance")))
 
 

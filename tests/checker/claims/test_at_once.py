@@ -78,7 +78,7 @@ def test_a_semaphore_has_so_many_permits():
     found = judged(THREE, "permits", permits=2)
     assert found.verdict == "invalid"
     assert found.findings[0].message.splitlines()[0] == (
-        "key 'a': process 3 had the lock 1.995 s before that of process 1 could end; process 2 had it as well"
+        "key 'a': process 3 held the lock 1.995 s before the grant of process 1 could end; process 2 also held it"
     )
     assert judged(THREE + "@ 2.01\n4 acquire a\n4 ok", "permits", permits=3).verdict == "valid"
     released = THREE.replace("3 acquire", "1 release a\n1 ok\n3 acquire")
@@ -90,11 +90,11 @@ def test_readers_share_a_lock_and_writers_have_it_alone():
     assert judged(reading, "read-write", shared=True).verdict == "valid"
     writes = judged(reading + "4 acquire a\n4 ok", "read-write", shared=True)
     assert writes.findings[0].message.splitlines()[0] == (
-        "key 'a': process 4 had the lock 1.997 s before that of process 3 (to read) could end"
+        "key 'a': process 4 held the lock 1.997 s before the grant of process 3 (to read) could end"
     )
     written = judged("4 acquire a\n4 ok\n" + reading, "read-write", shared=True)
     assert written.findings[0].message.splitlines()[0] == (
-        "key 'a': process 1 (to read) had the lock 1.997 s before that of process 4 could end"
+        "key 'a': process 1 (to read) held the lock 1.997 s before the grant of process 4 could end"
     )
 
 

@@ -291,7 +291,7 @@ class TestResource:
     def test_a_guard_that_goes_by_numbers_of_the_client_protects_nothing(self) -> None:
         result = judge("1 acquire a\n1 ok 7\n1 write a 1\n1 ok\n2 write a 1\n2 ok", "resource")
         assert result.verdict is Verdict.UNKNOWN
-        assert "2 guarded writes carry tokens that the lock never gave" in result.findings[0].message
+        assert "2 guarded writes carry tokens that the lock never issued" in result.findings[0].message
         assert judge("1 acquire a\n1 ok 7\n1 write a 7\n1 ok", "resource").verdict is Verdict.VALID
 
     def test_without_the_guard_lost_updates_are_counted(self) -> None:
@@ -372,7 +372,7 @@ class TestCoverage:
 
     def test_missing_counters_are_named(self) -> None:
         (finding,) = judge("1 inspect a\n1 ok null", "coverage", coverage={"ghosts": 1}).findings
-        assert finding.message.endswith("the history has no counters of it")
+        assert finding.message.endswith("the history has no such counter")
 
     def test_an_unknown_demand_is_the_callers_mistake(self) -> None:
         with pytest.raises(OptionsError, match="unknown coverage 'fun'; known are operations, "):
@@ -438,7 +438,7 @@ class TestGhosts:
             ("3 acquire a\n3 ok 2\n4 acquire b\n4 ok 3", Verdict.VALID, None),
             ("3 acquire a\n3 fail held\n3 acquire a\n3 ok 2\n4 acquire b\n4 ok 3", Verdict.VALID, None),
             ("3 acquire a\n3 fail timeout\n4 acquire b\n4 ok 3", Verdict.INVALID, "key 'a': held by nobody"),
-            ("3 acquire a\n3 info\n4 acquire b\n4 ok 3", Verdict.UNKNOWN, "whether it could be had"),
+            ("3 acquire a\n3 info\n4 acquire b\n4 ok 3", Verdict.UNKNOWN, "whether it can be acquired"),
             ("4 acquire b\n4 ok 3", Verdict.UNKNOWN, "not taken in the final phase: 'a' (1 of 2 keys)"),
             ("", Verdict.UNKNOWN, "not taken in the final phase: 'a', 'b' (2 of 2 keys)"),
             ("4 inspect a\n4 ok 1", Verdict.UNKNOWN, "not taken in the final phase: 'a', 'b' (2 of 2 keys)"),

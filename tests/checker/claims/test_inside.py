@@ -217,7 +217,7 @@ def test_equal_entries_of_two_terms_are_not_the_same() -> None:
             "entry 2: n1 applied Grant a -> Granted 1",
         ),
         (applied((1, 2, "Release a", "Released")), "and n2 applied Release a -> Released"),
-        (applied((1, 1, *NOOP), (1, 1, *NOOP)), "n2 applied entry 1 (Noop) after entry 1, in the same life"),
+        (applied((1, 1, *NOOP), (1, 1, *NOOP)), "n2 applied entry 1 (Noop) after entry 1, without a restart"),
         (
             applied((1, 3, "Grant b", "Granted 1"), token_of={3: 1}),
             "entry 3 was granted token 1, after entry 2 was granted 1",
@@ -288,7 +288,7 @@ def test_a_release_that_a_client_was_told_of_must_be_there() -> None:
 def test_a_node_that_ended_by_itself_is_a_violation() -> None:
     result = judged({"n1": []}, ["n2 failed: AssertionError"])
     assert result.verdict is Verdict.INVALID
-    assert "seen from inside: n2 failed: AssertionError" in result.findings[0].message
+    assert "internal failure: n2 failed: AssertionError" in result.findings[0].message
 
 
 def test_without_evidence_nobody_knows() -> None:
@@ -304,7 +304,7 @@ def test_without_evidence_nobody_knows() -> None:
     ("left", "words"),
     [
         ({"f": "release", "type": "info", "token": 1, "error": "timeout"}, "release of token 1"),
-        ({"f": "acquire", "type": "info", "error": "connection-lost", "abandon": 0}, "its client hung up"),
+        ({"f": "acquire", "type": "info", "error": "connection-lost", "abandon": 0}, "its client disconnected"),
     ],
 )
 def test_a_ghost_is_told_by_what_left_the_lock_behind(left: dict[str, object], words: str) -> None:
@@ -315,4 +315,4 @@ def test_a_ghost_is_told_by_what_left_the_lock_behind(left: dict[str, object], w
     script.call("acquire", 1_010, 7_000, "fail", error="timeout", wait=6_000)
     message = script.check("ghosts").findings[0].message
     assert words in message.splitlines()[1]
-    assert "the last attempt to get it" in message.splitlines()[2]
+    assert "the last attempt to acquire it" in message.splitlines()[2]

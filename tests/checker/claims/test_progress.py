@@ -67,7 +67,7 @@ def silent(nodes: Sequence[str], start: int = 1, end: int = 14, error: str = "ti
 def test_a_majority_that_serves_nobody_is_a_violation() -> None:
     result = silent(["n1", "n2", "n3"]).check("progress")
     assert result.verdict is Verdict.INVALID
-    assert "for 13.400 s nobody was served, though n1, n2, n3 were alive" in result.findings[0].message
+    assert "for 13.400 s no client was served, although n1, n2, n3 were alive" in result.findings[0].message
     assert silent(["n1", "n2", "n3"]).check("progress", progress_s_max=14).verdict is Verdict.VALID
 
 

@@ -69,11 +69,11 @@ def test_a_log_that_keeps_the_rules_is_valid(after: list[Applied]) -> None:
         ("granted-while-held", [entry(2, "Grant a 500", "Granted 2", 200)], "token 2 was granted while token 1 held"),
         ("expired-another", [entry(2, "Expire a 7", "Expired", 700)], "lease of token 7 was over, and token 1 lost"),
         ("expired-early", [entry(2, "Expire a 1", "Expired", 400)], "expired 0.195 s before its lease of 500 ms"),
-        ("not-expired", [entry(2, "Expire a 1", "Expired nothing", 700)], "went on holding"),
+        ("not-expired", [entry(2, "Expire a 1", "Expired nothing", 700)], "kept holding"),
         ("not-found-while-held", [entry(2, "Release a", "NotFound", 200)], "while token 1 held the key"),
-        ("refused-while-free", [entry(2, "Grant b 500", "GrantRejected", 200)], "while nobody held"),
-        ("released-while-free", [entry(2, "Release b", "Released", 200)], "that nobody held"),
-        ("expired-while-free", [entry(2, "Expire b 9", "Expired", 200)], "that nobody held"),
+        ("refused-while-free", [entry(2, "Grant b 500", "GrantRejected", 200)], "while the key was free"),
+        ("released-while-free", [entry(2, "Release b", "Released", 200)], "while the key was free"),
+        ("expired-while-free", [entry(2, "Expire b 9", "Expired", 200)], "while the key was free"),
     ],
 )  # fmt: skip
 def test_an_entry_that_breaks_a_rule_is_told_with_its_time_and_the_nodes_life(

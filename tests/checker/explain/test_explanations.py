@@ -19,18 +19,18 @@ def explain(text: str) -> Finding:
 EXPLAINED = {
     "token-granted-twice": ("token 1 was granted twice", [0, 1]),
     "token-released-twice": ("token 1 was released twice", [2, 4]),
-    "tokens-go-back": ("no moment is left at which token 1 can have been granted", [0, 4]),
-    "refused-while-free": ("no moment is left at which token 2 can have been granted", [2, 4, 6]),
-    "refused-by-nobody": ("somebody held the lock, but nobody can have been granted it", [0]),
-    "refused-before-the-ghost": ("somebody held the lock, but nobody can have been granted it", [0]),
-    "free-while-released-only-later": ("no moment is left at which token 1 can have ended", [0, 2, 4]),
-    "not-held-while-held": ("no moment is left at which token 1 can have ended", [0, 2, 4]),
-    "stale-read": ("no moment is left at which token 1 can have ended", [2, 6]),
-    "read-from-nowhere": ("token 7 was held, but nobody can have been granted it", [0]),
-    "two-tokens-for-one-unknown-grant": ("token 8 was held, but nobody can have been granted it", [3]),
-    "stolen-by-a-retried-release": ("no moment is left at which token 2 can have ended", [6, 8]),
-    "renewed-after-another-grant": ("no moment is left at which token 1 can have ended", [2, 4]),
-    "renewal-refused-while-held": ("no moment is left at which token 1 can have ended", [0, 2, 4]),
+    "tokens-go-back": ("there is no instant at which token 1 can have been granted", [0, 4]),
+    "refused-while-free": ("there is no instant at which token 2 can have been granted", [2, 4, 6]),
+    "refused-by-nobody": ("the lock was held, but no client can have been granted it", [0]),
+    "refused-before-the-ghost": ("the lock was held, but no client can have been granted it", [0]),
+    "free-while-released-only-later": ("there is no instant at which token 1 can have ended", [0, 2, 4]),
+    "not-held-while-held": ("there is no instant at which token 1 can have ended", [0, 2, 4]),
+    "stale-read": ("there is no instant at which token 1 can have ended", [2, 6]),
+    "read-from-nowhere": ("token 7 was held, but no client can have been granted it", [0]),
+    "two-tokens-for-one-unknown-grant": ("token 8 was held, but no client can have been granted it", [3]),
+    "stolen-by-a-retried-release": ("there is no instant at which token 2 can have ended", [6, 8]),
+    "renewed-after-another-grant": ("there is no instant at which token 1 can have ended", [2, 4]),
+    "renewal-refused-while-held": ("there is no instant at which token 1 can have ended", [0, 2, 4]),
 }
 
 
@@ -44,9 +44,9 @@ def test_the_reason_is_precise(name: str) -> None:
 
 def test_the_words_say_who_when_and_what_follows() -> None:
     assert explain(SCRIPTS["refused-while-free"]).message.splitlines() == [
-        "key 'a': no moment is left at which token 2 can have been granted",
+        "key 'a': there is no instant at which token 2 can have been granted",
         "- process 1 (n1) release of token 1, 0.002-0.003 s [2-3] ok: token 1 was released by 0.003 s",
-        "- process 2 (n2) acquire, 0.004-0.005 s [4-5] fail held: saw the lock held by somebody",
+        "- process 2 (n2) acquire, 0.004-0.005 s [4-5] fail held: saw the lock held",
         "- process 3 (n3) acquire, 0.006-0.007 s [6-7] ok, token 2: token 2 was not granted before 0.006 s",
     ]
 
@@ -54,7 +54,8 @@ def test_the_words_say_who_when_and_what_follows() -> None:
 def test_unknown_acquires_that_do_not_help_are_mentioned() -> None:
     finding = explain(SCRIPTS["ghost-used-up-by-a-token"])
     assert (
-        "token 5 was held, but nobody can have been granted it (1 earlier acquire of unknown outcome" in finding.message
+        "token 5 was held, but no client can have been granted it (1 earlier acquire of unknown outcome"
+        in finding.message
     )
 
 

@@ -85,7 +85,7 @@ def test_ways_to_use_unknown_acquires_are_told_apart() -> None:
     result = judge(events)
     assert result.verdict is Verdict.INVALID
     assert result.findings[0].data["cycle"] == []
-    assert "in whichever of 3 ways the acquires of unknown outcome are used" in result.findings[0].message
+    assert "in all 3 ways to assign the acquires of unknown outcome" in result.findings[0].message
 
 
 def test_columns_find_the_same_in_the_same_words() -> None:
@@ -104,7 +104,7 @@ def test_it_gives_up_after_so_many_cases(monkeypatch: pytest.MonkeyPatch) -> Non
     monkeypatch.setattr(together, "CASES_MAX", 0)
     result = judge(script.events("1 acquire a\n1 ok 1\n2 acquire b\n2 ok 2"))
     assert result.verdict is Verdict.UNKNOWN
-    assert "one order of tokens" in result.findings[0].message
+    assert "one token order" in result.findings[0].message
 
 
 _before_all = dense._Dense._before_all
@@ -188,7 +188,7 @@ def test_tokens_without_gaps() -> None:
     dense_tokens = checker.Options(tokens_dense=True)
     assert checker.check(script.events(text), ["linearizable"]).verdict is Verdict.VALID
     (finding,) = checker.check(script.events(text), ["linearizable"], dense_tokens).claims["linearizable"].findings
-    assert finding.message.startswith("key 'a', as tokens leave no gaps: no moment is left at which token 3 can")
+    assert finding.message.startswith("key 'a', as tokens leave no gaps: there is no instant at which token 3 can")
     in_time = "3 acquire a\n3 info\n1 acquire a\n1 ok 2\n2 acquire a\n2 ok 4"
     assert checker.check(script.events(in_time), ["linearizable"], dense_tokens).verdict is Verdict.VALID
 
@@ -208,7 +208,7 @@ def test_tokens_without_gaps_over_all_keys() -> None:
     text = "1 acquire a\n1 ok 1\n2 acquire b\n2 ok 4\n3 acquire b\n3 info"
     (finding,) = checker.check(script.events(text), ["linearizable"], options).claims["linearizable"].findings
     assert finding.message.splitlines()[0] == (
-        "all keys together, as tokens leave no gaps: by the grant of token 4, 2 that no ok acquire got were granted,"
+        "all keys together, as tokens leave no gaps: token 4 implies 2 grants that no successful acquire received,"
         " but only 0 acquires of unknown outcome had been invoked"
     )
 
@@ -235,7 +235,7 @@ def test_leases_that_several_operations_show_to_be_lost() -> None:
     events = script.events(text)
     (finding,) = checker.check(events, ["leases"]).claims["leases"].findings
     assert finding.message.splitlines()[0] == (
-        "key 'a': some grant was lost before its lease could be over; together these say so"
+        "key 'a': these operations together show that a grant was lost before its lease could be over"
     )
     assert finding.data["tokens"] == [1, 2]
     inject = '{"fault": "clock-1", "action": "inject", "targets": ["n1"], "breaks": ["clock_error"]}'
