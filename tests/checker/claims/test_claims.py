@@ -401,7 +401,9 @@ class TestRecovery:
         result = judge(f"{terms}1 inspect a\n1 ok null\n{ready}", "recovery", leader_changes_max=allowed)
         assert result.verdict is verdict
         assert [finding.message for finding in result.findings] == (
-            ["the leader changed more often than allowed: 2 of 1 times"] if verdict is Verdict.INVALID else []
+            ["the leader changed more often than allowed: 2 times, with a limit of 1"]
+            if verdict is Verdict.INVALID
+            else []
         )
 
 
@@ -437,7 +439,7 @@ class TestGhosts:
         [
             ("3 acquire a\n3 ok 2\n4 acquire b\n4 ok 3", Verdict.VALID, None),
             ("3 acquire a\n3 fail held\n3 acquire a\n3 ok 2\n4 acquire b\n4 ok 3", Verdict.VALID, None),
-            ("3 acquire a\n3 fail timeout\n4 acquire b\n4 ok 3", Verdict.INVALID, "key 'a': held by nobody"),
+            ("3 acquire a\n3 fail timeout\n4 acquire b\n4 ok 3", Verdict.INVALID, "key 'a': stuck without a holder"),
             ("3 acquire a\n3 info\n4 acquire b\n4 ok 3", Verdict.UNKNOWN, "whether it can be acquired"),
             ("4 acquire b\n4 ok 3", Verdict.UNKNOWN, "not taken in the final phase: 'a' (1 of 2 keys)"),
             ("", Verdict.UNKNOWN, "not taken in the final phase: 'a', 'b' (2 of 2 keys)"),
