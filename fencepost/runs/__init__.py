@@ -1,1 +1,1 @@
-"""One run, from its start to the stored verdict, and suites of them."""
+"""Executes a single run, from starting the nodes to storing the verdict."""

@@ -1,4 +1,4 @@
-"""From a recorded history to results and a report."""
+"""Turns a scenario and its outcome into checker options, warnings and the HTML report."""
 
 from __future__ import annotations
 
@@ -16,15 +16,17 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Outcome
 from fencepost.scenario import Scenario, adapters
 
-#: The claim that rests on evidence from inside the nodes.
+#: The claim that needs evidence from inside the nodes.
 AGREEMENT = "agreement"
 
 logger = logging.getLogger(__name__)
 
 
 def replay_command(scenario: Scenario, folder: RunFolder) -> str:
-    """The command line that runs a scenario again as it was run, whatever its file says; one that has no file is in the
-    run's folder."""
+    """Return the command that repeats the run with the same overrides.
+
+    A scenario without a file is repeated from its copy in the run directory.
+    """
     if scenario.path is None:
         return invocation.command(["repro", str(folder.scenario)])
     words = ["run", str(scenario.path), "--place", scenario.place]
@@ -38,7 +40,7 @@ def replay_command(scenario: Scenario, folder: RunFolder) -> str:
 
 
 def options(scenario: Scenario, tokens_span_keys: bool, evidence: checker.Evidence | None = None) -> checker.Options:
-    """What a scenario lets the checker take for granted, and demands of the run; and what the nodes gave away."""
+    """Build the checker's options from the scenario's assumptions and limits and the nodes' evidence."""
     return checker.Options(
         clock_error=scenario.clock_error,
         tokens_span_keys=tokens_span_keys,
@@ -61,26 +63,26 @@ def options(scenario: Scenario, tokens_span_keys: bool, evidence: checker.Eviden
 
 
 def claims(scenario: Scenario, evidence: checker.Evidence | None) -> tuple[str, ...]:
-    """What is checked of a run: what its scenario says, and `agreement` wherever the nodes gave evidence of it."""
+    """Return the claims to check: the scenario's, plus `agreement` if the nodes provided evidence."""
     return tuple(dict.fromkeys([*scenario.checks, *([] if evidence is None else [AGREEMENT])]))
 
 
 def busy(events: Sequence[Event]) -> tuple[str, ...]:
-    """A warning where the machine was too busy, since less is judged then."""
+    """Return a warning if the machine was overloaded, because less is judged during that time."""
     seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
-    words = f"the machine was too busy for {seconds:.1f} s: the library is not blamed for what that can have caused"
+    words = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
     return (words,) if seconds else ()
 
 
 def other_version(scenario: Scenario, version: str | None) -> tuple[str, ...]:
-    """A warning where the scenario is about another version of its system: what was seen there may not be here."""
+    """Return a warning if the scenario targets another version, whose behaviour may differ."""
     if version is None or scenario.version in (None, version):
         return ()
-    return (f"the scenario is about {scenario.version}; this was {version}",)
+    return (f"the scenario targets {scenario.version}, but this run used {version}",)
 
 
 def about(outcome: Outcome) -> report.About:
-    """What the report says of a run beside its history."""
+    """Collect the run's metadata and notices for the report."""
     scenario = outcome.scenario
     promises = adapters.promises(scenario)
     leased = promises is None or promises.lease != "never"
@@ -101,11 +103,11 @@ def about(outcome: Outcome) -> report.About:
     }
     notices = []
     if outcome.failure is not None:
-        notices.append(f"The harness failed, so all this is only about what was recorded: {outcome.failure}")
+        notices.append(f"The harness failed, so this report covers only what was recorded: {outcome.failure}")
     if outcome.interrupted is not None:
-        notices.append(f"{outcome.interrupted} ended this run early: all this is on what was recorded until then.")
+        notices.append(f"{outcome.interrupted} ended this run early: this report covers what was recorded until then.")
     if outcome.enough is not None:
-        notices.append(f"The load was ended at the first violation: {outcome.enough}.")
+        notices.append(f"The workload was stopped at the first violation: {outcome.enough}.")
     if outcome.results is not None:
         notices += [f"Coverage is too low: {cause}" for cause in outcome.results.below_floor]
         notices += outcome.results.warnings
@@ -132,7 +134,7 @@ def _expectation(outcome: Outcome) -> str | None:
 
 
 def write_report(path: Path, events: Sequence[Event], results: dict[str, object], about: report.About) -> str | None:
-    """Write the page. A picture never changes a verdict, so whatever goes wrong is logged, and returned in words."""
+    """Write the HTML report. A failure must not change the verdict, so log it and return its description."""
     try:
         write_text(path, report.render(events, results, about))
     except Exception as problem:

@@ -1,4 +1,4 @@
-"""What each phase of a run may take, and what is said when that is spent."""
+"""Time budgets for the phases of a run."""
 
 from __future__ import annotations
 
@@ -16,28 +16,28 @@ from workloads import kinds
 
 START_BUDGET_S = 30.0
 READY_BUDGET_S = 30.0
-#: Each client of a library is a process that imports it.
+#: Each library client is a process that has to import the library.
 LIBRARY_BUDGET_S = 120.0
-#: The nemesis has budgets of its own for each fault; this one is for all of it.
+#: For healing all faults. The nemesis also has a budget for each one.
 HEAL_BUDGET_S = 60.0
-#: Probing after healing; longer than the claim `recovery` allows, so that a breach of it is seen as one.
+#: For probing after healing. It exceeds the limit of the claim `recovery`, so that a violation is observed.
 RECOVERY_BUDGET_S = 40.0
 COUNTERS_BUDGET_S = 5.0
 STOP_BUDGET_S = 30.0
-#: How long open calls may take to come back once no more are made.
+#: How long to wait for pending calls after the last one was started.
 DRAIN_S = 5.0
-#: What a phase may take beyond what its work needs, before it counts as hung.
+#: Extra time that a phase gets before it counts as hung.
 SLACK_S = 15.0
 
 T = TypeVar("T")
 
 
 class PhaseError(Exception):
-    """The testbed could not do its part; the message is for the user."""
+    """The harness could not complete a phase. The message is meant for the user."""
 
 
 def start_budget_s(scenario: Scenario) -> float:
-    """What the place takes for its own, if it says so."""
+    """Return the place's own start budget, or the default."""
     return float(getattr(places.load(scenario.place), "start_budget_s", START_BUDGET_S))
 
 
@@ -50,7 +50,7 @@ def main_budget_s(scenario: Scenario) -> float:
 
 
 def final_budget_s(scenario: Scenario) -> float:
-    """Each thread takes its keys one after the other, and each may have to outlast a lease."""
+    """Return the final phase's budget. Each client takes its keys in turn, and may wait a lease for each."""
     workload = scenario.workload
     turns = -(-(workload.keys + workload.left) // workload.clients)
     patience_s = (kinds.longest_lease_ms(workload) + workload.timeout_ms) / 1000 + SLACK_S
@@ -58,7 +58,7 @@ def final_budget_s(scenario: Scenario) -> float:
 
 
 def budget_s(scenario: Scenario) -> float:
-    """All phases together: what no run can take unless something hangs."""
+    """Return the total budget of all phases. Only a hung run exceeds it."""
     place = start_budget_s(scenario) + 2 * stop_budget_s(scenario)
     phases = LIBRARY_BUDGET_S + READY_BUDGET_S + HEAL_BUDGET_S + RECOVERY_BUDGET_S + COUNTERS_BUDGET_S
     if scenario.recovery == RECOVER_QUORUM:
@@ -67,7 +67,7 @@ def budget_s(scenario: Scenario) -> float:
 
 
 async def bounded(work: Awaitable[T], budget_s: float, complaint: str) -> T:
-    """Raises PhaseError when it takes longer."""
+    """Await `work`. Raises PhaseError with `complaint` if it exceeds the budget."""
     try:
         return await within(work, budget_s)
     except DeadlineError as problem:
@@ -75,6 +75,6 @@ async def bounded(work: Awaitable[T], budget_s: float, complaint: str) -> T:
 
 
 async def readiness(place: Place, nodes: Sequence[str], budget_s: float) -> Readiness:
-    """Asking a node is bounded; asking a place what a node does is bounded here. Raises PhaseError."""
+    """Wait for the nodes to be ready, with a deadline in case the place itself hangs. Raises PhaseError."""
     work = await_ready(place, nodes, budget_s)
-    return await bounded(work, budget_s + SLACK_S, f"the place {place.name} did not say what its nodes do")
+    return await bounded(work, budget_s + SLACK_S, f"the place {place.name} did not report the state of its nodes")

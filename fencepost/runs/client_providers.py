@@ -102,7 +102,7 @@ class LibraryProvider(ClientProvider):
 
 
 def create(scenario: Scenario, system: System, route: Route, folder: Path) -> ClientProvider:
-    """Raises PhaseError if the scenario's library cannot be installed."""
+    """Return the client provider for the scenario. Raises PhaseError if its library cannot be installed."""
     if (adapter := adapters.of(scenario)) is None:
         return ClientProvider(scenario, system, route)
     return LibraryProvider(scenario, system, route, adapter, folder)

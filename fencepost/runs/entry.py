@@ -11,7 +11,7 @@ from fencepost.exits import Exit
 from fencepost.runs.caveats import caveats
 from fencepost.runs.outcome import Status
 
-#: Each status as an exit code: what it would be if its run were the only one.
+#: The exit code that a run with each status would have on its own.
 EXITS = {
     Status.PASSED: Exit.VALID,
     Status.VIOLATION: Exit.VIOLATED,
@@ -26,11 +26,11 @@ EXITS = {
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One run of a suite, or why there was none.
+    """One run of a suite, or the reason why it did not run.
 
-    `results` is the run's `results.json`. `disturbed` says whether a fault took effect, None where none was planned;
-    `planted`, that the scenario expects a violation. `known` is the name of a finding that is no news (see
-    `fencepost.findings`): then the violation doesn't count where only new ones do.
+    `results` is the run's `results.json`. `disturbed` is whether a fault took effect, or None if none was planned.
+    `planted` is whether the scenario expects a violation. `known` names an already known finding (see
+    `fencepost.findings`); such a violation does not fail a suite that counts only new ones.
     """
 
     file: Path
@@ -49,7 +49,7 @@ class Entry:
 
     @property
     def run(self) -> Mapping[str, Any]:
-        """What the results say of the run itself: its seed and its folder."""
+        """The `run` section of the results, with the seed and the run directory."""
         found = (self.results or {}).get("run")
         return found if isinstance(found, Mapping) else {}
 

@@ -1,8 +1,8 @@
-"""An event loop for code that may not end.
+"""Runs an event loop that shuts down even if tasks or threads hang.
 
-`asyncio.run` waits at its end for every task that was cancelled and for every thread that `asyncio.to_thread` began. So
-a client library that swallows a cancellation, or blocks in a thread, keeps a run that is over from ending. Here tasks
-have a limit, and threads are left to themselves.
+At exit, `asyncio.run` waits for every cancelled task and every `asyncio.to_thread` thread, so a client library that
+swallows a cancellation or blocks in a thread would hang a finished run. Here tasks get a deadline and threads are
+abandoned.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ T = TypeVar("T")
 
 END_S_MAX = 5.0
 
-#: Tasks that did not end. They are kept, since to destroy one is to run its code once more.
-_left: list[asyncio.Task[Any]] = []
+#: Tasks that ignored cancellation. They stay referenced, because destroying one would run its code again.
+_abandoned: list[asyncio.Task[Any]] = []
 
 logger = logging.getLogger(__name__)
 
 
 class Threads(ThreadPoolExecutor):
-    """A thread for each call, so that one that never comes back takes no other's place, and nobody waits for it."""
+    """Starts a daemon thread per call, so a hung call neither blocks later calls nor delays exit."""
 
     def submit(self, function: Callable[..., T], /, *args: Any, **named: Any) -> Future[T]:
         future: Future[T] = Future()
@@ -48,7 +48,7 @@ class Threads(ThreadPoolExecutor):
 
 
 def run(work: Coroutine[Any, Any, T], new_loop: Callable[[], asyncio.AbstractEventLoop] | None = None) -> T:
-    """As `asyncio.run`, on a loop that `new_loop` makes."""
+    """Run a coroutine like `asyncio.run`, on a loop created by `new_loop`."""
     if new_loop is None:
         loop = asyncio.new_event_loop()
         loop.set_default_executor(Threads())
@@ -68,9 +68,9 @@ def run(work: Coroutine[Any, Any, T], new_loop: Callable[[], asyncio.AbstractEve
 def run_until_interrupted(
     work: Callable[[], Coroutine[Any, Any, None]], new_loop: Callable[[], asyncio.AbstractEventLoop] | None = None
 ) -> None:
-    """As `run`, but Ctrl-C cancels the work and is raised when that has ended; only a second one is raised at once.
+    """Like `run`, but the first Ctrl-C cancels the work and is raised once it ends. A second is raised at once.
 
-    Raised wherever it comes, it leaves coroutines half done, of which Python complains with tracebacks.
+    Raising at an arbitrary point would leave coroutines unfinished, and Python would print their tracebacks.
     """
     in_main = threading.current_thread() is threading.main_thread()
     if not in_main or signal.getsignal(signal.SIGINT) is not signal.default_int_handler:
@@ -109,11 +109,11 @@ async def _end() -> None:
         done, left = await asyncio.wait(tasks, timeout=END_S_MAX)
         for task in done:
             if not task.cancelled() and (problem := task.exception()) is not None:
-                logger.error("%s failed at the end", task.get_name(), exc_info=problem)
+                logger.error("%s failed during shutdown", task.get_name(), exc_info=problem)
         for task in left:
-            logger.warning("%s did not end, and is left behind", task.get_name())
-        _left.extend(left)
+            logger.warning("%s did not stop and was abandoned", task.get_name())
+        _abandoned.extend(left)
     try:
         await within(asyncio.get_running_loop().shutdown_asyncgens(), END_S_MAX)
     except DeadlineError:
-        logger.warning("some generators did not end, and are left behind")
+        logger.warning("some async generators did not stop and were abandoned")

@@ -1,8 +1,8 @@
-"""Ctrl-C, SIGTERM and SIGHUP during a run, and the watchdog over all of it.
+"""Handles Ctrl-C, SIGTERM and SIGHUP during a run, and provides the watchdog for hung runs.
 
-The first signal ends the load: the run heals, collects, and analyses what there is. The second asks to heal and leave
-at once, without analysis. A third, and a run that is stuck beyond all its budgets, end the process on the spot: the
-place's own guard then ends the nodes.
+The first signal stops the workload; the run then heals, collects logs and checks the partial history. The second heals
+and exits without checking. A third signal, or a run that exceeds all its budgets, ends the process immediately, and the
+place's own guard then stops the nodes.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ logger = logging.getLogger(__name__)
 
 
 class Interrupts:
-    """The signals that a run got. `stop` is set by the first; the second cancels the run's body.
+    """The reasons to end a run early. The first signal sets `stop`; the second cancels the run's body.
 
-    `enough` says why the run itself saw no sense in going on, `failure` why it could not.
+    `enough` is why the run chose to stop, such as a violation. `failure` is why the harness could not continue.
     """
 
     def __init__(self) -> None:
@@ -42,12 +42,12 @@ class Interrupts:
         self._body: asyncio.Task[None] | None = None
 
     async def over(self, body: Coroutine[Any, Any, None]) -> None:
-        """Run the body and handle signals meanwhile; on the main thread."""
+        """Run `body` with the signal handlers installed. Must be called on the main thread."""
         loop = asyncio.get_running_loop()
         before = {number: signal.getsignal(number) for number in SIGNALS}
         self._body = asyncio.create_task(body)
         for number in SIGNALS:
-            loop.add_signal_handler(number, self._got, number)
+            loop.add_signal_handler(number, self._on_signal, number)
         try:
             await self._body
         finally:
@@ -56,28 +56,28 @@ class Interrupts:
                 signal.signal(number, handler)
 
     def give_up(self, failure: str) -> None:
-        """End the load, since the harness can't do its part."""
+        """Stop the workload because the harness failed."""
         self.failure = self.failure or failure
         self.stop.set()
 
     def stop_early(self, reason: str) -> None:
-        """End the load as a signal does, for a reason of the run's own."""
+        """Stop the workload as the first signal would, and record the reason."""
         if self.enough is None:
             self.enough = reason
-            logger.warning("%s: the load ends, faults are healed, what there is will be analysed", reason)
+            logger.warning("%s: stopping the workload, healing faults and checking the partial history", reason)
             self.stop.set()
 
-    def _got(self, number: signal.Signals) -> None:
+    def _on_signal(self, number: signal.Signals) -> None:
         name = number.name
         if self.first is None:
             self.first = name
-            logger.warning("%s: the load ends, faults are healed, what there is will be analysed", name)
-            print(f"\n{name}: stopping the load, healing, analysing what there is; once more to leave", file=sys.stderr)
+            logger.warning("%s: stopping the workload, healing faults and checking the partial history", name)
+            print(f"\n{name}: stopping the workload, healing and checking; repeat to skip the check", file=sys.stderr)
             self.stop.set()
         elif not self.hurried:
             self.hurried = True
-            logger.warning("%s again: heal and leave", name)
-            print(f"\n{name}: healing and leaving", file=sys.stderr)
+            logger.warning("%s again: healing and exiting", name)
+            print(f"\n{name}: healing and exiting", file=sys.stderr)
             if self._body is not None:
                 self._body.cancel()
         else:
@@ -85,15 +85,15 @@ class Interrupts:
 
 
 def end_with_caller() -> None:
-    """A program that waits for this run has its end of our standard input. If it is killed, nobody wants the run."""
+    """Terminate this process when the calling program dies, which closes our standard input."""
     if os.environ.pop(CALLED, None) is None:
         return
 
     def wait() -> None:
         os.read(0, 1)
-        nobody = os.open(os.devnull, os.O_WRONLY)
-        for output in (1, 2):  # it would be an error to say anything more there
-            os.dup2(nobody, output)
+        devnull = os.open(os.devnull, os.O_WRONLY)
+        for output in (1, 2):  # writing to the closed pipes would raise
+            os.dup2(devnull, output)
         os.kill(os.getpid(), signal.SIGTERM)
 
     threading.Thread(target=wait, name="caller", daemon=True).start()
@@ -101,21 +101,21 @@ def end_with_caller() -> None:
 
 @contextlib.contextmanager
 def watchdog(budget_s: float, log: Path) -> Iterator[None]:
-    """End the process if the context lasts longer than `budget_s` seconds, after writing to `log` where it hangs.
+    """End the process if the block takes longer than `budget_s` seconds, after dumping all stacks to `log`.
 
-    A thread, since what hangs may be the event loop itself.
+    The timer is a thread, because the event loop itself may be what hangs.
     """
 
-    def bite() -> None:
+    def expire() -> None:
         with log.open("a", encoding="utf-8") as file:
-            file.write(f"watchdog: the run went {budget_s:.0f} s beyond its budget of time; it was here:\n")
+            file.write(f"watchdog: the run exceeded its time budget of {budget_s:.0f} s; stack traces:\n")
             file.flush()
             faulthandler.dump_traceback(file)
-        message = f"the harness failed: the run hung for more than {budget_s:.0f} s; where: {log}\n"
+        message = f"the harness failed: the run hung for more than {budget_s:.0f} s; stack traces: {log}\n"
         os.write(sys.stderr.fileno(), message.encode())
         os._exit(Exit.HARNESS)
 
-    timer = threading.Timer(budget_s, bite)
+    timer = threading.Timer(budget_s, expire)
     timer.daemon = True
     timer.start()
     try:
@@ -126,7 +126,7 @@ def watchdog(budget_s: float, log: Path) -> Iterator[None]:
 
 @contextlib.contextmanager
 def terminable() -> Iterator[None]:
-    """Outside of the phases that handle signals themselves, SIGTERM and SIGHUP end a run as Ctrl-C does."""
+    """Make SIGTERM and SIGHUP raise KeyboardInterrupt, for the phases that have no signal handlers."""
 
     def interrupt(number: int, frame: object) -> None:  # noqa: ARG001
         raise KeyboardInterrupt(signal.Signals(number).name)

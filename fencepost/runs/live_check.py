@@ -1,7 +1,7 @@
-"""Checks a run while it lasts, and tells it when it has seen enough.
+"""Checks a history while it is recorded, so that a run can stop at the first violation.
 
-In virtual time that is done event by event, so that the same seed stops at the same event. Elsewhere a process of its
-own reads the history as it grows (`checker.live.follow`): a run that is watched is as fast as one that is not.
+In simulated time each event is checked in-process, so the same seed stops at the same event. In real time a subprocess
+follows the growing history file (`checker.live.follow`), so checking does not slow the run.
 """
 
 from __future__ import annotations
@@ -21,17 +21,17 @@ from checker.events import Event
 from checker.live.online import Alarm, Monitor
 from cluster.systems.base import python_here
 
-#: What the process may take at the end for what it has not read yet.
+#: How long the subprocess may take at the end to catch up with the history.
 END_BUDGET_S = 10.0
 
-#: Hears of an alarm.
+#: The callback for a violation.
 Found = Callable[[Alarm], None]
 
 logger = logging.getLogger(__name__)
 
 
 class InProcessMonitor:
-    """Looks at every event. One that fails changes no run: the check afterwards decides."""
+    """Checks each event synchronously. If the monitor fails, the run continues and the final check decides."""
 
     def __init__(self, monitor: Monitor, found: Found) -> None:
         self._monitor: Monitor | None = monitor
@@ -51,7 +51,7 @@ class InProcessMonitor:
             self._found(alarm)
 
     def close(self) -> None:
-        """Nothing is left to be done."""
+        """Do nothing: there is no process to stop."""
 
 
 class SubprocessMonitor:
@@ -65,7 +65,7 @@ class SubprocessMonitor:
         self._listener: threading.Thread | None = None
 
     def observe(self, event: Event) -> None:
-        """The first one starts it: then there is a loop to tell."""
+        """Start the subprocess at the first event, when there is an event loop to report to."""
         if self._process is not None:
             return
         python = python_here()
@@ -87,7 +87,7 @@ class SubprocessMonitor:
         said = process.stdout.readline()
         if said:
             alarm = msgspec.json.decode(said, type=Alarm)
-            with contextlib.suppress(RuntimeError):  # the run is over by now
+            with contextlib.suppress(RuntimeError):  # the event loop has closed
                 loop.call_soon_threadsafe(self._found, alarm)
         complaint = process.stderr.read().decode("utf-8", "replace").strip()
         if complaint:

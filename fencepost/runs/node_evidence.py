@@ -1,9 +1,10 @@
-"""What the nodes give away from inside, for the claim `agreement` and for settling operations of unknown outcome.
+"""Collects evidence from inside the nodes, for the claim `agreement` and to resolve operations of unknown outcome.
 
-`nodes/<node>/applied.jsonl` is what a node wrote down of what it applied (see `cluster.node.applied_log`), or what a
-place knows of it that sees into its nodes; `nodes/failures.jsonl` has a line for each node that such a place saw fail.
-`nodes/origin.json` says when the history's time began by the clock of the machine that recorded it: a node whose clock
-has the same name reads the same clock, so its times are times of the history. Of others no times are known.
+- `nodes/<node>/applied.jsonl` lists the log entries that a node applied. The node writes it (see
+  `cluster.node.applied_log`), or a place that can inspect its nodes does.
+- `nodes/failures.jsonl` has a line for each node failure that such a place observed.
+- `nodes/origin.json` gives the history's time 0 on the recording machine's clock. Timestamps of nodes that name the
+  same clock can be converted to history time; those of other nodes cannot.
 """
 
 from __future__ import annotations
@@ -40,19 +41,18 @@ APPLIED = "applied.jsonl"
 FAILURES = "failures.jsonl"
 ORIGIN = "origin.json"
 
-#: The clock of lines whose times are the history's own.
+#: The clock name for timestamps that are already in history time.
 HISTORY = "history"
 
 _encode = msgspec.json.Encoder().encode
-#: What is said of commands with their results: both in words, the key, the token that was granted, its lease, and the
-#: token whose lease is over.
-_Words = dict[tuple[Command, Result], tuple[str, str, str | None, int | None, int | None, int | None]]
+#: Caches, per command and result: both as text, the key, the granted token, its lease and the expired token.
+_DescriptionCache = dict[tuple[Command, Result], tuple[str, str, str | None, int | None, int | None, int | None]]
 
 _TAG = re.compile(r"\d{1,18}")
 
 
 class Origin(msgspec.Struct, frozen=True):
-    """Time 0 of the history is `at_ns` by this clock."""
+    """The history's time 0, as the reading `at_ns` of the named clock."""
 
     clock: str
     at_ns: int
@@ -60,8 +60,11 @@ class Origin(msgspec.Struct, frozen=True):
 
 @runtime_checkable
 class SupportsEvidence(Protocol):
-    """A place that sees into its nodes: what each applied, with its life and the time in ns; what came into their logs
-    for tagged requests; and what went wrong inside."""
+    """A place that can inspect its nodes.
+
+    It reports the entries that each node applied (with the node's incarnation and the time in ns), the entries proposed
+    for tagged requests, and internal failures.
+    """
 
     def applied(self) -> Mapping[str, Sequence[tuple[int, int, AppliedByNode]]]: ...
     def proposed(self) -> Mapping[str, Sequence[Proposed]]: ...
@@ -69,17 +72,17 @@ class SupportsEvidence(Protocol):
 
 
 def begin(folder: Path, place: object, origin_ns: int) -> None:
-    """The history's time begins now: `origin_ns` of this machine's monotonic clock."""
+    """Record that the history starts at `origin_ns` on this machine's monotonic clock."""
     if not isinstance(place, SupportsEvidence):
         (folder / "nodes").mkdir(parents=True, exist_ok=True)
         (folder / "nodes" / ORIGIN).write_bytes(_encode(Origin(applied_log.machine_clock(), origin_ns)) + b"\n")
 
 
 def of(place: object, origin_ns: int) -> Evidence | None:
-    """What a place knows whose history began at `origin_ns`; None when it can't look inside."""
+    """Return the place's evidence, timed from `origin_ns`, or None if it cannot inspect its nodes."""
     if not isinstance(place, SupportsEvidence):
         return None
-    words: _Words = {}
+    words: _DescriptionCache = {}
     applied = {
         node: [_applied(life, at - origin_ns, one, words) for life, at, one in entries]
         for node, entries in place.applied().items()
@@ -90,7 +93,7 @@ def of(place: object, origin_ns: int) -> Evidence | None:
 
 
 def collect(folder: Path, place: object, origin_ns: int) -> None:
-    """Into the run's folder, what a place knows; nothing when it can't look inside."""
+    """Write the place's evidence to the run directory, if it can inspect its nodes."""
     if not isinstance(place, SupportsEvidence):
         return
     proposed = place.proposed()
@@ -103,12 +106,12 @@ def collect(folder: Path, place: object, origin_ns: int) -> None:
             lines += (line for _, at, one in of_life for line in applied_log.lines((), [one], at - origin_ns))
         lines = lines or [applied_log.Began(HISTORY, 0)]
         (home / APPLIED).write_bytes(applied_log.encode([*lines, *applied_log.lines(proposed[node], (), 0)]))
-    (folder / "nodes").mkdir(exist_ok=True)  # where nodes were never laid out
+    (folder / "nodes").mkdir(exist_ok=True)  # missing if the nodes were never set up
     (folder / "nodes" / FAILURES).write_bytes(applied_log.encode(place.failures()))
 
 
 def read(folder: Path) -> Evidence | None:
-    """From a run's folder; None where there is none. Raises UserError for files that are something else."""
+    """Read the evidence in a run directory; None if there is none. Raises UserError for malformed files."""
     homes = sorted(home for home in (folder / "nodes").glob("*/") if home.is_dir())
     files = [home / APPLIED for home in homes if (home / APPLIED).exists()]
     if not files:
@@ -118,7 +121,7 @@ def read(folder: Path) -> Evidence | None:
     proposals: list[tuple[int, int, str]] = []
     failures: list[str] = _decoded_lines(folder / "nodes" / FAILURES)
     leaders: dict[int, str] = {}
-    words: _Words = {}
+    words: _DescriptionCache = {}
     for file in files:
         node = file.parent.name
         entries = applied[node] = []
@@ -137,8 +140,10 @@ def read(folder: Path) -> Evidence | None:
 
 
 def _read_lines(file: Path) -> Iterable[tuple[int, str, applied_log.Line]]:
-    """The lines with the number of the life that wrote each, and the clock of its times. The last line of a life may be
-    torn; nobody was told of what it says."""
+    """Yield each line with the number of the node incarnation that wrote it and the name of its clock.
+
+    An incarnation's last line may be torn. It is skipped, because the node never acted on it.
+    """
     life, clock = 0, ""
     lines = file.read_bytes().split(b"\n")
     for number, text in enumerate(lines, 1):
@@ -150,11 +155,13 @@ def _read_lines(file: Path) -> Iterable[tuple[int, str, applied_log.Line]]:
             following = next((other for other in lines[number:] if other), None)
             if following is None or following.startswith(b'{"began"'):
                 continue
-            raise UserError(f"{file}, line {number}: not what a node writes down: {problem}") from None
+            raise UserError(f"{file}, line {number}: not a valid applied-log entry: {problem}") from None
         if one.began is not None:
             life, clock = life + 1, one.began
         if not life:
-            raise UserError(f"{file}, line {number}: no life of the node has begun; was it written by another version?")
+            raise UserError(
+                f"{file}, line {number}: an entry precedes the node's start; was the file written by another version?"
+            )
         yield life, clock, one
 
 
@@ -165,7 +172,7 @@ def _time(at: int | None, clock: str, origin: Origin | None) -> int | None:
 
 
 def _proposals(found: Iterable[tuple[int, int, str]]) -> tuple[Proposal, ...]:
-    """Those that the testbed's clients tagged."""
+    """Return the proposals that carry a tag from the harness's clients."""
     return tuple(Proposal(index, term, int(tag)) for index, term, tag in found if _TAG.fullmatch(tag))
 
 
@@ -175,7 +182,7 @@ def _decoded(file: Path, type: type[Origin]) -> Origin | None:
     try:
         return msgspec.json.decode(file.read_bytes(), type=type)
     except (msgspec.DecodeError, UnicodeDecodeError) as problem:
-        raise UserError(f"{file}: not what a run writes there: {problem}") from None
+        raise UserError(f"{file}: malformed evidence file: {problem}") from None
 
 
 def _decoded_lines(file: Path) -> list[str]:
@@ -184,12 +191,12 @@ def _decoded_lines(file: Path) -> list[str]:
     try:
         found: list[Any] = msgspec.json.Decoder(str).decode_lines(file.read_bytes())
     except (msgspec.DecodeError, UnicodeDecodeError) as problem:
-        raise UserError(f"{file}: not what a run writes there: {problem}") from None
+        raise UserError(f"{file}: malformed evidence file: {problem}") from None
     return found
 
 
-def _applied(life: int, at: int | None, one: AppliedByNode, words: _Words) -> Applied:
-    """Most entries are applied by every node: their words are made once."""
+def _applied(life: int, at: int | None, one: AppliedByNode, words: _DescriptionCache) -> Applied:
+    """Convert an applied entry for the checker. Descriptions are cached, as every node applies most entries."""
     command, result = one.command, one.result
     said = words.get((command, result))
     if said is None:

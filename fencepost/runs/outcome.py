@@ -1,4 +1,4 @@
-"""How one run ended: the checker's results, and what became of the harness."""
+"""The outcome of a run: the checker's results, and any harness failure or interruption."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from fencepost.files import document
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 
-#: The end of a history in which its last phase stands: only open calls end after it.
+#: How much of a history's end to search for the last phase marker. Only pending calls complete after it.
 TAIL_BYTES = 1_000_000
 
 
 class Status(StrEnum):
-    """What a suite counts a run as."""
+    """How a suite classifies a run."""
 
     PASSED = "passed"
     VIOLATION = "violation"
@@ -37,9 +37,12 @@ class Status(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """`results` are None when nothing could be checked; `failure` says what the harness failed at; `interrupted`
-    names the signal that ended the load early, `enough` the violation that did. `late_signal` came when there was a
-    verdict, which stands."""
+    """How a run ended.
+
+    `results` is None if nothing could be checked. `failure` describes a harness failure. `interrupted` names the
+    signal, and `enough` the violation, that stopped the workload early. `late_signal` names a signal that arrived after
+    the verdict and does not change it.
+    """
 
     scenario: Scenario
     folder: RunFolder
@@ -51,13 +54,15 @@ class Outcome:
 
     @property
     def signal(self) -> str | None:
-        """By which the user said that no other run is to follow."""
+        """The name of the signal, if any, by which the user asked for no further runs."""
         return self.interrupted or self.late_signal
 
     @property
     def exit(self) -> Exit:
-        """A failed harness has no verdict, whatever the part that was recorded says. An interrupted run has one only
-        if it shows a violation: nobody knows what the rest would have shown."""
+        """The exit code. A harness failure overrides any verdict on the partial history.
+
+        An interrupted run is unknown unless it already shows a violation.
+        """
         if self.failure is not None:
             return Exit.HARNESS
         if self.cut_short:
@@ -66,8 +71,7 @@ class Outcome:
 
     @property
     def verdict(self) -> Verdict:
-        """The checker's, unless the harness failed or somebody interrupted it: then the run was not what it was meant
-        to be, and only a violation that it recorded stands."""
+        """The checker's verdict. After a harness failure or an interruption it is unknown, unless it is a violation."""
         found = Verdict.UNKNOWN if self.results is None else self.results.verdict
         whole = self.failure is None and self.interrupted is None
         return found if whole or found is Verdict.INVALID else Verdict.UNKNOWN
@@ -79,7 +83,7 @@ class Outcome:
 
     @property
     def expected(self) -> bool:
-        """Whether the run ended as the scenario says that it must."""
+        """Whether the run met its scenario's expectation."""
         if self.failure is not None or self.results is None or self.cut_short:
             return False
         return self.scenario.expect.met_by(self.results)
@@ -99,7 +103,7 @@ class Outcome:
         return Status.COVERAGE if self.exit is Exit.COVERAGE else Status.UNKNOWN
 
     def to_dict(self) -> dict[str, Any]:
-        """The document of `results.json` and `run --json`: the checker's, and a section on the run itself."""
+        """Return the content of `results.json` and `run --json`: the checker's results plus a `run` section."""
         results = NOTHING_CHECKED if self.results is None else self.results.to_dict()
         return {
             **results,
@@ -118,16 +122,20 @@ class Outcome:
 
 
 def cut_short(folder: RunFolder) -> str | None:
-    """Why the run of a folder did not come to its end, as far as the folder tells; None when it did, or is no run's."""
+    """Return why a stored run is incomplete, or None if it completed or the directory is not a run."""
     results = document(folder.results)
     run = results.get("run")
     if not results.get("claims") and _complete(folder):
-        return None  # what was missing was only the check
+        return None  # only the check was missing
     if not isinstance(run, dict):
         harness = Harness.parse(str(folder.recorded().get("harness")))
         if harness is None or (folder.path / "finding.json").exists():
             return None
-        return "the run goes on" if harness.alive() else "its harness was killed, or could not write its results"
+        return (
+            "the run is still in progress"
+            if harness.alive()
+            else "its harness was killed, or could not write its results"
+        )
     if isinstance(run.get("failure"), str):
         return f"the harness failed: {run['failure']}"
     if isinstance(run.get("interrupted"), str):
@@ -136,7 +144,7 @@ def cut_short(folder: RunFolder) -> str | None:
 
 
 def _complete(folder: RunFolder) -> bool:
-    """Whether the history has all of a run that nobody interrupted."""
+    """Return whether the history ends with the `end` phase of an uninterrupted run."""
     try:
         with folder.history.open("rb") as file:
             file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL_BYTES))

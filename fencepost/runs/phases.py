@@ -1,16 +1,19 @@
-"""One run's phases, from an empty place to a recorded history.
+"""Runs the phases of a run, from an empty place to a recorded history.
 
-    starting   the place is laid out, every node starts and is probed until it serves a client
-    main       clients, nemesis and monitor, at the same time, until the time limit
-    recovery   every fault is healed, whatever clients are doing; every node is probed until it serves again
-    final      each key is acquired, released and looked at once more, by clients whose nodes serve
-    stopping   the counters are read, nodes end, logs are collected
+    starting   the place is set up; every node starts and is probed until it serves a client
+    main       the clients, the nemesis and the monitor run concurrently until the time limit
+    recovery   all faults are healed without waiting for clients; every node is probed until it serves again
+    final      clients on serving nodes acquire, release and inspect each key once more
+    stopping   counters are read, nodes are stopped and logs are collected
 
-Rules: every phase has a budget, and one that is spent ends the phase, never the run without healing. What is cancelled
-is not waited for without a limit either: system and place may be anybody's code. Nothing is slept for that can be
-probed. The place is closed on every way out, and so is the history. What the service does is an outcome and goes into
-the history; what the testbed cannot do is a `PhaseError`: it ends the load, the run still heals and leaves its history,
-but nothing is said about the service.
+Rules:
+
+- Every phase has a time budget. Exceeding it ends the phase, but the run still heals.
+- Cancelled tasks are awaited with a deadline too, because systems and places may be third-party code.
+- Readiness is probed, never slept for.
+- The place and the history are closed on every exit path.
+- The service's behaviour is an outcome and goes into the history. A harness failure is a `PhaseError`: it stops the
+  workload, and the run heals and keeps its history, but gives no verdict on the service.
 """
 
 from __future__ import annotations
@@ -34,11 +37,11 @@ from nemesis.spec import FaultSpec
 
 
 class Run:
-    """Drives one run. `observe` sees every event, `enter` hears of phases that have none. Unless it `keeps` the
-    history, what was observed is all that is left of it.
+    """Drives one run.
 
-    After `run`, whichever way it ended, `resolved` are the faults as they really took place; as they were planned where
-    there never was a cluster.
+    `observe` receives every event, and `enter` the names of phases that record no event. The history is written to a
+    file only if `keeps` is true. After `run` ends in any way, `resolved` holds the faults that actually ran, or the
+    planned ones if the cluster never started.
     """
 
     def __init__(
@@ -59,11 +62,11 @@ class Run:
         self._keeps = keeps
         self.service = Service(scenario, folder)
         self.resolved: tuple[FaultSpec, ...] = scenario.nemesis
-        #: When the history began, in ns of the event loop's clock.
+        #: The start of the history on the event loop's clock.
         self.origin_ns = 0
 
     async def run(self) -> None:
-        """Raises PhaseError. There is no history when the user interrupted before the cluster was ready."""
+        """Run all phases. Raises PhaseError. An interrupt before the cluster is ready leaves no history."""
         problems: list[str] = []
         self._enter("starting")
         try:
@@ -79,7 +82,7 @@ class Run:
             raise PhaseError("; ".join(problems))
 
     async def _record(self) -> None:
-        """Everything that is in the history."""
+        """Run the phases that are recorded in the history."""
         time = asyncio.get_running_loop().time
         started_s = time()
 
@@ -109,7 +112,7 @@ class Run:
         return record
 
     async def _unless_stopped(self, work: Coroutine[Any, Any, None]) -> None:
-        """Do the work, or give it up when the user wants to stop."""
+        """Await `work`, cancelling it if the run is asked to stop."""
         task, stop = asyncio.create_task(work), asyncio.create_task(self._interrupts.stop.wait())
         try:
             await asyncio.wait({task, stop}, return_when=asyncio.FIRST_COMPLETED)
@@ -118,6 +121,6 @@ class Run:
             task.cancel()
             await asyncio.wait({task}, timeout=stop_budget_s(self._scenario))
         if not task.done():
-            raise PhaseError("the start could not be given up")
+            raise PhaseError("start-up could not be cancelled")
         if not task.cancelled():
             task.result()

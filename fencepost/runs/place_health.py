@@ -1,5 +1,7 @@
-"""Whether the place still has what it made: an engine that is stopped in the middle of a run ends every node, and that
-is no failure of the service under test."""
+"""Detects that a place has lost its infrastructure.
+
+For example, stopping the Docker engine during a run kills every node, which is not the fault of the service under test.
+"""
 
 from __future__ import annotations
 
@@ -9,23 +11,23 @@ from cluster.concurrency import DeadlineError, within
 from cluster.errors import PlaceError
 from cluster.places.base import Place, SupportsHealthCheck
 
-#: How often a place is asked, and how long its answer may take.
+#: The polling interval, and the timeout of each health check.
 POLL_S = 2.0
 ANSWER_BUDGET_S = 15.0
 
 
 async def found(place: Place) -> str | None:
-    """What the place has lost by now, if it can tell. Raises PlaceError when it gives no answer."""
+    """Return what the place has lost, or None if nothing or it cannot tell. Raises PlaceError on timeout."""
     if not isinstance(place, SupportsHealthCheck):
         return None
     try:
         return await within(place.lost(), ANSWER_BUDGET_S)
     except DeadlineError:
-        raise PlaceError(f"{place.name} did not say within {ANSWER_BUDGET_S:g} s what it still has") from None
+        raise PlaceError(f"{place.name} did not answer a health check within {ANSWER_BUDGET_S:g} s") from None
 
 
 async def awaited(place: Place) -> str:
-    """Waits until something is lost, or the place gives no answer twice in a row; returns which."""
+    """Poll until the place reports a loss or fails two health checks in a row. Return the description."""
     silent = False
     if not isinstance(place, SupportsHealthCheck):
         await asyncio.Event().wait()

@@ -1,4 +1,4 @@
-"""What is printed before a run: seed, plan, and how to do it again."""
+"""Prints a run's seed, plan and replay command before it starts."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.terminal import harmless
 from nemesis.schedule import Planned
 
-#: Planned faults that are printed; a long run has hundreds.
+#: A long run has hundreds of planned faults, so only the first are printed.
 FAULTS_SHOWN_MAX = 12
 
 

@@ -1,8 +1,7 @@
-"""Recovery with no more than a majority: the rest of the nodes is dead while the others have to serve.
+"""`recovery: quorum`: checks that a bare majority of the nodes can serve.
 
-A cluster that comes back only when everybody is back has lost what it was built for. So after the faults are healed,
-all nodes but a drawn majority are killed; that majority has to serve within what recovery is allowed; then the others
-are started again.
+A cluster that recovers only once every node is back is not fault-tolerant. So after the faults are healed, all nodes
+outside a random majority are killed. The majority must serve within the recovery limit; then the others are restarted.
 """
 
 from __future__ import annotations
@@ -15,13 +14,13 @@ from cluster.places.base import Place
 
 
 def drawn(nodes: Sequence[str], seed: int) -> tuple[str, ...]:
-    """A majority of the nodes; the same for the same seed everywhere."""
+    """Pick a majority of the nodes. The same seed gives the same nodes on every machine."""
     return tuple(sorted(random.Random(f"{seed}/quorum").sample(list(nodes), len(nodes) // 2 + 1)))
 
 
 @asynccontextmanager
 async def alone(place: Place, quorum: Sequence[str]) -> AsyncIterator[None]:
-    """All other nodes are dead meanwhile. Raises PlaceError."""
+    """Keep all nodes outside `quorum` killed for the duration of the block. Raises PlaceError."""
     rest = [node for node in place.nodes if node not in quorum]
     try:
         for node in rest:

@@ -1,4 +1,4 @@
-"""The phases that the history shows: main, recovery, final."""
+"""Runs the phases that are recorded in the history: main, recovery and final."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ Record = Callable[..., Event]
 
 
 class Recording:
-    """The phases that the history shows."""
+    """Coordinates the clients, the nemesis and the monitor through the recorded phases."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class Recording:
         self._record = record
         self._provider = service.clients
         signals = Signals(self._signal)
-        # In virtual time the end of a lease costs nothing.
+        # In simulated time, waiting for a lease to expire costs nothing.
         real = places.loop_factory(scenario.place) is None
         self._workload = kinds.build(
             scenario.workload, scenario.seed, scenario.time_limit_ns, gives_back=real, notify=signals.from_step
@@ -105,11 +105,11 @@ class Recording:
         self._monitor = Monitor(place, record=record, interval_s=service.clients.monitor_interval_s)
         self._problems: list[str] = []
         self._lost = asyncio.Event()
-        #: The nodes that served when the faults were healed.
+        #: The nodes that were serving after the faults were healed.
         self._serving: Sequence[str] = ()
 
     def faults(self) -> tuple[FaultSpec, ...]:
-        """As they really took place."""
+        """Return the faults as they actually ran."""
         return self._nemesis.resolved()
 
     async def run(self) -> None:
@@ -119,22 +119,22 @@ class Recording:
         watches = [asyncio.create_task(self._watch(), name="monitor")]
         watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
         loss = asyncio.create_task(place_health.awaited(self._place), name="loss")
-        loss.add_done_callback(self._lose)
+        loss.add_done_callback(self._on_place_lost)
         try:
             await self._main()
-            if self._calm:
+            if self._continuing:
                 await self._recovery()
-            if self._calm:
+            if self._continuing:
                 await self._final()
-            if self._calm and (lost := await place_health.found(self._place)) is not None:
+            if self._continuing and (lost := await place_health.found(self._place)) is not None:
                 self._problems.append(lost)
         finally:
-            loss.remove_done_callback(self._lose)
+            loss.remove_done_callback(self._on_place_lost)
             loss.cancel()
             for watch in watches:
                 watch.cancel()
             await asyncio.wait({*watches, loss}, timeout=SLACK_S)
-            await self._last_words()
+            await self._finish()
             if isinstance(place, EmitsNotices):
                 place.tell_to(logger.info)
         if self._problems:
@@ -146,20 +146,20 @@ class Recording:
     def _busy(self, seconds: float) -> None:
         self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000)})
 
-    def _lose(self, loss: asyncio.Task[str]) -> None:
-        """Nothing that comes now is the service's doing: the run ends."""
+    def _on_place_lost(self, loss: asyncio.Task[str]) -> None:
+        """End the run when the place is lost, because later events cannot be blamed on the service."""
         if not loss.cancelled():
             problem = loss.exception()
-            self._problems += [loss.result()] if problem is None else _words(problem)
+            self._problems += [loss.result()] if problem is None else _messages(problem)
             self._lost.set()
 
     @property
-    def _calm(self) -> bool:
-        """Neither the user nor a failure wants to be done soon."""
+    def _continuing(self) -> bool:
+        """Whether the run should continue: nothing has failed and no stop was requested."""
         return not self._problems and not self._interrupts.stop.is_set()
 
-    async def _over(self) -> None:
-        """Waits until the user wants to stop, or there is no sense in going on."""
+    async def _until_stopped(self) -> None:
+        """Wait until a stop is requested or the place is lost."""
         waits = {asyncio.create_task(event.wait()) for event in (self._interrupts.stop, self._lost)}
         try:
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
@@ -168,14 +168,14 @@ class Recording:
                 wait.cancel()
 
     def _phase(self, name: str) -> None:
-        """A load that a signal ended early says so, for whoever has nothing but the history."""
+        """Record the start of a phase, with any interrupting signal so that the history alone shows it."""
         logger.info("phase %s", name)
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
         sizes = {"clients": self._scenario.workload.clients, "nodes": len(self._place.nodes)} if name == "main" else {}
         self._record(NEMESIS, "info", "phase", value={"name": name, **cut, **sizes})
 
     async def _main(self) -> None:
-        """The load until its end, the user's or a failure; then everything is healed while clients still drain."""
+        """Run the workload until it ends, is stopped or fails. Then heal all faults while the clients drain."""
         self._phase("main")
         load = asyncio.create_task(self._clients.run(self._workload.main), name="clients")
         chaos = asyncio.create_task(self._nemesis.run(), name="nemesis")
@@ -183,7 +183,7 @@ class Recording:
         cued = asyncio.create_task(
             step_triggers.give(self._place, steps, self._record, self._clients.tell), name="cues"
         )
-        stop = asyncio.create_task(self._over())
+        stop = asyncio.create_task(self._until_stopped())
         ran_out = False
         try:
             ran_out = await self._until_over(load, chaos, stop)
@@ -191,10 +191,10 @@ class Recording:
         finally:
             stop.cancel()
             cued.cancel()
-            # A load that ran out needs no stop, which would keep its clients from the final operations too.
+            # Do not stop a workload that reached its time limit: that would also block the final operations.
             if not ran_out and not load.done():
                 self._clients.stop()
-            # Ends by healing everything that is active, whatever clients are doing.
+            # On cancellation the nemesis heals all active faults, without waiting for clients.
             chaos.cancel()
             try:
                 await self._end_of(chaos, HEAL_BUDGET_S, "the nemesis could not heal")
@@ -202,9 +202,11 @@ class Recording:
                 await self._end_of(load, DRAIN_S + SLACK_S, "the clients did not end")
 
     async def _until_over(self, load: asyncio.Task[None], chaos: asyncio.Task[None], stop: asyncio.Task[Any]) -> bool:
-        """Whether load and nemesis came to the end that the time limit sets them; the load may still drain. A list of
-        steps is a story, of which the faults after the last step are a part."""
-        story = self._scenario.workload.steps is not None
+        """Wait for the main phase to end. Return whether it reached the time limit; clients may still be draining.
+
+        A scripted workload also waits for the faults that follow its last step.
+        """
+        scripted = self._scenario.workload.steps is not None
         time = asyncio.get_running_loop().time
         deadline = time() + main_budget_s(self._scenario)
         limit = asyncio.create_task(asyncio.sleep(self._scenario.time_limit_ns / 1e9))
@@ -215,7 +217,7 @@ class Recording:
                 done, waiting = await asyncio.wait(waiting, timeout=left, return_when=asyncio.FIRST_COMPLETED)
                 if not done or stop in done or any(one.done() and one.exception() is not None for one in (load, chaos)):
                     return False
-                if load.done() and (chaos.done() or not story):
+                if load.done() and (chaos.done() or not scripted):
                     return False
                 if limit.done() and chaos.done():
                     return True
@@ -224,13 +226,13 @@ class Recording:
             limit.cancel()
 
     async def _end_of(self, task: asyncio.Task[None], budget_s: float, complaint: str) -> None:
-        """Wait for the task's end, at once if the user is in a hurry; note what it failed at."""
+        """Await the task and record its failure or timeout. After a second signal, cancel it first."""
         if self._interrupts.hurried:
             task.cancel()
         try:
             done, _ = await asyncio.wait({task}, timeout=budget_s)
         except asyncio.CancelledError:
-            # Whatever still runs would record into a history that is about to be closed.
+            # A task left running would write to a history that is about to be closed.
             task.cancel()
             await asyncio.wait({task}, timeout=budget_s)
             raise
@@ -240,7 +242,7 @@ class Recording:
             self._problems.append(f"{complaint} within {budget_s:g} s")
         elif not task.cancelled() and (problem := task.exception()) is not None:
             logger.error("%s failed", task.get_name(), exc_info=problem)
-            self._problems += _words(problem)
+            self._problems += _messages(problem)
 
     async def _recovery(self) -> None:
         if self._scenario.recovery == RECOVER_QUORUM:
@@ -267,18 +269,18 @@ class Recording:
             thread for thread in range(self._scenario.workload.clients) if nodes[thread % len(nodes)] in self._serving
         ]
         if not threads:
-            return  # nobody would answer
+            return  # no node is serving
         first = self._workload.final(threads)
         work = self._clients.run(first) if self._rounds is None else self._rounds.run(self._clients, threads, first)
         final = asyncio.create_task(work, name="clients")
-        stop = asyncio.create_task(self._over())
+        stop = asyncio.create_task(self._until_stopped())
         try:
             await asyncio.wait(
                 {final, stop}, timeout=final_budget_s(self._scenario), return_when=asyncio.FIRST_COMPLETED
             )
             if not final.done():
-                # What a service cannot finish is its outcome: open calls become `info`, and claims judge them.
-                logger.warning("the final operations were ended before they were done")
+                # This is the service's outcome: pending calls become `info`, and the claims judge them.
+                logger.warning("the final operations were stopped before they finished")
         finally:
             stop.cancel()
             if not final.done():
@@ -286,13 +288,13 @@ class Recording:
             await self._end_of(final, DRAIN_S + SLACK_S, "the clients did not end")
 
     async def _watch(self) -> None:
-        """The monitor; without it a run still has a verdict, only not on what it would have counted."""
+        """Run the monitor. If it fails, the run loses only its counters and still gets a verdict."""
         try:
             await self._monitor.run()
         except Exception:
             logger.exception("the monitor failed")
 
-    async def _last_words(self) -> None:
+    async def _finish(self) -> None:
         try:
             await within(self._monitor.ask_once(), COUNTERS_BUDGET_S)
         except Exception:
@@ -305,9 +307,9 @@ class Recording:
             logger.warning("some connections did not close within %g s", DRAIN_S)
 
 
-def _words(problem: BaseException) -> list[str]:
-    """Each thing that went wrong in words; groups taken apart."""
+def _messages(problem: BaseException) -> list[str]:
+    """Return a message for each exception, flattening exception groups."""
     if isinstance(problem, BaseExceptionGroup):
-        return [words for part in problem.exceptions for words in _words(part)]
+        return [words for part in problem.exceptions for words in _messages(part)]
     known = isinstance(problem, PlaceError | HarnessError)
     return [str(problem) if known else f"{type(problem).__name__}: {problem}"]

@@ -1,4 +1,4 @@
-"""One scenario, again and again: how often does it show what it shows?"""
+"""Aggregates repeated runs of one scenario into a violation rate."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ from fencepost.runs.outcome import Outcome
 
 @dataclass(frozen=True, slots=True)
 class Repetition:
-    """The outcomes of all runs that were made; fewer than `times` when the user interrupted, or when no more could be
-    made, and then `stopped` says why."""
+    """The outcomes of up to `times` runs. There are fewer after an interrupt, or after the error in `stopped`."""
 
     times: int
     outcomes: tuple[Outcome, ...]
@@ -22,7 +21,7 @@ class Repetition:
 
     @property
     def exit(self) -> Exit:
-        """The worst of all runs: one violation is enough. Those that were not made have no verdict."""
+        """The worst exit code of all runs. Runs that did not happen count as having no verdict."""
         missing = [Exit.HARNESS if self.stopped else Exit.UNKNOWN] if len(self.outcomes) < self.times else []
         return worst([*(outcome.exit for outcome in self.outcomes), *missing])
 
@@ -32,7 +31,7 @@ class Repetition:
 
     @property
     def claims(self) -> Counter[str]:
-        """In how many runs each claim was violated."""
+        """The number of runs that violated each claim."""
         return Counter(
             claim for outcome in self.outcomes if outcome.results is not None for claim in outcome.results.violated
         )
@@ -45,7 +44,7 @@ class Repetition:
         claims = ", ".join(f"{claim} {count}" for claim, count in self.claims.most_common())
         failed = sum(outcome.exit is Exit.HARNESS for outcome in self.outcomes)
         words = rate + (f": {claims}" if claims else "") + (f"; the harness failed in {failed}" if failed else "")
-        return words + (f"; then no more could be made: {self.stopped}" if self.stopped else "")
+        return words + (f"; no further run could start: {self.stopped}" if self.stopped else "")
 
     def to_dict(self) -> dict[str, Any]:
         return {

@@ -1,4 +1,4 @@
-"""One run of one scenario: its folder, its phases, its verdict, its report."""
+"""Runs one scenario: creates its run directory, drives its phases, checks the history and writes the report."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ from fencepost.scenario import Scenario, adapters, deployments, hosts_file, ship
 from fencepost.store import folders
 from nemesis.spec import FaultSpec
 
-#: Checking and drawing, on top of what the phases of a run may take.
+#: The time allowed for checking and reporting, in addition to the budgets of the phases.
 ANALYSIS_BUDGET_S = 600.0
 
 NOT_ANALYSED = "the second signal ended the run before it was analysed"
@@ -69,7 +69,7 @@ def load(
     nodes: int | None = None,
     time_limit: str | None = None,
 ) -> Scenario:
-    """A scenario with what the command line says instead. Raises ScenarioError, UserError."""
+    """Load a scenario and apply the command-line overrides. Raises ScenarioError, UserError."""
     limit_ns = None
     if time_limit is not None:
         try:
@@ -86,7 +86,7 @@ def load(
             scenario, place=place, hosts=hosts, network=network, seed=seed, nodes=nodes, time_limit_ns=limit_ns
         )
     except scenarios.ScenarioError as wrong:
-        # The file says nothing of what an option says instead.
+        # Attribute a problem with an overridden field to its option instead of the file.
         raise scenarios.ScenarioError(
             [
                 replace(problem, file=options[problem.field], field="") if problem.field in options else problem
@@ -103,10 +103,10 @@ def run(
     stop_at_first: bool = False,
     accept_new_host_keys: bool = False,
 ) -> Outcome:
-    """Run it, show how it goes, and leave everything in a folder of its own. Raises UserError.
+    """Run a scenario, show its progress and store everything in a new run directory. Raises UserError.
 
-    `stop_at_first` checks while it runs, and ends the load at the first violation. `accept_new_host_keys` takes the
-    word of hosts that nobody knows, and writes their keys down.
+    `stop_at_first` checks during the run and stops the workload at the first violation. `accept_new_host_keys` trusts
+    and records the keys of unknown SSH hosts.
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} is a test of many cases; give this command the repro.yaml of one of them")
@@ -115,7 +115,7 @@ def run(
     if (retry := loopback_fallback.retry_of(outcome)) is not None:
         console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
         first, outcome = outcome, _run_here(retry, store_folder, console, stop_at_first, accept_new_host_keys)
-        with _harmless("the first attempt could not be moved"):
+        with _best_effort("the first attempt could not be moved"):
             shutil.move(first.folder.path, outcome.folder.path / "in-namespaces")
     console.print(tables.outcome_table(outcome), soft_wrap=True)
     return outcome
@@ -132,7 +132,7 @@ def _run_here(
         end_with_caller()
         try:
             plan.show(scenario, folder, console)
-            _prepare(scenario, folder)
+            _store_scenario(scenario, folder)
             failure = _prepare_place(scenario, console, accept_new_host_keys)
             if failure:
                 outcome = Outcome(scenario, folder, None, failure)
@@ -144,25 +144,25 @@ def _run_here(
             write_json(folder.results, outcome.to_dict())
         except OSError as problem:
             words = unwritable(folder.path, problem)
-            # It may be why the run failed as well.
+            # A full disk may also be why the run failed.
             others = [] if outcome.failure in (None, words) else [str(outcome.failure)]
             outcome = replace(outcome, failure="; ".join([*others, words]))
     return outcome
 
 
-def _virtual(scenario: Scenario) -> bool:
-    """Whether time is."""
+def _is_simulated(scenario: Scenario) -> bool:
+    """Return whether the scenario runs in simulated time."""
     return places.loop_factory(scenario.place) is not None
 
 
 def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first: bool) -> Outcome:
-    clock = None if _virtual(scenario) else time.monotonic
+    clock = None if _is_simulated(scenario) else time.monotonic
     progress = Progress(scenario.name, scenario.time_limit_ns / 1e9, clock)
     with shown(progress, console), contextlib.ExitStack() as analysing:
         with watchdog(budgets.budget_s(scenario), folder.log):
             end = _drive(scenario, folder, progress, stop_at_first)
         analysing.enter_context(watchdog(ANALYSIS_BUDGET_S, folder.log))
-        with _harmless("repro.yaml could not be written"):
+        with _best_effort("repro.yaml could not be written"):
             repro = replace(scenarios.resolved(scenario, end.resolved), version=end.version or scenario.version)
             write_text(folder.repro, scenarios.dump(repro))
         outcome = Outcome(scenario, folder, None, end.failure, end.interrupted, end.enough)
@@ -191,16 +191,16 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
             return replace(outcome, failure=NOT_ANALYSED)
         outcome = replace(outcome, results=results)
         if results.violated and results.below_floor:
-            with _harmless("repro.yaml could not be updated"):
+            with _best_effort("repro.yaml could not be updated"):
                 write_text(folder.repro, scenarios.dump(repro.as_regression_test(results)))
         progress.enter("drawing")
         try:
-            with _harmless("issue.md could not be written"):
+            with _best_effort("issue.md could not be written"):
                 issue.write(folder, outcome.to_dict(), history.events, scenario.clock_error)
             warning = analysis.write_report(folder.report, history.events, outcome.to_dict(), analysis.about(outcome))
         except KeyboardInterrupt as signal:
             outcome = replace(outcome, late_signal=str(signal) or "SIGINT")
-            warning = "there is no report: drawing it was interrupted"
+            warning = "there is no report: rendering it was interrupted"
     if warning is not None:
         console.print(Text(f"warning     {warning}; more in {folder.log}", style="yellow"), soft_wrap=True)
     return outcome
@@ -216,16 +216,19 @@ def _log(folder: RunFolder) -> Iterator[None]:
         yield
 
 
-def _prepare(scenario: Scenario, folder: RunFolder) -> None:
-    """The folder's scenario is the user's file, byte for byte, if that says all of what is run. Raises UserError."""
+def _store_scenario(scenario: Scenario, folder: RunFolder) -> None:
+    """Store the scenario in the run directory. Raises UserError.
+
+    The user's file is copied byte for byte if it describes exactly what runs; otherwise the scenario is serialized.
+    """
     theirs = None
     if scenario.path is not None:
-        with contextlib.suppress(OSError):  # it may be gone since it was read
+        with contextlib.suppress(OSError):  # it may have been deleted since it was read
             theirs = scenario.path.read_bytes()
     try:
         if theirs is not None:
             folder.scenario.write_bytes(theirs)
-        if theirs is None or not _says(folder.scenario, scenario):
+        if theirs is None or not _matches(folder.scenario, scenario):
             source = f"# {str(scenario.path)!r} as it was run\n" if scenario.path is not None else ""
             write_text(folder.scenario, source + scenarios.dump(scenario))
     except OSError as problem:
@@ -234,8 +237,8 @@ def _prepare(scenario: Scenario, folder: RunFolder) -> None:
     logger.info("resolved:\n%s", scenarios.dump(scenario))
 
 
-def _says(file: Path, scenario: Scenario) -> bool:
-    """Whether that is what the file has; the user's may have changed since it was read."""
+def _matches(file: Path, scenario: Scenario) -> bool:
+    """Return whether the file parses to this scenario. It may have changed since it was read."""
     try:
         return scenarios.read(file) == scenario
     except scenarios.ScenarioError:
@@ -243,7 +246,7 @@ def _says(file: Path, scenario: Scenario) -> bool:
 
 
 def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: bool) -> str | None:
-    """What may take minutes and has no part in the run's budgets, such as building an image. What went wrong, if so."""
+    """Do slow set-up outside the run's budgets, such as building an image. Return the error message, if any."""
 
     def say(line: str) -> None:
         logger.info("%s", line)
@@ -275,8 +278,11 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
 
 @dataclass(frozen=True, slots=True)
 class _End:
-    """How the phases ended: what the harness failed at, the signal that ended the load, whether the user did not even
-    want to wait for an analysis, the faults as they took place, and the system's version."""
+    """How the phases ended.
+
+    `failure` is a harness failure, `interrupted` the signal that stopped the workload, `hurried` whether a second
+    signal skipped the check, and `resolved` the faults that actually ran.
+    """
 
     failure: str | None
     interrupted: str | None
@@ -285,20 +291,20 @@ class _End:
     tokens_span_keys: bool
     enough: str | None
     version: str | None
-    #: What the system's module did against its contract.
+    #: Violations of the system interface by the system's module.
     breaches: tuple[str, ...]
 
 
 def _watcher(
     scenario: Scenario, folder: RunFolder, spans: bool, interrupts: Interrupts
 ) -> InProcessMonitor | SubprocessMonitor:
-    """What ends the load at the first violation of a claim that is checked."""
+    """Return a monitor that stops the workload at the first violation of a checked claim."""
 
     def found(alarm: Alarm) -> None:
         if alarm.claim in scenario.checks:
             interrupts.stop_early(alarm.words())
 
-    if _virtual(scenario):  # where looking takes no time
+    if _is_simulated(scenario):  # checking takes no simulated time
         return InProcessMonitor(Monitor(clock_error=scenario.clock_error, tokens_span_keys=spans), found)
     return SubprocessMonitor(folder.history, found, clock_error=scenario.clock_error, tokens_span_keys=spans)
 
@@ -339,7 +345,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
             if watcher is not None:
                 watcher.close()
             about["version"] = served_by = run.service.serving or served_by
-            with _harmless("versions.json could not be updated"):
+            with _best_effort("versions.json could not be updated"):
                 write_json(folder.versions, told | {"system": about} | provenance.to_dict(served_by, run.service.place))
             resolved = run.resolved
             node_evidence.collect(folder.path, run.service.place, run.origin_ns)
@@ -348,7 +354,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
     except (budgets.PhaseError, PlaceError, UnknownNameError) as problem:
         failure = str(problem)
     except OSError as problem:
-        # Such as that of a full disk, which names no file.
+        # The error for a full disk names no file.
         full = problem.errno in NO_ROOM
         failure = unwritable(folder.path, problem) if full else f"{type(problem).__name__}: {problem}"
         logger.exception("the run failed")
@@ -366,7 +372,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
 
 
 def _system(scenario: Scenario, version: str, tokens_span_keys: bool) -> dict[str, Any]:
-    """The system as the run's folder has to know it, also where its module is not at hand."""
+    """Return the `system` section of versions.json, which lets the run be checked without the system's module."""
     promises = None if scenario.library is not None else adapters.promises(scenario)
     home = registry.home(scenario.system.partition(":")[0]) if registry.is_own(scenario.system) else None
     return {
@@ -379,8 +385,8 @@ def _system(scenario: Scenario, version: str, tokens_span_keys: bool) -> dict[st
 
 
 @contextlib.contextmanager
-def _harmless(complaint: str) -> Iterator[None]:
-    """What fails in here changes no verdict."""
+def _best_effort(complaint: str) -> Iterator[None]:
+    """Log and swallow exceptions from a step that must not change the verdict."""
     try:
         yield
     except Exception:

@@ -1,4 +1,4 @@
-"""What one run tests: the nodes of a system at a place, and the clients' way to them."""
+"""The service under test in one run: a system's nodes at a place, and the clients' routes to them."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ logger = logging.getLogger(__name__)
 
 class Service:
     def __init__(self, scenario: Scenario, folder: RunFolder) -> None:
-        """Raises PhaseError when a library can't be installed."""
+        """Create the system, the place and the clients. Raises PhaseError if a library cannot be installed."""
         self._scenario = scenario
         self.system = systems.create(scenario.system, scenario.mutant, scenario.server_version)
         self._folder = folder
@@ -40,7 +40,7 @@ class Service:
         if isinstance(self.system, Server):
             self.system.access = access
         self.contract = Contract()
-        if scenario.system != "lockd":  # whose module keeps to it, and is simulated by the thousand
+        if scenario.system != "lockd":  # lockd's module is trusted, and the checks would slow down simulations
             self.contract.enforce(self.system)
         if isinstance(self.system, TakesSnapshots):
             self.system.snapshot_every = scenario.snapshot_every
@@ -61,13 +61,13 @@ class Service:
         if isinstance(self.place, Equippable):
             self.place.equip(fault_plan.needs(scenario))
         self.clients = client_providers.create(scenario, self.system, self._route, folder.path)
-        #: Which version of a server answers; None until it is known, or where nobody says.
+        #: The version that the running server reports; None before start-up or if it reports none.
         self.serving: str | None = None
         self._connect: Open = self.clients.connect
         if (shared := scenario.workload.shared) > 1:
             nodes = client_nodes(self.system, self.place.nodes)
             self._connect = Sharing(self.clients.connect, len(nodes), shared).connect
-        #: What clients go through, where replies are to be lost.
+        #: The proxies in front of the nodes, used only if the scenario drops replies.
         self.doors: ClientProxies | None = None
         self.wiretap = wiretap.Wiretap()
 
@@ -76,7 +76,7 @@ class Service:
         return there or self.system.version()
 
     async def start(self) -> None:
-        """Returns when every node serves. Raises PhaseError, PlaceError."""
+        """Start the nodes and clients, and return once every node serves. Raises PhaseError, PlaceError."""
         await bounded(self.place.start(), start_budget_s(self._scenario), "the place did not start")
         logger.info("nodes: %s", ", ".join(f"{node} at {self.place.address(node)}" for node in self.place.nodes))
         ready = await readiness(self.place, self.place.nodes, ready_budget_s(self._scenario))
@@ -97,7 +97,7 @@ class Service:
         await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None)
 
     def client_address(self, node: str) -> Address:
-        """Where clients find the node."""
+        """Return the address at which clients reach the node."""
         if self.doors is not None:
             return self.doors.address(node)
         return self.place.client_address(node) if isinstance(self.place, CutsClients) else self.place.address(node)
@@ -106,11 +106,11 @@ class Service:
         return self.wiretap.address(thread, node) or self.client_address(node)
 
     async def connect(self, node: str, thread: int) -> LockClient:
-        """A client for one of the workload's threads. Raises what the system raises."""
+        """Open a client for a workload thread. The system's exceptions propagate."""
         return await self._connect(node, thread)
 
     async def close(self) -> list[str]:
-        """End all of it; says what went wrong."""
+        """Stop the proxies, clients and nodes. Return the error messages."""
         problems: list[str] = []
         self.wiretap.close()
         if self.doors is not None:

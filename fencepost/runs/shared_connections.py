@@ -1,7 +1,7 @@
-"""Connections that several clients use at the same time, as the parts of a program do that share a client.
+"""`workload.shared`: several clients use one connection concurrently, like threads that share a client object.
 
-An answer can then be taken for that to another call. And a call that was given up leaves its connection open: what
-comes for it later must be nobody's. A client that hangs up in the middle of its own call ends the connection for all.
+This exposes replies that are matched to the wrong call. An abandoned call leaves the connection open, so its late reply
+must be discarded. A client that disconnects during its own call closes the connection for all its users.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ Open = Callable[[str, int], Awaitable[LockClient]]
 
 
 @dataclass(slots=True)
-class _Line:
-    """One connection, and how many use it."""
+class _Connection:
+    """A connection and its number of users."""
 
     client: LockClient
     users: int = 0
@@ -27,47 +27,47 @@ class _Line:
 
 
 class Sharing:
-    """Has `shared` clients of the same of `nodes` nodes use one connection; `open` makes one."""
+    """Pools connections, so that groups of `shared` clients of the same node use one. `open` creates one."""
 
     def __init__(self, open: Open, nodes: int, shared: int) -> None:
         self._open, self._nodes, self._shared = open, nodes, shared
-        self._lines: dict[tuple[str, int], _Line] = {}
+        self._connections: dict[tuple[str, int], _Connection] = {}
 
     async def connect(self, node: str, thread: int) -> LockClient:
-        """Raises what `open` raises."""
-        place = node, thread // self._nodes // self._shared
-        line = self._lines.get(place)
-        if line is None or not line.users or not line.connected:
-            line = self._lines[place] = _Line(await self._open(node, thread))
-        line.users += 1
-        return Share(line)
+        """Return a handle on the thread's shared connection. Exceptions from `open` propagate."""
+        group = node, thread // self._nodes // self._shared
+        connection = self._connections.get(group)
+        if connection is None or not connection.users or not connection.connected:
+            connection = self._connections[group] = _Connection(await self._open(node, thread))
+        connection.users += 1
+        return Share(connection)
 
 
 @dataclass(slots=True)
 class Share:
-    """One client's part in a connection."""
+    """One client's handle on a shared connection."""
 
-    _line: _Line
-    #: Of the next call.
+    _connection: _Connection
+    #: The tag for the next call.
     tag: str = ""
     _calls: int = field(default=0, init=False)
     _left: bool = field(default=False, init=False)
 
     @property
     def connected(self) -> bool:
-        return self._line.connected
+        return self._connection.connected
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
-        return await self._call(self._line.client.acquire, key, lease_ms, wait_ms)
+        return await self._call(self._connection.client.acquire, key, lease_ms, wait_ms)
 
     async def release(self, key: str, token: int) -> Outcome:
-        return await self._call(self._line.client.release, key, token)
+        return await self._call(self._connection.client.release, key, token)
 
     async def inspect(self, key: str) -> Outcome:
-        return await self._call(self._line.client.inspect, key)
+        return await self._call(self._connection.client.inspect, key)
 
     async def _call(self, call: Callable[..., Awaitable[Outcome]], *args: object) -> Outcome:
-        client = self._line.client
+        client = self._connection.client
         if isinstance(client, TagsRequests):
             client.tag = self.tag
         self._calls += 1
@@ -80,6 +80,6 @@ class Share:
         if self._left:
             return
         self._left = True
-        self._line.users -= 1
-        if self._calls or not self._line.users:
-            await self._line.client.close()
+        self._connection.users -= 1
+        if self._calls or not self._connection.users:
+            await self._connection.client.close()

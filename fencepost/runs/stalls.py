@@ -1,8 +1,8 @@
-"""Notices foreign code that blocks the event loop, and interrupts it.
+"""Detects and interrupts third-party code that blocks the event loop.
 
-While a call blocks the loop, nothing else of the run happens: no time-out, no healing, no Ctrl-C. A thread sees that
-the loop has stopped turning, finds the call on the main thread's stack, and has an exception raised in the middle of it
-by a signal, which also ends a wait for the operating system. Code of our own is left alone: that is the watchdog's.
+A blocking call stops everything else in the run: timeouts, healing and Ctrl-C. A thread notices that the loop is not
+advancing, finds the call on the main thread's stack and sends a signal whose handler raises inside it. The signal also
+interrupts a system call. Hangs in Fencepost's own code are left to the watchdog.
 """
 
 from __future__ import annotations
@@ -20,15 +20,15 @@ from cluster.systems.contract import Stalled, calling
 T = TypeVar("T")
 
 LOOK_S = 1.0
-#: So many looks in a row without a turn of the loop are a stall. Counted and not timed, so that a process that was
-#: stopped meanwhile, with all its threads, has not stalled.
+#: The number of consecutive checks without progress that count as a stall. Counting instead of timing avoids a false
+#: alarm after the whole process was suspended.
 LOOKS = 15
-#: Nobody needs it, and a stray one does no harm: ignoring it is the default.
+#: SIGURG is otherwise unused and ignored by default, so a stray one is harmless.
 SIGNAL = getattr(signal, "SIGURG", signal.SIGABRT)  # Windows runs only simulations, which never send it
 
 
 class StallWatch:
-    """On the main thread, as a context. `stalled` hears which call was interrupted."""
+    """A context manager for the main thread. `stalled` receives a description of the interrupted call."""
 
     def __init__(self, stalled: Callable[[str], None]) -> None:
         self._stalled = stalled
@@ -49,7 +49,7 @@ class StallWatch:
         signal.signal(SIGNAL, self._before)
 
     async def over(self, work: Coroutine[Any, Any, T]) -> T:
-        """Do the work on a loop that is watched."""
+        """Await `work` while a heartbeat shows that the loop is advancing."""
         beat = asyncio.create_task(self._beat(), name="beat")
         try:
             return await work
@@ -77,9 +77,9 @@ class StallWatch:
     def _interrupt(self, number: int, frame: FrameType | None) -> None:
         call = calling(frame)
         if call is None:
-            return  # it has just ended
+            return  # the call has just returned
         words = f"{call} blocked the event loop for {self._patience * LOOK_S:g} s, instead of awaiting"
         if self._patience == LOOKS:
             self._stalled(words)
-        self._patience = 1  # the run is lost; what else blocks must not hold up its end
+        self._patience = 1  # the run has failed; further blocking calls must not delay its end
         raise Stalled(words)

@@ -1,4 +1,4 @@
-"""Tells clients that do what a list says when the moment of a step has come."""
+"""Notifies scripted clients when the `when` condition of a step is met."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from workloads.steps import MOMENT
 async def give(
     place: Place, steps: Sequence[Step], record: Callable[..., Event], tell: Callable[[Event], None]
 ) -> None:
-    """Until the moments of all steps have come, or won't."""
+    """Await all step triggers concurrently. Record each as seen or missed, and pass the event to `tell`."""
 
     async def wait(position: int, step: Step, wanted: Moment) -> None:
         await asyncio.sleep(step.at_ns / 1e9)

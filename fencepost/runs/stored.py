@@ -20,7 +20,7 @@ class StoredRun:
 
     @staticmethod
     def of(folder: RunFolder) -> StoredRun:
-        """Raises ScenarioError, UserError, PromiseError."""
+        """Read a run directory. Raises ScenarioError, UserError, PromiseError."""
         # scenario.yaml has the planned faults, but may leave the claims to the adapter. repro.yaml lists them.
         scenario = replace(read(folder.scenario), checks=read(folder.repro).checks)
         evidence = node_evidence.read(folder.path)

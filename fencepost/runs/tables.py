@@ -1,4 +1,4 @@
-"""What the command line prints of runs: how one ended, and a list of many."""
+"""Console tables for the outcome of a run and for a list of runs."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _STYLES = {
 
 
 def outcome_table(outcome: Outcome) -> RenderableType:
-    """The whole end of a run."""
+    """Render the summary that is printed after a run."""
     parts: list[RenderableType] = [Text()]
     if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
         python = subject.code_sha256 and outcome.folder.section("library").get("python")
@@ -50,7 +50,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
     if outcome.enough is not None:
         parts.append(row("stopped", f"at the first violation: {outcome.enough}"))
     if outcome.interrupted is not None:
-        partial = ": there is no verdict" if results is None else "; all this is on what was recorded until then"
+        partial = ": there is no verdict" if results is None else "; the results cover what was recorded until then"
         parts.append(row("interrupted", f"by {outcome.interrupted}{partial}"))
     if outcome.folder.report.exists():
         parts.append(row("report", str(outcome.folder.report)))
@@ -63,7 +63,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
 
 
 def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> RenderableType:
-    """`states`: what became of runs that have no verdict, by their folders."""
+    """Render a list of runs. `states` maps the directory of each run without a verdict to its state."""
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     for column in ("began", "scenario", "seed", "place", "verdict", "exit", "folder"):
         table.add_column(column, justify="right" if column in ("seed", "exit") else "left")

@@ -1,8 +1,7 @@
-"""A run in a process of its own, for users who aren't root: it may make hosts there (`cluster.places.networks`).
+"""Forks a run into a user namespace, so that non-root users can create hosts (`cluster.places.networks`).
 
-A process can take the rights for that only while it has a single thread, and its way back from the hosts' network to
-the machine's is barred. So the run has a fork to itself, which ends with it. Whoever asked for the run stays where he
-was, waits, and passes signals on.
+Only a single-threaded process can enter a user namespace, and it cannot return to the machine's network afterwards. So
+the run gets its own fork, while the caller waits and forwards signals.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from cluster.places.networks.choice import PROXIES
 from fencepost.runs.interrupts import SIGNALS
 from fencepost.scenario import Scenario
 
-#: A signal that another thread takes does not wake this one, which has to pass it on.
+#: The polling interval. A signal delivered to another thread does not wake this one, which must forward it.
 LOOK_S = 0.2
 
 T = TypeVar("T")
@@ -32,17 +31,20 @@ logger = logging.getLogger(__name__)
 
 
 def helps(scenario: Scenario) -> bool:
-    """Whether a process of its own gives the run a better network."""
+    """Return whether this local run needs, and can gain, namespace privileges by forking."""
     wanted = scenario.place == "local" and scenario.network != PROXIES
     return wanted and not privileges.held() and privileges.unsupported() is None
 
 
 def run(work: Callable[[], T]) -> T:
-    """What `work` returns or raises; on the main thread. Raises PlaceError when its process ended before."""
+    """Call `work` in a fork and return or raise its result. Must be called on the main thread.
+
+    Raises PlaceError if the fork dies first.
+    """
     ours, theirs = multiprocessing.Pipe(duplex=False)
     for stream in (sys.stdout, sys.stderr):
-        stream.flush()  # else both would print what waits there
-    # Until it is clear whose they are, signals wait: in the kernel, or here where another thread has taken them.
+        stream.flush()  # otherwise both processes would print the buffered output
+    # Defer signals until both processes have their handlers: block them, and queue those that other threads receive.
     early: list[int] = []
     before = {number: signal.signal(number, lambda number, _: early.append(number)) for number in SIGNALS}
     signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
@@ -63,7 +65,7 @@ def run(work: Callable[[], T]) -> T:
             pass
         result, problem = ours.recv()
     except EOFError:
-        result, problem = None, PlaceError("the run's process ended before the run did")
+        result, problem = None, PlaceError("the run's process exited before the run finished")
     finally:
         for number, handler in before.items():
             signal.signal(number, handler)
@@ -75,13 +77,13 @@ def run(work: Callable[[], T]) -> T:
 
 
 def _work(pipe: Connection, work: Callable[[], Any], caller: int) -> NoReturn:
-    """In the fork, which ends here: what belongs to the caller is not its to clean up."""
+    """Run in the fork, then exit without running the parent's clean-up handlers."""
     try:
-        os.setpgid(0, 0)  # a terminal's signals come by the caller, once
+        os.setpgid(0, 0)  # terminal signals then arrive only once, through the parent
         try:
             privileges.take()
         except OSError as problem:
-            logger.warning("no rights to make hosts: %s", problem)  # the run says which network it has, and why
+            logger.warning("no privileges to create hosts: %s", problem)  # the run reports its fallback network
         namespaces.end_with(caller)
         said: tuple[Any, BaseException | None]
         try:

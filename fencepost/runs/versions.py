@@ -1,4 +1,4 @@
-"""What took part in a run, by name and version."""
+"""Collects the versions of everything involved in a run."""
 
 from __future__ import annotations
 
@@ -17,9 +17,12 @@ _LIBRARIES = ("docker", "jinja2", "junitparser", "msgspec", "paramiko", "psutil"
 def versions(
     system: Mapping[str, Any], place: str, library: Mapping[str, Any] | None = None, *, network: str | None = None
 ) -> dict[str, Any]:
-    """What took part in a run, for its versions.json; `harness` is this process, `system` says name and version, and
-    what is worth knowing where the system isn't installed; `library` the same of a library under test. `network`: in
-    words, where the place has several."""
+    """Return the content of a run's versions.json.
+
+    `system` and `library` give the name and version of each, and whatever else is needed to check the run where they
+    are not installed. `network` describes the network, if the place offers several. The key `harness` identifies this
+    process.
+    """
     return {
         "fencepost": version.own(),
         "harness": str(Harness.this()),

@@ -1,10 +1,10 @@
-"""Scenarios: what is run, disturbed, checked and expected; one YAML file each, validated before anything starts.
+"""Scenarios: YAML files that define a run's system, workload, faults, checks and expected verdict.
 
-scenario = load(path)                     # raises ScenarioError with everything that is wrong with the file
-scenario = read(path)                     # what the file says, whether or not it can be run here
-scenario = override(scenario, seed=7)     # what the command line says instead, validated anew
+scenario = load(path)                     # raises ScenarioError listing every problem in the file
+scenario = read(path)                     # parses without checking that the scenario can run here
+scenario = override(scenario, seed=7)     # applies command-line options and validates again
 text = dump(scenario)                     # YAML that load reads back as an equal scenario
-scenario.expect.met_by(results)           # whether a run did what its scenario expects
+scenario.expect.met_by(results)           # whether a run had the expected verdict
 """
 
 from fencepost.scenario.model import Expectation, Scenario

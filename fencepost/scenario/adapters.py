@@ -1,4 +1,4 @@
-"""Where the adapter of a scenario's library is found."""
+"""Finds the adapter for a scenario's library, and derives its promises, packages and default checks."""
 
 from __future__ import annotations
 
@@ -35,9 +35,9 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario import program_file, replay
 from fencepost.scenario.model import Scenario
 
-#: Those that come with Fencepost.
+#: The directory of the shipped adapters.
 SHIPPED = Path(workloads.__file__).parent / "field" / "adapters"
-#: Names that people's scenarios may have for shipped classes, and the files in which these are.
+#: Former names of shipped adapter classes, mapped to the adapters that replaced them.
 MOVED = {
     "kazoo:LongSession": "kazoo-long-session",
     "python-redis-lock:FromUrl": "python-redis-lock-from-url",
@@ -47,7 +47,7 @@ MOVED = {
 
 
 def of(scenario: Scenario) -> Adapter | None:
-    """None where the system's own client is used. Raises UnknownNameError."""
+    """Return the scenario's adapter, or None if it uses the system's own client. Raises UnknownNameError."""
     found = None if scenario.library is None else find(scenario.library, scenario.path)
     if found is None or found.program is None or scenario.subject is None:
         return found
@@ -55,8 +55,10 @@ def of(scenario: Scenario) -> Adapter | None:
 
 
 def promises(scenario: Scenario) -> Promises | None:
-    """What its library promises, or its system where there is none, as they say, or as its run wrote down where they
-    can't be found. None: nobody knows. Raises PromiseError."""
+    """Return the promises of the scenario's library or, without one, of its system; None if they are unknown.
+
+    If the library or system cannot be found, use the promises that its run recorded. Raises PromiseError.
+    """
     try:
         if scenario.library is not None:
             return promised(find(scenario.library, scenario.path))
@@ -69,8 +71,10 @@ def promises(scenario: Scenario) -> Promises | None:
 
 
 def promised(found: Adapter) -> Promises:
-    """By its own word; one that gives tokens promises that they grow from grant to grant, and one that readers can ask
-    that they share it. Raises PromiseError."""
+    """Return an adapter's declared promises plus the implied ones. Raises PromiseError.
+
+    `token` implies increasing tokens per key, and `acquire_shared` implies that readers share the lock.
+    """
     said = dict(found.promises)
     if "acquire_shared" in found.can:
         said.setdefault("shared", True)
@@ -80,7 +84,7 @@ def promised(found: Adapter) -> Promises:
 
 
 def words(scenario: Scenario) -> str:
-    """The library and what is installed for it, for people. Raises UnknownNameError."""
+    """Describe the library and its packages for display. Raises UnknownNameError."""
     return ", ".join([scenario.library or "none", *packages(scenario)])
 
 
@@ -135,7 +139,7 @@ def uses_stored_code(scenario: Scenario) -> bool:
 
 
 def packages(scenario: Scenario) -> tuple[str, ...]:
-    """What is installed for its library. Raises UnknownNameError."""
+    """Return the requirements to install for the scenario's library. Raises UnknownNameError."""
     found = of(scenario)
     return () if found is None else adapter.packages(found, scenario.version)
 
@@ -184,7 +188,7 @@ def _with_stored_wheels(found: Adapter) -> Adapter:
     return replace(found, packages=tuple(stored))
 
 
-#: What a library owes its users. Their answers are judged by themselves: many a release says nothing of a lost lock.
+#: The claims checked for a library. Replies are judged separately, because many releases do not report a lost lock.
 CLAIMS = (
     *(mutual_exclusion.CLAIM, permits.CLAIM, read_write.CLAIM, fencing.CLAIM, resource.CLAIM),
     *(available.CLAIM, told.CLAIM, answers.CLAIM, timely.CLAIM),
@@ -192,27 +196,27 @@ CLAIMS = (
 
 
 def unjudged(claim: str, found: Adapter, said: Promises) -> str | None:
-    """Why a claim says nothing of this library; None where it does."""
+    """Return why a claim does not apply to this library, or None if it applies."""
     if claim in found.unpromised:
         return "the adapter lists it as `unpromised`"
     if claim == timely.CLAIM and found.makes_locks:
-        return "the lock can't be told how long to wait"
+        return "the lock does not accept a wait timeout"
     if claim == told.CLAIM and found.can.isdisjoint(("held", "renew")) and not found.may_have_more:
-        return "the adapter has neither `held` nor `renew`, so no holder is told anything"
+        return "the adapter has neither `held` nor `renew`, so a holder cannot learn that it lost the lock"
     return missing(claim, said)
 
 
 class Defaults(NamedTuple):
-    """What a scenario with a library has where it doesn't say."""
+    """The defaults that an adapter supplies for fields that its scenario omits."""
 
     system: str = "lockd"
     checks: tuple[str, ...] = (*DEFAULT_CLAIMS, "recovery")
-    #: What its clients can be asked for, in the words of a workload.
+    #: The optional workload operations that the adapter supports.
     asks: tuple[str, ...] = ()
 
 
 def defaults(name: str | None, scenario: Path) -> Defaults:
-    """An adapter that is none is a complaint of its own."""
+    """Return the defaults for an adapter. An invalid adapter gets the general ones; validation reports it."""
     try:
         if name is None:
             return Defaults()

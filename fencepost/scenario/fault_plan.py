@@ -1,4 +1,4 @@
-"""What a scenario's nemesis is going to do: its faults, drawn and planned."""
+"""Derives a scenario's fault schedule, and the capabilities that its faults need and its place offers."""
 
 from __future__ import annotations
 
@@ -15,41 +15,41 @@ from nemesis.spec import FaultSpec
 
 
 def capabilities(scenario: Scenario) -> frozenset[Capability]:
-    """What its place can do to its system. Raises UnknownNameError."""
+    """Return the fault capabilities of the scenario's place with its system. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
     able = usable(places.capabilities(scenario.place, scenario.deployment), system)
     return able | by_testbed(scenario.place, library=scenario.library is not None)
 
 
 def by_testbed(place: str, *, library: bool) -> frozenset[Capability]:
-    """What is done at a place without its doing, to clients of a library or others. Raises UnknownNameError."""
+    """Return the capabilities that the harness adds to those of a place. Raises UnknownNameError."""
     replies = [] if places.loop_factory(place) is not None else [Capability.LOSE_REPLIES]
     return frozenset([*replies, *([Capability.HAVE_CLIENT_PROCESSES] if library else [])])
 
 
 def lacking_features(scenario: Scenario) -> Mapping[Capability, Feature]:
-    """What its place could do as well if its system had such features. Raises UnknownNameError."""
+    """Map each capability that the place cannot use to the feature that the system lacks. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
     return lacking(places.capabilities(scenario.place, scenario.deployment), system)
 
 
 def ports(scenario: Scenario) -> tuple[str, ...]:
-    """The names of the ports of its system. Raises UnknownNameError."""
+    """Return the names of the system's ports. Raises UnknownNameError."""
     return MAIN_PORT, *other_ports(systems.create(scenario.system, scenario.mutant))
 
 
 def files(scenario: Scenario) -> Sequence[str] | None:
-    """The names of the files that a node of its system keeps; None: they aren't known. Raises UnknownNameError."""
+    """Return the names of a node's data files, or None if they are unknown. Raises UnknownNameError."""
     return data_files(systems.create(scenario.system, scenario.mutant))
 
 
 def roles(scenario: Scenario) -> Sequence[str]:
-    """What a node of its system may be. Raises UnknownNameError."""
+    """Return the roles that a node of the system can have. Raises UnknownNameError."""
     return system_roles(systems.create(scenario.system, scenario.mutant))
 
 
 def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
-    """Its nemesis, with what `random` draws. Raises UnknownNameError."""
+    """Return the scenario's faults, with `random` expanded from the seed. Raises UnknownNameError."""
     return swarm.expand(
         scenario.nemesis,
         scenario.seed,
@@ -65,6 +65,6 @@ def plan(scenario: Scenario) -> tuple[Planned, ...]:
 
 
 def needs(scenario: Scenario) -> frozenset[Capability]:
-    """What its faults need of the place."""
+    """Return the capabilities that the scenario's faults require."""
     wanted = {kinds.needs(fault.fault, dict(fault.options)) for fault in faults(scenario)}
     return frozenset(need for need in wanted if need is not None)

@@ -1,4 +1,4 @@
-"""Hosts files: which hosts there are for the place `ssh`, and how each is reached. Nodes take them in their order."""
+"""Reads hosts files, which list the SSH hosts for the place `ssh`. Nodes are assigned to hosts in order."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from cluster.places.ssh.hosts import FOLDER, SSH_PORT, Host, known_hosts
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.yaml_file import Fields, InvalidValueError, Item, Problem, ScenarioError, open_yaml
 
-#: What may be said once for all hosts, and otherwise for one.
+#: Fields that can be set for all hosts and overridden for one.
 COMMON_FIELDS = ("port", "user", "key", "sudo", "systemd", "node_port", "python", "folder", "known_hosts")
 HOST_FIELDS = ("address", "node_address", *COMMON_FIELDS)
 FIELDS = ("hosts", *COMMON_FIELDS)
@@ -25,16 +25,16 @@ FIELDS = ("hosts", *COMMON_FIELDS)
 NO_HOSTS: tuple[Host, ...] = ()
 
 _PORTS = (1, 65_535)
-#: Nothing that a shell or a path would take for something else.
+#: These patterns exclude characters that are special in a shell or a path.
 _USER = re.compile(r"[A-Za-z_][A-Za-z0-9_.@$-]{0,63}")
 _ADDRESS = re.compile(r"[A-Za-z0-9][A-Za-z0-9.:%_-]{0,252}")
 
-_AN_ADDRESS = "a name or an address, such as 10.0.0.1 or lab1.example.org"
-_AN_IP = "an IP address, under which the other nodes find this one"
+_AN_ADDRESS = "a host name or IP address, such as 10.0.0.1 or lab1.example.org"
+_AN_IP = "the IP address at which the other nodes reach this one"
 
 
 def of(scenario: Scenario) -> Sequence[Host]:
-    """The hosts of a scenario; none where its place needs none. Raises ScenarioError."""
+    """Return the scenario's hosts, or () if its place needs none. Raises ScenarioError."""
     if scenario.hosts is None or not places.needs_hosts(scenario.place):
         return ()
     return load(Path(scenario.hosts))
@@ -85,7 +85,7 @@ def _host(item: Item, folder: Path, common: dict[str, Any]) -> Host:
 
 
 def _common(fields: Fields, folder: Path, before: dict[str, Any]) -> dict[str, Any]:
-    """What these fields say, and `before` where they don't."""
+    """Read the per-host settings, taking omitted ones from `before`."""
     port = _integer(*_PORTS)
 
     def value(name: str, parse: Callable[[Item], Any], default: Any) -> Any:
@@ -99,7 +99,7 @@ def _common(fields: Fields, folder: Path, before: dict[str, Any]) -> dict[str, A
         "systemd": value("systemd", lambda item: item.boolean(), None),
         "node_port": value("node_port", port, NODE_PORT),
         "python": value("python", _text("a command, such as python3.11"), "python3"),
-        "folder": value("folder", _text("a folder, without blanks and colons", ":"), FOLDER),
+        "folder": value("folder", _text("a directory path without spaces or colons", ":"), FOLDER),
         "known_hosts": value("known_hosts", lambda item: _path(item, folder), known_hosts()),
     }
 
@@ -141,20 +141,20 @@ def _ip(item: Item) -> str:
 
 
 def _resolved(address: str) -> str:
-    """What other hosts are taken to find this one under."""
+    """Resolve a host's name to the IP address that the other hosts will use."""
     try:
         found = socket.getaddrinfo(address, None, type=socket.SOCK_STREAM)
     except OSError:
         remedy = f"a name that can be resolved; or node_address, {_AN_IP}"
-        raise InvalidValueError(f"{address!r}, which has no address", remedy) from None
+        raise InvalidValueError(f"{address!r}, which cannot be resolved", remedy) from None
     return _usable(str(found[0][4][0]))
 
 
 def _usable(address: str) -> str:
-    """Raises InvalidValueError for one that means this or any machine, and ValueError for none."""
+    """Normalize an IP address. Raises InvalidValueError if it is loopback or unspecified, ValueError if malformed."""
     parsed = ipaddress.ip_address(address)
     if parsed.is_loopback or parsed.is_unspecified:
-        raise InvalidValueError(f"{address}, which is no address of one host", f"node_address, {_AN_IP}")
+        raise InvalidValueError(f"{address}, a loopback or unspecified address", f"node_address, {_AN_IP}")
     return str(parsed)
 
 
@@ -166,5 +166,5 @@ def _path(item: Item, folder: Path) -> Path:
 def _file(item: Item, folder: Path) -> Path:
     path = _path(item, folder)
     if not path.is_file():
-        raise InvalidValueError(f"{str(path)!r}, where there is no file", "the file of a private key")
+        raise InvalidValueError(f"{str(path)!r}, which is not a file", "the file of a private key")
     return path

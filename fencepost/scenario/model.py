@@ -1,4 +1,4 @@
-"""What a scenario is, as data."""
+"""The scenario data model."""
 
 from __future__ import annotations
 
@@ -21,18 +21,17 @@ from workloads.spec import WorkloadSpec
 
 @dataclass(frozen=True, slots=True)
 class Expectation:
-    """The verdict that a scenario is expected to get: valid, or a violation of (at least) the claims named.
+    """The expected verdict: valid, or a violation of at least the claims in `invalid`.
 
-    `excused`: the scenario breaks an assumption that these claims rest on, so they may also have no verdict, if that is
-    the only reason. The others must be valid.
+    `excused` lists claims whose assumptions the scenario breaks on purpose. They may be unknown for that reason alone;
+    all other claims must be valid.
     """
 
     invalid: tuple[str, ...] = ()
     excused: tuple[str, ...] = ()
 
     def met_by(self, results: Results) -> bool:
-        """Whether a run with these results did what its scenario says. A valid run without the coverage that it
-        was asked for did not."""
+        """Return whether the results match the expectation. A valid run that missed its coverage does not."""
         if self.invalid:
             return set(self.invalid) <= set(results.violated)
         return not results.nothing_judged and all(
@@ -42,7 +41,7 @@ class Expectation:
 
 
 def _excusable(result: ClaimResult) -> bool:
-    """Whether nothing but broken assumptions keeps the claim from being valid."""
+    """Return whether broken assumptions are the only reason why the claim is not valid."""
     doubts = [finding for finding in result.findings if finding.verdict is not Verdict.VALID]
     broken = all(finding.data.get("kind") == ASSUMPTION_BROKEN for finding in doubts)
     return result.verdict is Verdict.UNKNOWN and broken
@@ -53,66 +52,66 @@ def addresses(written: Iterable[str]) -> tuple[Address, ...]:
     return tuple(Address(*found) for found in map(split_address, written) if found is not None)
 
 
-#: Who has to serve after the faults: all nodes, or first a majority by itself.
+#: Values of `recovery`: all nodes must serve after the faults, or first a bare majority.
 RECOVER_ALL, RECOVER_QUORUM = "all", "quorum"
 
-#: What `assumptions.settle` may say.
+#: Values of `assumptions.settle`.
 SETTLE_FROM_LOG, SETTLE_NOTHING = "log", "nothing"
 
 
-#: Electing a leader takes a second or two, and a lost vote as much again.
+#: A leader election takes a second or two, and a split vote doubles that.
 PROGRESS_NS = 10_000_000_000
-#: More than a request takes on its way, on a busy machine too.
+#: Longer than a request's transit time, even on a busy machine.
 OVERTAKING_NS = 1_000_000_000
 
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """One validated scenario. `path` is the file that it came from and no part of what it says."""
+    """A validated scenario. `path` is its source file and does not affect equality."""
 
     name: str
     workload: WorkloadSpec
-    #: How long the clients and the nemesis go on, not counting set-up and recovery.
+    #: The duration of the workload and the faults, excluding set-up and recovery.
     time_limit_ns: int
     system: str = "lockd"
-    #: The client library under test, by the name of its adapter; None: the clients are the system's own.
+    #: The adapter of the client library under test; None: use the system's own client.
     library: str | None = None
-    #: With which version of the system this was seen, in its own words; None: nobody says.
+    #: The version of the library, or else of the system, that the scenario targets; None: unspecified.
     version: str | None = None
-    #: Which version of a server is run; None: the one that is installed.
+    #: The server version to run; None: the installed one.
     server_version: str | None = None
     #: A deliberately broken variant of the system, by name.
     mutant: str | None = None
     place: str = "local"
-    #: Where the nodes are, as HOST:PORT or URLs, if they run already: the place is `existing` then.
+    #: HOST:PORT or URLs of servers that are already running, for the place `existing`.
     servers: tuple[str, ...] = ()
-    #: The path of a file that names hosts, for places that need some.
+    #: The path of the hosts file, for places that need one.
     hosts: str | None = None
-    #: How nodes reach each other, for places that have several ways; None: the best that there can be.
+    #: How nodes are connected, for places that offer a choice; None: the best available network.
     network: str | None = None
-    #: Servers that are not of the run and that nodes may reach, HOST:PORT, where the place would keep them from it.
+    #: External servers (HOST:PORT) that nodes may reach despite the place's isolation.
     outside: tuple[str, ...] = ()
     nodes: int = 5
-    #: So many entries of a node's log between two snapshots; None: as many as the system likes.
+    #: The number of log entries between snapshots; None: the system's default.
     snapshot_every: int | None = None
-    #: What is unusual about simulated nodes.
+    #: Non-default settings for simulated nodes.
     simulation: SimulationOptions = USUAL
-    #: Every random choice of a run comes from it.
+    #: Seeds every random choice of the run.
     seed: int = 0
-    #: The declared bound on the rate error of any clock, as a share: 0.01 is 1%.
+    #: The assumed bound on any clock's rate error, as a fraction: 0.01 is 1%.
     clock_error: float = 0.01
-    #: How long a lock may live past its lease; None: nothing is demanded.
+    #: How long a lock may outlive its lease; None: no limit.
     late_ns: int | None = None
-    #: How long nobody may be served while a majority is alive and connected.
+    #: How long the service may make no progress while a majority is alive and connected.
     progress_ns: int = PROGRESS_NS
-    #: Who asked for a lock this much later than a waiter, and got it before, has overtaken it.
+    #: A client overtakes a waiter if it asks at least this much later and gets the lock first.
     overtaking_ns: int = OVERTAKING_NS
-    #: How often the leader may change; None: nothing is demanded.
+    #: The maximum number of leader changes; None: no limit.
     leader_changes_max: int | None = None
-    #: Whether operations of unknown outcome are settled from the log of the nodes, where these give it.
+    #: Whether to resolve operations of unknown outcome from the nodes' logs, where available.
     settle: bool = True
     nemesis: tuple[FaultSpec, ...] = ()
-    #: Who has to serve when the faults are healed.
+    #: Which nodes must serve after the faults are healed.
     recovery: str = RECOVER_ALL
     checks: tuple[str, ...] = ()
     #: Minimums that a run must reach to be accepted.
@@ -123,7 +122,7 @@ class Scenario:
     #: The value of `--subject`: an artefact that runs instead of its namesake. It is not part of the file.
     subject: str | None = field(default=None, compare=False)
     path: Path | None = field(default=None, compare=False)
-    #: What is different from what its file says, since it has less time than that gives it; in words.
+    #: Descriptions of the changes made to fit the scenario into a shorter time limit.
     adjusted: tuple[str, ...] = field(default=(), compare=False)
 
     def waived_coverage(self) -> dict[str, int]:

@@ -1,4 +1,4 @@
-"""From the field `nemesis` to faults."""
+"""Parses a scenario's `nemesis` field."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from nemesis.swarm import RANDOM_THROUGHOUT
 
 FAULT_FIELDS = ("fault", "target", "shape", "cuts", "at", "every", "for", "when", "id", "after", "until", "step")
 MOMENT_FIELDS = ("log", "counter", "grows", "after")
-#: What a kind of fault may be told beside these.
+#: Options that only some kinds of fault accept.
 FAULT_OPTIONS = tuple(sorted({name for kind in KINDS.values() for name in kind.parameters}))
 
 
 def read_nemesis(item: Item) -> tuple[FaultSpec, ...]:
-    """A list of faults, or the word random: drawn faults all through the run."""
+    """Read a list of faults, or `random` for random faults throughout the run."""
     if item.is_list():
         return item.each("faults", _fault)
     if item.is_mapping():
@@ -109,7 +109,7 @@ def _target(item: Item) -> str | tuple[str, ...]:
     return meant
 
 
-#: Nodes are called n1, n2 and so on. One of them alone is a list as well.
+#: Nodes are named n1, n2 and so on. A single name counts as a list of one.
 _NODE = re.compile(r"\s*n[0-9]+\b", re.IGNORECASE)
 
 

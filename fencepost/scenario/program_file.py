@@ -52,7 +52,7 @@ def _is_scenario(file: Path) -> bool:
 
 
 def read(name: str, file: Path) -> Adapter:
-    """Raises UnknownNameError with every problem of the file."""
+    """Read a program adapter. Raises UnknownNameError listing every problem in the file."""
     if _is_scenario(file):
         raise UnknownNameError(f"{file} is a scenario or a suite; an adapter has `server` and `command`")
     try:

@@ -1,4 +1,4 @@
-"""From a YAML file to a validated scenario."""
+"""Reads and validates scenario files."""
 
 from __future__ import annotations
 
@@ -82,13 +82,13 @@ FIELDS = (
     "test",
 )
 NODES_MAX = 99
-#: A log that is cut at every entry has none to send.
+#: With a snapshot after every entry, the log would have no entries to replicate.
 SNAPSHOT_EVERY_MIN = 2
-#: A week. Histories of longer runs would fill disks before anybody looked at them.
+#: One week. The history of a longer run would fill the disk.
 TIME_LIMIT_NS_MAX = 7 * 24 * 3600 * 1_000_000_000
 _A_TIME_LIMIT = "at most 168h (7 days)"
 NAME_CHARACTERS_MAX = 100
-#: For a place that needs them.
+#: The remedy for a place that needs hosts and has none.
 _NEEDED_HOSTS = (
     "the path of a file that names hosts for the place {place} (`fencepost docs ssh`), here or with --hosts FILE"
 )
@@ -107,25 +107,25 @@ class _Assumptions(NamedTuple):
 
 
 class _Versions(NamedTuple):
-    """Of the system, if no library is under test."""
+    """`library` is the system's version if no library is under test."""
 
     library: str | None = None
     server: str | None = None
 
 
 def load(path: Path, *, with_hosts: bool = True) -> Scenario:
-    """Read and validate a scenario file. Raises ScenarioError with every problem that was found. `with_hosts`: whether
-    it has to name enough of them; who overrides something may say place, nodes or hosts instead.
+    """Read and validate a scenario file. Raises ScenarioError listing every problem.
 
-    Systems and places of the user's own may be in the file's folder, in the current one, and, if the file is in the
-    folder of a run, where that run found them.
+    Pass `with_hosts=False` to skip checking the hosts, if the place, nodes or hosts will be overridden. Custom systems
+    and places are looked for in the file's directory, in the current directory and, for a file in a run directory,
+    where that run found them.
     """
     scenario, document = _read(path)
     if registry.is_own(scenario.system) or registry.is_own(scenario.place):
         registry.look_in(path.parent, Path.cwd(), *replay.source_folders(RunFolder(path.parent), replay.SYSTEM))
-    scenario = _counted(deployments.completed(scenario, document))
-    _judge(scenario, document, with_hosts=with_hosts)
-    return replace(scenario, path=_lasting(path))
+    scenario = _with_node_count(deployments.completed(scenario, document))
+    _validate(scenario, document, with_hosts=with_hosts)
+    return replace(scenario, path=_without_links(path))
 
 
 def for_test(library: str, test: LockTestSpec, path: Path | None = None, *, system: str | None = None) -> Scenario:
@@ -139,18 +139,18 @@ def for_test(library: str, test: LockTestSpec, path: Path | None = None, *, syst
     scenario = Scenario(
         name, workload, test.usual_ns, system or defaults.system, library, nodes=0, checks=checks, path=path, test=test
     )
-    return override(_counted(scenario))
+    return override(_with_node_count(scenario))
 
 
-def _counted(scenario: Scenario) -> Scenario:
-    """With as many nodes as its system usually has, where the file doesn't say."""
+def _with_node_count(scenario: Scenario) -> Scenario:
+    """Fill in the default number of nodes if the file gives none."""
     if scenario.deployment is not None:
         return replace(scenario, nodes=scenario.nodes or len(scenario.deployment.services) or 1)
     return replace(scenario, nodes=scenario.nodes or len(scenario.servers) or systems.default_nodes(scenario.system))
 
 
-def _lasting(path: Path) -> Path:
-    """The file's own path where a link leads to it: a run reads the file again, and moves the link `latest` before."""
+def _without_links(path: Path) -> Path:
+    """Resolve symbolic links in the path, because a run moves the link `latest` and then reads the file again."""
     real = os.path.realpath(path)
     if real == os.path.abspath(path):
         return path
@@ -158,14 +158,14 @@ def _lasting(path: Path) -> Path:
 
 
 def read(path: Path) -> Scenario:
-    """What a scenario file says, whether or not it can be run here. Raises ScenarioError."""
+    """Parse a scenario file without checking that it can run here. Raises ScenarioError."""
     scenario, document = _read(path)
     document.finish()
-    return _counted(scenario)
+    return _with_node_count(scenario)
 
 
 def clock_error_of(run: RunFolder) -> float:
-    """What a run's scenario assumes of clocks; nothing where nobody knows."""
+    """Return the clock error that a run's scenario assumes, or 0 if the scenario is unreadable."""
     try:
         return read(run.scenario if run.scenario.exists() else run.repro).clock_error
     except ScenarioError:
@@ -175,7 +175,7 @@ def clock_error_of(run: RunFolder) -> float:
 def _read(path: Path) -> tuple[Scenario, Document]:
     root = open_yaml(path, "a scenario")
     if root.has_field("scenarios"):
-        remedy = "a scenario (`fencepost suite` runs all that a suite lists)"
+        remedy = "a scenario (run a suite with `fencepost suite`)"
         raise ScenarioError([Problem(str(path), None, "", "a suite", remedy)])
     try:
         return _scenario(root, path), root.document
@@ -194,8 +194,10 @@ def override(
     time_limit_ns: int | None = None,
     version: str | None = None,
 ) -> Scenario:
-    """The scenario with what the command line says instead, validated anew. In less time than its own, it has less in
-    it. Raises ScenarioError."""
+    """Apply command-line overrides and validate again. Raises ScenarioError.
+
+    A shorter time limit also scales down the faults, leases and coverage.
+    """
     if time_limit_ns is not None and 0 < time_limit_ns < scenario.time_limit_ns:
         scenario = in_less_time(scenario, time_limit_ns)
     changed = replace(
@@ -216,15 +218,15 @@ def override(
             document.complain(field, repr(value), f"a whole number from {low} to {high}")
     if changed.time_limit_ns > TIME_LIMIT_NS_MAX:
         document.complain("time_limit", quantities.format_duration(changed.time_limit_ns), _A_TIME_LIMIT)
-        document.finish()  # planning the faults of so long a run takes for ever
+        document.finish()  # planning the faults of such a long run would take too long
     if changed.time_limit_ns <= 0:
         document.complain("time_limit", quantities.format_duration(changed.time_limit_ns), "more than 0s")
-    _judge(changed, document)
+    _validate(changed, document)
     return changed
 
 
-def _judge(scenario: Scenario, document: Document, *, with_hosts: bool = True) -> None:
-    """Add what is wrong with the scenario as a whole, except where a part of it could not be read."""
+def _validate(scenario: Scenario, document: Document, *, with_hosts: bool = True) -> None:
+    """Validate the scenario as a whole, skipping rules that depend on an unreadable field."""
     justified = [
         complaint
         for complaint in complaints(scenario)
@@ -233,12 +235,12 @@ def _judge(scenario: Scenario, document: Document, *, with_hosts: bool = True) -
     for complaint in justified:
         document.complain(complaint.field, complaint.found, complaint.remedy)
     if with_hosts:
-        _judge_hosts(scenario, document)
+        _validate_hosts(scenario, document)
     document.finish()
 
 
-def _judge_hosts(scenario: Scenario, document: Document) -> None:
-    """Add what is wrong with the hosts of a place that needs some."""
+def _validate_hosts(scenario: Scenario, document: Document) -> None:
+    """Validate the hosts file if the place needs one."""
     try:
         if not places.needs_hosts(scenario.place):
             return
@@ -321,7 +323,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
 
 def _python(item: Item, library: str | None) -> str:
     if library is None:
-        raise InvalidValueError(item.found(), "no python, because only the clients of a library have their own")
+        raise InvalidValueError(item.found(), "no `python`: it applies only to the clients of a library")
     if specifier(request := item.text(A_PYTHON)) is None:
         raise InvalidValueError(item.found(), A_PYTHON)
     return request
@@ -344,7 +346,7 @@ def _server(item: Item) -> str:
 
 
 def _default_claims(workload: WorkloadSpec, claims: Sequence[str]) -> tuple[str, ...]:
-    """Nothing can be said of a resource that nobody uses."""
+    """Return the claims, omitting `resource` if the workload does not use the resource."""
     return tuple(claim for claim in claims if claim != "resource" or kinds.uses_resource(workload.kind))
 
 
@@ -397,7 +399,7 @@ def _expectation(item: Item) -> Expectation:
 
 
 def _claims(item: Item) -> tuple[str, ...]:
-    """A list of claims that is not empty and has none twice."""
+    """Read a non-empty list of distinct claims."""
     claims = item.each("claims", one_of(CLAIMS))
     if item.is_empty():
         raise InvalidValueError(item.found(), "at least one claim")
@@ -408,8 +410,8 @@ def _claims(item: Item) -> tuple[str, ...]:
 
 
 def _name(item: Item) -> str:
-    name = unicodedata.normalize("NFC", item.text(_A_NAME))  # a Mac may save accents apart from their letters
-    # What joins emojis is not printable by itself.
+    name = unicodedata.normalize("NFC", item.text(_A_NAME))  # macOS may store accents decomposed
+    # The zero-width joiner in emoji sequences does not count as printable.
     if not name.strip() or not name.replace("\u200d", "").isprintable() or len(name) > NAME_CHARACTERS_MAX:
         raise InvalidValueError(item.found(), _A_NAME)
     return name

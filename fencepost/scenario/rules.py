@@ -1,6 +1,6 @@
-"""What is wrong with a scenario as a whole: parts that are fine each and do not go together.
+"""Cross-field validation of a scenario.
 
-A scenario that breaks a rule would run, and prove nothing, or something else than its author believes.
+A scenario that breaks one of these rules could run, but would test nothing, or not what its author intends.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ from nemesis.swarm import RANDOM_THROUGHOUT
 from workloads import kinds
 from workloads.spec import WorkloadSpec
 
-#: When the first fault of `nemesis: random` is over at the latest.
+#: The latest time at which the first fault of `nemesis: random` ends.
 RANDOM_NS_MIN = first_start_ns(RANDOM_THROUGHOUT) + RANDOM_THROUGHOUT.for_ns
 
 
 @dataclass(frozen=True, slots=True)
 class Complaint:
-    """As a problem of the file. `rests_on`: fields that must have been readable for it to be true."""
+    """A broken rule. It is reported only if the fields in `rests_on` could be read."""
 
     field: str
     found: str
@@ -46,7 +46,7 @@ class Complaint:
 
 
 def complaints(scenario: Scenario) -> Iterator[Complaint]:
-    """Every rule that the scenario breaks."""
+    """Yield every rule that the scenario breaks."""
     yield from _names(scenario)
     if scenario.test is not None and scenario.library is None:
         yield Complaint("test", "it without a library", "`library:`, the adapter to test", ("library",))
@@ -80,12 +80,16 @@ def _names(scenario: Scenario) -> Iterator[Complaint]:
         try:
             Promises.of(promises_of(system) or {})
         except PromiseError as problem:
-            yield Complaint("system", f"{scenario.system}: {problem}", "promises as `fencepost docs systems` has them")
+            yield Complaint(
+                "system", f"{scenario.system}: {problem}", "promises as described in `fencepost docs systems`"
+            )
         if scenario.mutant is not None and scenario.system != "lockd":
             yield Complaint("mutant", f"a mutant of {scenario.system}", "the system lockd: only it has mutants")
         if scenario.snapshot_every is not None and not isinstance(system, TakesSnapshots):
-            remedy = "a system that can be told, such as lockd (`fencepost docs systems`)"
-            yield Complaint("snapshot_every", f"it for {scenario.system}, which cuts its log as it likes", remedy)
+            remedy = "a system with a configurable snapshot interval, such as lockd (`fencepost docs systems`)"
+            yield Complaint(
+                "snapshot_every", f"it for {scenario.system}, whose snapshot interval cannot be set", remedy
+            )
     try:
         places.load(scenario.place)
         unfit = None if system is None else places.unfit(scenario.place, system)
@@ -101,11 +105,13 @@ def _names(scenario: Scenario) -> Iterator[Complaint]:
 
 def _simulated(scenario: Scenario) -> Iterator[Complaint]:
     if scenario.simulation != USUAL and scenario.place != "sim":
-        yield Complaint("simulation", f"it for the place {scenario.place}", "the place sim, or without it", ("place",))
+        yield Complaint(
+            "simulation", f"it for the place {scenario.place}", "the place sim, or no `simulation`", ("place",)
+        )
 
 
 def _existing(scenario: Scenario) -> Iterator[Complaint]:
-    """Servers that run already, and the place for them."""
+    """Check that `servers` is given exactly for places that use running servers, one per node."""
     if places.takes_servers(scenario.place):
         if not scenario.servers:
             remedy = "a list of addresses, such as [127.0.0.1:6379]"
@@ -123,8 +129,8 @@ def _servers(scenario: Scenario, system: System) -> Iterator[Complaint]:
         remedy = f"{least}" if least == most else f"at least {least}" if most is None else f"from {least} to {most}"
         yield Complaint("nodes", f"{counted(scenario.nodes, 'node')} of {scenario.system}", remedy, ("system",))
     if not has_client(system) and scenario.library is None:
-        found = f"{scenario.system}, a server without a lock of its own"
-        yield Complaint("system", found, "`library:` beside it, which names a client library")
+        found = f"{scenario.system}, a server without its own lock client"
+        yield Complaint("system", found, "a `library:` field that names a client library")
 
 
 def _version(scenario: Scenario, system: System) -> Iterator[Complaint]:
@@ -132,9 +138,7 @@ def _version(scenario: Scenario, system: System) -> Iterator[Complaint]:
         return
     if not isinstance(system, Server):
         remedy = f"one of {', '.join(name for name in systems.names() if name != 'lockd')}"
-        yield Complaint(
-            "version.server", f"it for {scenario.system}, of which there is one version", remedy, ("system",)
-        )
+        yield Complaint("version.server", f"it for {scenario.system}, which has only one version", remedy, ("system",))
     elif (form := versions.misnamed(scenario.place, wanted)) is not None:
         yield Complaint("version.server", f"{wanted} at the place {scenario.place}", form, ("place",))
 
@@ -146,13 +150,15 @@ def _library(scenario: Scenario) -> Iterator[Complaint]:
         adapters.promises(scenario)
         found = adapters.of(scenario)
         if found is not None and found.server is None and scenario.system == "lockd":
-            remedy = "the system that the library works on, such as redis, here or as `server` of its adapter"
+            remedy = "the system that the library uses, such as redis, here or as `server` in its adapter"
             yield Complaint("system", "nothing", remedy, ("library",))
         if places.loop_factory(scenario.place) is not None:
-            remedy = "another place, such as local: libraries run in processes, and in real time"
+            remedy = "another place, such as local: libraries run as real processes in real time"
             yield Complaint("place", f"{scenario.place} for a library", remedy, ("library",))
     except PromiseError as problem:
-        yield Complaint("library", f"{scenario.library}: {problem}", "promises as `fencepost docs libraries` has them")
+        yield Complaint(
+            "library", f"{scenario.library}: {problem}", "promises as described in `fencepost docs libraries`"
+        )
     except UnknownNameError as problem:
         shipped = ", ".join(adapter.shipped(adapters.SHIPPED))
         yield Complaint(
@@ -169,7 +175,7 @@ def _usage(scenario: Scenario) -> Iterator[Complaint]:
 def _sharing(scenario: Scenario) -> Iterator[Complaint]:
     if not kinds.shares(scenario.workload.kind):
         return
-    with contextlib.suppress(UnknownNameError, PromiseError):  # complaints of their own
+    with contextlib.suppress(UnknownNameError, PromiseError):  # reported by _library
         promised = adapters.promises(scenario)
         if promised is None or not promised.shared:
             found = f"{scenario.workload.kind} for a lock without readers"
@@ -187,20 +193,20 @@ def _workload(scenario: Scenario) -> Iterator[Complaint]:
     spec = scenario.workload
     run = f"a run of {format_duration(scenario.time_limit_ns)}"
     for field, ms in (("lease", spec.lease_ms), ("wait", spec.wait_ms)):
-        never_ends = field == "lease" and ms > kinds.OUTLASTED_MS_MAX  # and is not meant to
+        never_ends = field == "lease" and ms > kinds.OUTLASTED_MS_MAX  # an effectively infinite lease is intentional
         if ms * NS_PER_MS >= scenario.time_limit_ns and not never_ends:
             found = f"a {field} of {format_duration(ms * NS_PER_MS)} in {run}"
             yield Complaint(f"workload.{field}", found, "less than the time limit", ("time_limit",))
     if spec.hold_ms[1] >= spec.lease_ms and _leases_end(scenario):
         hold, lease = (format_duration(ms * NS_PER_MS) for ms in (spec.hold_ms[1], spec.lease_ms))
-        remedy = "holds shorter than the lease (overrun says how many outlive it)"
+        remedy = "holds shorter than the lease (`overrun` sets the fraction that outlive it)"
         yield Complaint("workload.hold", f"holds of up to {hold} under a lease of {lease}", remedy, ("workload.lease",))
     if spec.write_delay_ms[1] * NS_PER_MS >= scenario.time_limit_ns:
         delay = format_duration(spec.write_delay_ms[1] * NS_PER_MS)
         remedy = "less than the time limit"
         yield Complaint("workload.write_delay", f"writes that take up to {delay} in {run}", remedy, ("time_limit",))
     if spec.shared > 1 and scenario.library is not None:
-        remedy = "it without a library: clients of one have processes of their own"
+        remedy = "no `shared` with a library: each of its clients is a separate process"
         yield Complaint("workload.shared", f"it for clients of {scenario.library}", remedy, ("library",))
     if spec.shared > 1 and (spec.wire or any(fault.fault in WIRE_FAULTS for fault in scenario.nemesis)):
         yield Complaint("workload.shared", "shared connections with a proxy per client", "one connection per client")
@@ -208,22 +214,22 @@ def _workload(scenario: Scenario) -> Iterator[Complaint]:
         yield Complaint("workload.wire", "it in a simulation", "a place with real connections", ("place",))
     if "resource" in scenario.checks and not kinds.uses_resource(spec.kind):
         writers = " or ".join(kind for kind in kinds.names() if kinds.uses_resource(kind))
-        found = f"resource, to which clients of the kind {spec.kind} don't write"
+        found = f"resource, which the workload kind {spec.kind} does not write to"
         yield Complaint("checks", found, f"the kind {writers}, or the other claims alone", ("workload.kind",))
     yield from _steps(spec)
 
 
 def _leases_end(scenario: Scenario) -> bool:
-    """Whether a holder that says nothing loses its lock, and no library speaks for it."""
+    """Return whether leases expire unless the workload renews them, that is, the library does not renew them."""
     try:
         promises = adapters.promises(scenario)
     except PromiseError:
-        return False  # which is a complaint of its own
+        return False  # reported elsewhere
     return promises is None or promises.lease == "ends"
 
 
-#: Steps that are about a grant.
-NAMING = ("release", "renew", "lost", "write")
+#: Steps that refer to a grant.
+GRANT_STEPS = ("release", "renew", "lost", "write")
 
 
 def _steps(spec: WorkloadSpec) -> Iterator[Complaint]:
@@ -231,7 +237,7 @@ def _steps(spec: WorkloadSpec) -> Iterator[Complaint]:
     for position, step in enumerate(spec.steps or ()):
         path = f"workload.steps[{position}]"
         if step.client >= spec.clients:
-            found = f"client {step.client} of {counted(spec.clients, 'client')}, which count from 0"
+            found = f"client {step.client} of {counted(spec.clients, 'client')}, numbered from 0"
             yield Complaint(f"{path}.client", found, "one of them", ("workload.clients",))
         if step.key not in keys:
             yield Complaint(f"{path}.key", repr(step.key), f"one of {', '.join(keys[:5])}", ("workload.keys",))
@@ -240,7 +246,7 @@ def _steps(spec: WorkloadSpec) -> Iterator[Complaint]:
         if step.when is not None and (wrong := step.when.wrong()) is not None:
             yield Complaint(f"{path}.when", *wrong)
         if "abandon_ms" in dict(step.value) and (step.do != "acquire" or step.lose is not None):
-            remedy = "it for an acquire of which nothing is lost"
+            remedy = "it only on an acquire without `lose`"
             yield Complaint(f"{path}.value.abandon_ms", f"it for a {step.do}", remedy)
         if step.do == "die" and step.grant is None:
             yield Complaint(path, "a client that dies without a lock", "the grant that it holds; or leave it out")
@@ -249,11 +255,13 @@ def _steps(spec: WorkloadSpec) -> Iterator[Complaint]:
             yield Complaint(f"{path}.value", f"no {' and no '.join(missing)}", f"{', '.join(needed)} of the {step.do}")
         if step.do == "acquire":
             if step.grant in named:
-                yield Complaint(f"{path}.grant", f"{step.grant} a second time", "a name of its own")
+                yield Complaint(f"{path}.grant", f"{step.grant} a second time", "a unique name")
             named.add(step.grant or "")
         elif step.grant is not None and step.grant not in named:
-            yield Complaint(f"{path}.grant", f"{step.grant}, of no acquire before it", "the grant of an earlier one")
-        elif step.do in NAMING and step.grant is None and not {"token", "grant"} & dict(step.value).keys():
+            yield Complaint(
+                f"{path}.grant", f"{step.grant}, which no earlier acquire defines", "the grant of an earlier acquire"
+            )
+        elif step.do in GRANT_STEPS and step.grant is None and not {"token", "grant"} & dict(step.value).keys():
             yield Complaint(path, f"a {step.do} without a token", "the grant of an acquire before it, or a token")
 
 
@@ -267,7 +275,7 @@ def _faults(scenario: Scenario) -> Iterator[Complaint]:
     nodes = scenario.node_names()
     if scenario.recovery == RECOVER_QUORUM and Capability.KILL not in capabilities:
         remedy = "all, or a place that can kill nodes, such as local"
-        yield Complaint("recovery", f"a majority by itself at the place {scenario.place}", remedy, ("place",))
+        yield Complaint("recovery", f"quorum at the place {scenario.place}", remedy, ("place",))
     if scenario.nemesis == (RANDOM_THROUGHOUT,) and scenario.time_limit_ns < RANDOM_NS_MIN:
         found = f"random in a run of {format_duration(scenario.time_limit_ns)}, in which no fault fits"
         remedy = f"a time limit of at least {format_duration(RANDOM_NS_MIN)}, or a list of faults"
@@ -278,7 +286,7 @@ def _faults(scenario: Scenario) -> Iterator[Complaint]:
         path = f"nemesis[{position}]"
         memory = dict(spec.options).get("memory")
         if isinstance(memory, int) and 2**20 <= memory < memory_min:
-            remedy = f"at least {memory_min / 2**20:g}MiB, the least that its engine takes"
+            remedy = f"at least {memory_min / 2**20:g}MiB, the container engine's minimum"
             found = f"{memory} bytes at the place {scenario.place}"
             yield Complaint(f"{path}.memory", found, remedy, (path, "place"))
         known = (scenario.workload.clients, lacking, ports, files, roles)
@@ -288,9 +296,11 @@ def _faults(scenario: Scenario) -> Iterator[Complaint]:
 
 
 def resolved(scenario: Scenario, faults: Sequence[FaultSpec]) -> Scenario:
-    """The scenario with its faults as they took place. Of what fewer faults can no longer give, less is demanded: a
-    run that was cut short must be one that can be run again. A simulated scenario is all that it takes as it is: the
-    same seed gives the same faults, bit for bit."""
+    """Return the scenario with the faults that actually ran.
+
+    Coverage minimums are lowered to what those faults can reach, so that an interrupted run can be repeated. A
+    simulated scenario is returned unchanged, because its seed reproduces the faults exactly.
+    """
     if places.loop_factory(scenario.place) is not None:
         return scenario
     happened = replace(scenario, nemesis=tuple(faults))
@@ -306,16 +316,16 @@ def _coverage(scenario: Scenario) -> Iterator[Complaint]:
     for name, demand in scenario.coverage.items():
         if name in bounds and demand > bounds[name].most:
             bound = bounds[name]
-            remedy = f"at most {bound.most}, which is what {bound.source} can give"
+            remedy = f"at most {bound.most}, the maximum for {bound.source}"
             yield Complaint(f"coverage.{name}", str(demand), remedy, bound.rests_on)
 
 
 def _expectation(scenario: Scenario) -> Iterator[Complaint]:
-    """No run can meet what the checker never says."""
+    """Reject expectations that the checker can never meet."""
     fit = [claim for claim in CLAIMS if claim not in NEVER_INVALID]
     for name, claims, never, possible in (
         ("invalid", scenario.expect.invalid, "which is never violated", fit),
-        ("excused", scenario.expect.excused, "which rests on nothing that a fault breaks", EXCUSABLE),
+        ("excused", scenario.expect.excused, "which has no assumption that a fault can break", EXCUSABLE),
     ):
         for position, claim in enumerate(claims):
             field = f"expect.{name}[{position}]"
@@ -336,7 +346,7 @@ class _Bound(NamedTuple):
 
 
 def attainable(scenario: Scenario) -> dict[str, _Bound]:
-    """The coverage that a run of the scenario can reach at most, where that is known."""
+    """Return the known upper bounds on the coverage that a run of the scenario can reach."""
     spec, time_limit_ns = scenario.workload, scenario.time_limit_ns
     faults = _drawn(scenario)
     bounds = {
@@ -368,12 +378,12 @@ def attainable(scenario: Scenario) -> dict[str, _Bound]:
 def _drawn(scenario: Scenario) -> tuple[FaultSpec, ...]:
     try:
         return fault_plan.faults(scenario)
-    except UnknownNameError:  # a complaint of its own
+    except UnknownNameError:  # reported elsewhere
         return scenario.nemesis
 
 
 def _times(spec: FaultSpec, time_limit_ns: int) -> int:
-    """How often a fault can start and end within the time limit."""
+    """Return how many times a fault can start and end within the time limit."""
     room_ns = time_limit_ns - spec.for_ns - first_start_ns(spec)
     if room_ns < 0:
         return 0

@@ -1,6 +1,6 @@
-"""The JSON Schema of scenarios, by which editors complete and explain fields while somebody writes one.
+"""The JSON Schema of scenario files, for completion and hints in editors.
 
-It knows names, not how things go together: `fencepost validate` does.
+It covers field names and values only; `fencepost validate` checks how fields combine.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from nemesis.kinds import KINDS
 from nemesis.spec import SHAPES, TARGETS
 from workloads import kinds
 
-#: The file that a scenario names in its first line.
+#: The schema's file name, as referenced in a scenario's first line.
 FILE = "fencepost.schema.json"
 
 
@@ -54,7 +54,7 @@ def schema() -> dict[str, Any]:
     }
     required = [{"required": ["time_limit", "workload"]}, {"required": ["library", "test"]}]
     draft = "http://json-schema.org/draft-07/schema#"
-    return {"$schema": draft, "title": "A scenario of Fencepost", **_object(fields, ()), "anyOf": required}
+    return {"$schema": draft, "title": "Fencepost scenario", **_object(fields, ()), "anyOf": required}
 
 
 def _one_of(names: Iterable[str]) -> dict[str, Any]:

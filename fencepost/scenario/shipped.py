@@ -1,4 +1,4 @@
-"""The scenarios and suites that come with the package, by their names."""
+"""Looks up the shipped scenarios and suites by name."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ import yaml
 import workloads
 from fencepost.exits import UserError
 
-#: Where they are, in the package `workloads`; of two with one name the first counts.
+#: Directories in the package `workloads`. If two files have the same name, the first wins.
 FOLDERS = ("scenarios", "field", "stories", "suites")
 _HOME = Path(workloads.__file__).parent
 
 
 def scenarios() -> Mapping[str, Path]:
-    """All but the suites."""
+    """Return the shipped scenarios by name, excluding suites."""
     return _named(*(folder for folder in FOLDERS if folder != "suites"))
 
 
@@ -27,17 +27,17 @@ def suites() -> Mapping[str, Path]:
 
 
 def resolve(path: Path) -> Path:
-    """The file that is meant: what is there under that path, else the shipped one of that name, else the path."""
+    """Return `path` if it exists, else the shipped file of that name if there is one, else `path`."""
     if path.exists() or not _may_be_name(path):
         return path
     return _named(*FOLDERS).get(path.name, path)
 
 
 def find(path: Path) -> Path:
-    """As `resolve`, for what a user has typed. Raises UserError where a name is nobody's."""
+    """Resolve a path or name that the user typed. Raises UserError for an unknown name."""
     found = resolve(path)
-    if not found.exists() and path.stem in _named(*FOLDERS):  # as the manual has it, which speaks of a checkout
-        raise UserError(f"{path}: found no such file; the shipped one goes by its name alone, {path.stem}")
+    if not found.exists() and path.stem in _named(*FOLDERS):  # the manual shows paths inside a checkout
+        raise UserError(f"{path}: found no such file; refer to the shipped one by its name, {path.stem}")
     if found.exists() or not _may_be_name(path):
         return found
     close = difflib.get_close_matches(path.name, _named(*FOLDERS), n=1)
@@ -46,7 +46,7 @@ def find(path: Path) -> Path:
 
 
 def about(file: Path) -> str:
-    """What a shipped file says of itself: a suite in its description, a scenario in the comment at its top."""
+    """Return a suite's `description`, or the comment at the top of a scenario file."""
     text = file.read_text(encoding="utf-8")
     if not text.startswith("#"):
         return str(yaml.safe_load(text).get("description", ""))

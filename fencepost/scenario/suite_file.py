@@ -1,11 +1,11 @@
-"""Suite files: which scenarios to run, one after another, and what to change in each.
+"""Reads suite files, which list scenarios to run and the overrides for each.
 
 suite: nightly
 scenarios:
-  - mutex-kills                                                # a shipped one, by its name
+  - mutex-kills                                                # a shipped scenario, by name
   - {scenario: my/own.yaml, seeds: 0..4, time_limit: 5m}       # paths are relative to the suite file
   - {scenario: mutex-partitions, matrix: {nodes: [3, 5], place: [local, docker]}}
-planted:                                                       # one of these each night, and it must be found
+planted:                                                       # each suite run must detect one of these bugs
   - every-node-grants
 """
 
@@ -35,7 +35,7 @@ VARIED = ("place", "network", "seed", "nodes", "time_limit")
 ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight")
 TEST_FIELDS = ("test", "thorough", "weight")
 
-#: Runs that one line of a suite may stand for.
+#: The maximum number of runs that one entry may expand to.
 VARIANTS_MAX = 1000
 
 WEIGHT_MAX = 1000
@@ -46,9 +46,11 @@ _SEEDS = f"a list of seeds, or {A_RANGE}"
 
 @dataclass(frozen=True, slots=True)
 class SuiteEntry:
-    """One scenario of a suite, and what the suite says instead of its file (None: nothing). `version` is a
-    release of its library that is newer than the one that the file names. Within a budget, entries run again in
-    proportion to their `weight`."""
+    """One scenario of a suite and its overrides; None keeps the file's value.
+
+    `version` is a newer library release than the file names. With a time budget, entries repeat in proportion to
+    `weight`.
+    """
 
     file: Path
     place: str | None = None
@@ -66,7 +68,7 @@ class SuiteEntry:
     test: tuple[str, LockTestSpec] | None = None
 
     def load(self) -> scenarios.Scenario:
-        """The scenario as the suite wants it. Raises ScenarioError."""
+        """Load the scenario and apply the overrides. Raises ScenarioError."""
         scenario = scenarios.override(
             scenarios.load(self.file) if self.test is None else for_test(*self.test, self.file),
             place=self.place,
@@ -88,7 +90,7 @@ class Suite:
 
 
 def is_suite(path: Path) -> bool:
-    """Whether a file means to be a suite rather than a scenario. False for one that is not even YAML."""
+    """Return whether the file looks like a suite rather than a scenario; False if it is not YAML."""
     try:
         root = open_yaml(path, "a scenario or a suite")
     except scenarios.ScenarioError:
@@ -97,14 +99,13 @@ def is_suite(path: Path) -> bool:
 
 
 def load(path: Path) -> Suite:
-    """Read a suite file; the scenario files are not looked at yet. Raises ScenarioError with every problem
-    that was found."""
+    """Read a suite file without opening its scenarios. Raises ScenarioError listing every problem."""
     root = open_yaml(path, "a suite")
     try:
         fields = root.fields(FIELDS)
         suite = Suite(
             fields.get("suite", lambda item: item.text("the suite's name"), path.stem),
-            fields.get("description", lambda item: item.text("some words"), ""),
+            fields.get("description", lambda item: item.text("a description"), ""),
             fields.need("scenarios", lambda item: _entries(item, path), (), "a list of scenario files"),
             fields.get("planted", lambda item: tuple(replace(one, planted=True) for one in _entries(item, path)), ()),
         )
@@ -121,7 +122,7 @@ def _entries(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
 
 
 def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
-    """What one line of the suite stands for: one run, or one for each seed and each cell of its matrix."""
+    """Expand one entry into a run for each seed and each cell of its matrix."""
     folder = suite.parent
     if not item.is_mapping():
         return (SuiteEntry(_file(item, folder)),)
@@ -138,7 +139,7 @@ def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
         seeds: tuple[int, ...] = fields.get("seeds", _seeds, (0,))
         axes = {"seed": seeds, **axes}
     if prod(map(len, axes.values())) > VARIANTS_MAX:
-        raise InvalidValueError("more variants than a night can run", f"{VARIANTS_MAX} at most")
+        raise InvalidValueError("too many variants", f"{VARIANTS_MAX} at most")
     cells = product(*axes.values())
     return tuple(replace(one, **dict(zip(map(_attribute, axes), cell, strict=True))) for cell in cells)
 
@@ -182,13 +183,13 @@ def _attribute(field: str) -> str:
 
 def _file(item: Item, folder: Path) -> Path:
     written = item.text(_A_PATH).strip()
-    # As paths are in Windows.
+    # Accept Windows path separators.
     name = Path(written if "\\" not in written or (folder / written).exists() else written.replace("\\", "/"))
     file = folder / name
     if not file.exists() and (known := shipped.resolve(name)) != name:
         return known
     tidy = Path(os.path.normpath(file))
-    # Where a folder is a symbolic link, the way up from it is not the way back.
+    # Removing `..` changes the target if the directory is a symbolic link.
     return tidy if not file.exists() or (tidy.exists() and tidy.samefile(file)) else file
 
 

@@ -1,8 +1,8 @@
-"""A scenario in less time than its file gives it.
+"""Fits a scenario into a shorter time limit.
 
-It is the beginning of the long run: later faults are left out, and only where none would be left they begin earlier.
-Less is demanded, and leases end within the run. `Scenario.adjusted` says what became different, so that nobody takes it
-for the whole.
+The result is the beginning of the long run: later faults are dropped, and faults start earlier only if none would
+remain. Coverage minimums are lowered and leases shortened. `Scenario.adjusted` lists the changes, so that the run is
+not mistaken for the full scenario.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from nemesis.spec import FaultSpec, first_start_ns
 from workloads.kinds import OUTLASTED_MS_MAX
 from workloads.spec import WorkloadSpec
 
-#: Fields of a fault that a longer run would put right.
-OF_TIME = ("at", "every", "for", "age")
+#: Fault fields whose problems a longer run would fix.
+TIMING_FIELDS = ("at", "every", "for", "age")
 
-#: What a run has from its beginning on.
-LASTING = ("nodes_with_clients",)
+#: Coverage counts that do not grow with the run's length.
+UNSCALED = ("nodes_with_clients",)
 
 
 def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
@@ -34,7 +34,7 @@ def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
     changed = replace(scenario, time_limit_ns=time_limit_ns, nemesis=faults)
     changed = replace(changed, workload=_within(changed.workload, time_limit_ns, notes))
     unfit = set(_unfit(changed))
-    notes += [f"without {_words(fault)}" for place, fault in enumerate(faults) if place in unfit]
+    notes += [f"without {_describe(fault)}" for place, fault in enumerate(faults) if place in unfit]
     changed = replace(changed, nemesis=tuple(fault for place, fault in enumerate(faults) if place not in unfit))
     most = attainable(changed)
     coverage = {
@@ -48,7 +48,7 @@ def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
 
 def _scaled(name: str, minimum: int, share: float) -> int:
     """Scale a coverage minimum to the shorter run, but not down to a 0 that would waive the coverage floor."""
-    if name in LASTING:
+    if name in UNSCALED:
         return minimum
     waives_floor = name == "faults" or name in FAULT_KINDS or name in FLOOR_KEYS
     return max(int(minimum * share), min(minimum, 1) if waives_floor else 0)
@@ -59,12 +59,12 @@ def _earlier(fault: FaultSpec, share: float, time_limit_ns: int, notes: list[str
     if fault.for_ns > time_limit_ns // 2:
         return fault
     ms = min(int(first * share), time_limit_ns - fault.for_ns) // NS_PER_MS
-    notes.append(f"{_words(fault)} from {format_duration(ms * NS_PER_MS)} on, not {format_duration(first)}")
+    notes.append(f"{_describe(fault)} from {format_duration(ms * NS_PER_MS)} on, not {format_duration(first)}")
     return replace(fault, at_ns=ms * NS_PER_MS)
 
 
 def _within(spec: WorkloadSpec, time_limit_ns: int, notes: list[str]) -> WorkloadSpec:
-    """Leases and waits that end within half of the run."""
+    """Shorten leases and waits that would outlast the run to half of its length."""
     most = max(time_limit_ns // NS_PER_MS // 2, 1)
     changed = spec
     if time_limit_ns <= spec.lease_ms * NS_PER_MS <= OUTLASTED_MS_MAX * NS_PER_MS:
@@ -78,15 +78,15 @@ def _within(spec: WorkloadSpec, time_limit_ns: int, notes: list[str]) -> Workloa
 
 
 def _unfit(scenario: Scenario) -> Iterator[int]:
-    """The places of faults that have no time."""
+    """Yield the indexes of the faults that do not fit into the time limit."""
     for complaint in complaints(scenario):
         path, _, field = complaint.field.partition("].")
-        if path.startswith("nemesis[") and field in OF_TIME:
+        if path.startswith("nemesis[") and field in TIMING_FIELDS:
             yield int(path.removeprefix("nemesis["))
-        elif complaint.field == "nemesis":  # random, in a run too short for any
+        elif complaint.field == "nemesis":  # `random`, in a run too short for any fault
             yield from range(len(scenario.nemesis))
 
 
-def _words(fault: FaultSpec) -> str:
+def _describe(fault: FaultSpec) -> str:
     target = ", ".join(fault.target) if isinstance(fault.target, tuple) else fault.target
     return " ".join(filter(None, [fault.fault, fault.shape, f"of {target}" if target else None]))

@@ -1,4 +1,4 @@
-"""The values of a scenario's fields, each from how people write it, with units. All raise `InvalidValueError`."""
+"""Parsers for scenario values such as durations, rates and shares. All raise `InvalidValueError`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from fencepost.scenario.yaml_file import InvalidValueError, Item, folded
 
 T = TypeVar("T")
 
-#: What a seed, and what any other number, is at most.
+#: Upper bounds for seeds and for all other numbers.
 SEED_MAX = 2**63 - 1
 COUNT_MAX = 1_000_000_000
 
@@ -27,8 +27,8 @@ def path(folder: Path) -> Callable[[Item], str]:
 
 
 def known(names: Iterable[str], remedy: str) -> Callable[[Item], str]:
-    """One of `names`, however it is written, or anything else, which is judged later."""
-    plain = [str(name) for name in names]  # members of an enumeration can't be written to a file
+    """Return a parser that normalizes the spelling of one of `names`, and leaves other text to validation."""
+    plain = [str(name) for name in names]  # YAML cannot serialize enum members
     return lambda item: folded(item.text(remedy), plain) or item.text(remedy)
 
 

@@ -1,4 +1,4 @@
-"""From the field `workload` to what the clients do."""
+"""Parses a scenario's `workload` field."""
 
 from __future__ import annotations
 
@@ -33,9 +33,9 @@ WORKLOAD_FIELDS = (
     "prefix",
     "wire",
 )
-#: What may be said to an operation (milliseconds).
+#: The arguments that a step can pass to its operation.
 VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "guarded", "shared")
-#: Those that are true or false.
+#: The boolean ones among them.
 SWITCHES = ("guarded", "shared")
 STEP_FIELDS = ("at", "client", "do", "key", "value", "grant", "when", "lose", "id", "after", "retry")
 USAGE_FIELDS = ("thread", "child", "instance", "reuse", "cancel")
@@ -43,14 +43,14 @@ LANES_MAX = 100
 RESOURCE_FIELDS = ("write_delay",)
 CLIENTS_MAX = 10_000
 LEFT_MAX = 1_000_000
-#: Takes the place of a workload that could not be read while the rest of the file is.
+#: A placeholder for an unreadable workload, so that the rest of the file can still be checked.
 STAND_IN = WorkloadSpec("mutex", 1, 1, 1.0, 1, (0, 0))
-#: The same for clients of a library: most have no way to look at a lock, and time-outs of their own, which are longer.
+#: The placeholder for libraries. Most cannot read a lock's state, and have longer timeouts of their own.
 LIBRARY_STAND_IN = replace(STAND_IN, reads=0.0, timeout_ms=20_000)
 
 
 def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
-    """`usual` has what is not said."""
+    """Read a workload, taking the defaults of `reads` and `timeout` from `usual`."""
     fields = item.fields(WORKLOAD_FIELDS + RESOURCE_FIELDS)
     kind = fields.need("kind", one_of(kinds.names()), STAND_IN.kind, f"one of {', '.join(kinds.names())}")
     if not item.document.broken(f"{item.path}.kind") and not kinds.uses_resource(kind):

@@ -1,4 +1,4 @@
-"""From a scenario to YAML."""
+"""Serializes a scenario as YAML."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from workloads.spec import Step, WorkloadSpec
 
 
 def dump(scenario: Scenario) -> str:
-    """The scenario as YAML that `load` reads back as an equal one."""
+    """Return YAML that `load` reads back as an equal scenario."""
     plain: dict[str, Any] = {"name": scenario.name, "system": scenario.system}
     if scenario.library is not None:
         plain["library"] = scenario.library
@@ -77,7 +77,7 @@ def _expectation(expect: Expectation) -> Any:
 
 
 def _line(name: str, value: Any) -> str:
-    """One field as people write it: on one line, except for faults, which have one each."""
+    """Format a top-level field on one line, except that faults and steps get a line each."""
     if name == "nemesis" and value:
         return "nemesis:\n" + "".join(f"  - {_flow(fault)}" for fault in value)
     if name == "workload" and "steps" in value:

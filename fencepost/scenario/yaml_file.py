@@ -1,14 +1,13 @@
-"""YAML files of which every value knows its line and its place, so that whatever is wrong can be pointed at.
+"""Reads YAML while tracking each value's line and field path, so that errors can point to them.
 
-Files come from anywhere. They are parsed, never constructed: `yaml.compose` gives a tree of nodes, from which only
-plain scalars, lists and mappings are read, by schema. A tag such as `!!python/object` is one more wrong value.
-Aliases share nodes, so a few lines can describe a tree of any size; what is visited is bounded by `VALUES_MAX`.
+Files are untrusted, so no objects are constructed: `yaml.compose` yields a node tree, from which only plain scalars,
+lists and mappings are read. A tag such as `!!python/object` is reported as an invalid value. Aliases let a few lines
+describe a tree of any size, so the number of values visited is limited to `VALUES_MAX`.
 
-What people write is read as they mean it, as long as it has one meaning: `"5"` where a number is needed, `KILL` for
-kill, `Time limit` for time_limit, one name where a list is needed, in any encoding that a file tells by itself.
+Unambiguous variations are accepted: `"5"` for a number, `KILL` for kill, `Time limit` for time_limit, a single name for
+a list, and any detectable encoding.
 
-Reading goes on after a problem: a function that reads a value raises `InvalidValueError`, the fields of a mapping
-collect them.
+Reading continues after a problem: value parsers raise `InvalidValueError`, and `Fields` collects the errors.
 """
 
 from __future__ import annotations
@@ -31,25 +30,27 @@ BYTES_MAX = 1_000_000
 VALUES_MAX = 20_000
 _FOUND_CHARACTERS_MAX = 60
 
-#: YAML 1.1 reads 010 as eight and 1:30 as ninety; nobody means that, so neither is taken for a number.
+#: YAML 1.1 reads 010 as 8 and 1:30 as 90. Authors never intend that, so neither is accepted as a number.
 _DECIMAL = re.compile(r"([+-]?(?:0|[1-9][0-9]{0,19}))(?:\.0{1,2})?", re.ASCII)
 _FLOATING = re.compile(r"[+-]?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:[eE][+-]?[0-9]{1,3})?", re.ASCII)
-#: Some read 1,000 as one thousand, others as one.
+#: 1,000 is ambiguous: one thousand in some locales, one in others.
 _GROUPED = re.compile(r"[0-9]{1,3}([,._ '\u2019][0-9]{3})+", re.ASCII)
 _NAME = re.compile(r"[\w. -]{1,60}", re.ASCII)
 _TRUTHS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
-#: What a program for writing makes of quotes, which YAML takes for letters.
+#: Typographic quotes from word processors, which YAML treats as ordinary characters.
 _TYPED_QUOTES = re.compile("^[\u201c\u201d\u201e\u2018\u2019\u201a](.*)[\u201c\u201d\u2018\u2019]$")
 
 _STR, _NULL = "tag:yaml.org,2002:str", "tag:yaml.org,2002:null"
-#: Scalars that are read as they are written: 7.10 stays a version, and 1:30 what it is.
+#: Scalar types that are read as their source text, so that version 7.10 does not become 7.1.
 _PLAIN = {_STR, *(f"tag:yaml.org,2002:{name}" for name in ("int", "float", "bool", "timestamp"))}
 
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """One thing that is wrong with a file: where it is, what was found there, and what would do instead. `line`
-    counts from 1; it is None for what concerns the file as a whole or did not come from it."""
+    """A problem in a file: its location, what was found and what is expected.
+
+    `line` starts at 1. It is None if the problem concerns the whole file or a value from elsewhere.
+    """
 
     file: str
     line: int | None
@@ -64,7 +65,7 @@ class Problem:
 
 
 class ScenarioError(Exception):
-    """A file that cannot be used. `problems` are all that were found; `str()` has one a line."""
+    """An unusable file. `problems` lists every problem found; `str()` prints one per line."""
 
     def __init__(self, problems: Iterable[Problem]) -> None:
         self.problems = tuple(problems)
@@ -72,7 +73,7 @@ class ScenarioError(Exception):
 
 
 class InvalidValueError(Exception):
-    """A value is not what it has to be."""
+    """A value was rejected. `remedy` describes what is expected instead of `found`."""
 
     def __init__(self, found: str, remedy: str) -> None:
         super().__init__(found, remedy)
@@ -82,7 +83,7 @@ class InvalidValueError(Exception):
 
 @dataclass(slots=True)
 class Document:
-    """One file while it is read: its name, the problems so far, the lines of the fields seen."""
+    """The state of a file being read: its name, the problems so far and the line of each field."""
 
     file: str
     problems: list[Problem] = field(default_factory=list)
@@ -90,15 +91,15 @@ class Document:
     visited: int = 0
 
     def complain(self, path: str, found: str, remedy: str) -> None:
-        """Add a problem with the field `path`, at its line or that of the nearest field around it."""
+        """Record a problem at the line of the field `path`, or of its nearest enclosing field."""
         self.problems.append(Problem(self.file, self._line(path), path, found, remedy))
 
     def broken(self, path: str) -> bool:
-        """Whether something is already known to be wrong with the field, inside it or around it."""
+        """Return whether a problem was recorded for the field, an ancestor or a descendant."""
         return any(_within(problem.field, path) or _within(path, problem.field) for problem in self.problems)
 
     def finish(self) -> None:
-        """Raises ScenarioError if there were problems, in the order of the file."""
+        """Raise ScenarioError with the recorded problems in line order, if there are any."""
         if self.problems:
             raise ScenarioError(sorted(self.problems, key=lambda problem: problem.line or 0))
 
@@ -116,14 +117,14 @@ class Document:
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """One value of a file. `path` names it from the root: `nemesis[1].target`."""
+    """A value in a file. `path` locates it from the root, such as `nemesis[1].target`."""
 
     document: Document
     path: str
     node: yaml.Node
 
     def fields(self, allowed: Collection[str]) -> Fields:
-        """The value as a mapping; unknown and repeated fields are reported. Raises InvalidValueError if it is none."""
+        """Read a mapping, recording unknown and repeated fields. Raises InvalidValueError for other types."""
         if not isinstance(self.node, yaml.MappingNode):
             raise InvalidValueError(self.found(), f"fields: {', '.join(allowed)}")
         items: dict[str, Item] = {}
@@ -134,7 +135,7 @@ class Item:
             name = folded(name, allowed) or name
             path = f"{self.path}.{name}" if self.path else name
             if name in allowed and value_node.tag == _NULL:
-                self.document.lines[path] = line  # as if it were not there
+                self.document.lines[path] = line  # a null field counts as absent
             elif name not in allowed:
                 remedy = choice(name, allowed)
                 if self.node.flow_style and value_node.tag == _NULL:
@@ -149,8 +150,7 @@ class Item:
         return Fields(self.document, self.path, items)
 
     def items(self, what: str) -> list[Item]:
-        """The value as a list of `what`, of which there may be one only, or several with commas. Raises
-        InvalidValueError."""
+        """Read a list of `what`. A single value or comma-separated text also counts. Raises InvalidValueError."""
         if isinstance(self.node, yaml.SequenceNode):
             nodes = self.node.value
         elif isinstance(self.node, yaml.MappingNode):
@@ -169,7 +169,7 @@ class Item:
         return items
 
     def each(self, what: str, parse: Callable[[Item], T]) -> tuple[T, ...]:
-        """The value as a list of `what`; elements that `parse` refuses are reported and left out."""
+        """Parse each element of a list of `what`. Elements that `parse` rejects are recorded and skipped."""
         values = []
         for item in self.items(what):
             try:
@@ -179,11 +179,11 @@ class Item:
         return tuple(values)
 
     def has_field(self, name: str) -> bool:
-        """Whether it is a mapping with such a field."""
+        """Return whether the value is a mapping that has this field."""
         return isinstance(self.node, yaml.MappingNode) and any(key.value == name for key, _ in self.node.value)
 
     def is_empty(self) -> bool:
-        """Whether it is a list without elements."""
+        """Return whether the value is an empty list."""
         return isinstance(self.node, yaml.SequenceNode) and not self.node.value
 
     def is_list(self) -> bool:
@@ -193,45 +193,47 @@ class Item:
         return isinstance(self.node, yaml.MappingNode)
 
     def text(self, remedy: str) -> str:
-        """The value as it is written, also a number, a date or a truth value; `remedy` says what would do. Raises
-        InvalidValueError."""
+        """Return a scalar's source text, even for a number, date or boolean.
+
+        Raises InvalidValueError with `remedy` for other values.
+        """
         if isinstance(self.node, yaml.ScalarNode) and self.node.tag in _PLAIN:
             return _TYPED_QUOTES.sub(r"\1", str(self.node.value))
         raise InvalidValueError(self.found(), remedy)
 
     def integer(self, low: int, high: int) -> int:
-        """The value as a decimal integer within bounds. Raises InvalidValueError."""
+        """Read a decimal integer from `low` to `high` inclusive. Raises InvalidValueError."""
         remedy = f"a whole number from {low} to {high}"
         text = tidy(self.text(remedy))
         match = _DECIMAL.fullmatch(text)
         if match is None and _GROUPED.fullmatch(text):
-            raise InvalidValueError(self.found(), f"{remedy}, without marks between its digits")
+            raise InvalidValueError(self.found(), f"{remedy}, without digit separators")
         if match is None or not low <= int(match[1]) <= high:
             raise InvalidValueError(self.found(), remedy)
         return int(match[1])
 
     def boolean(self) -> bool:
-        """The value as a truth value. Raises InvalidValueError."""
+        """Read true/false, yes/no or on/off. Raises InvalidValueError."""
         word = tidy(self.text("true or false")).lower()
         if word not in _TRUTHS:
             raise InvalidValueError(self.found(), "true or false")
         return _TRUTHS[word]
 
     def number(self) -> float | None:
-        """The value if it is a plain decimal number."""
+        """Return the value if it is a plain decimal number, else None."""
         if isinstance(self.node, yaml.ScalarNode) and self.node.tag in _PLAIN:
             text = tidy(self.text(""))
             return float(text) if _FLOATING.fullmatch(text) else None
         return None
 
     def name(self) -> str:
-        """The value as the name of a field, whatever it is."""
+        """Return the value as a field name, or a description of it if it cannot be one."""
         if isinstance(self.node, yaml.ScalarNode) and _NAME.fullmatch(self.node.value):
             return str(self.node.value)
         return self.found()
 
     def found(self) -> str:
-        """The value in a few words."""
+        """Describe the value briefly for an error message."""
         if isinstance(self.node, yaml.SequenceNode):
             return "a list" if self.node.value else "an empty list"
         if isinstance(self.node, yaml.MappingNode):
@@ -256,7 +258,7 @@ class Fields:
         return name in self.items
 
     def get(self, name: str, parse: Callable[[Item], T], default: T) -> T:
-        """The field as `parse` reads it; `default` if it is absent, and also if it is wrong, which is reported."""
+        """Parse a field. Return `default` if it is absent or invalid, and record the problem if it is invalid."""
         item = self.items.get(name)
         if item is None:
             return default
@@ -267,21 +269,21 @@ class Fields:
             return default
 
     def need(self, name: str, parse: Callable[[Item], T], stand_in: T, remedy: str) -> T:
-        """As `get`, for a field that must be there; `remedy` says what is missing."""
+        """Parse a required field like `get`, recording a problem with `remedy` if it is absent."""
         if name not in self.items:
             self.document.complain(f"{self.path}.{name}" if self.path else name, "nothing", remedy)
         return self.get(name, parse, stand_in)
 
 
 def choice(name: str, allowed: Collection[str]) -> str:
-    """What to say to somebody who wrote `name` where one of `allowed` is needed."""
+    """Return the remedy for an unknown `name`: the allowed names and the closest match."""
     listing = f"one of {', '.join(allowed)}"
     close = difflib.get_close_matches(name, allowed, n=1)
     return f"{listing} (did you mean {close[0]}?)" if close else listing
 
 
 def folded(name: str, allowed: Iterable[str]) -> str | None:
-    """The one of `allowed` that is meant: capitals, and what joins its words, don't count."""
+    """Return the allowed name that matches, ignoring case and word separators, or None."""
 
     def plain(text: str) -> str:
         return re.sub(r"[ _-]+", "-", tidy(text)).lower()
@@ -290,7 +292,7 @@ def folded(name: str, allowed: Iterable[str]) -> str | None:
 
 
 def one_of(allowed: Collection[str]) -> Callable[[Item], str]:
-    """Reads one of some names."""
+    """Return a parser that accepts one of the allowed names."""
 
     def parse(item: Item) -> str:
         name = item.text(f"one of {', '.join(allowed)}")
@@ -303,21 +305,21 @@ def one_of(allowed: Collection[str]) -> Callable[[Item], str]:
 
 
 def open_yaml(path: Path, what: str) -> Item:
-    """The root of a YAML file; `what` the file should be ("a scenario"). Raises ScenarioError."""
+    """Return the root of a YAML file. `what` names it in errors, such as "a scenario". Raises ScenarioError."""
     text = _read(path, what)
     try:
         node = yaml.compose(text, Loader=yaml.SafeLoader)
     except yaml.MarkedYAMLError as problem:
         mark = problem.problem_mark or problem.context_mark
         found = ": ".join(part for part in ("a syntax error", problem.context, problem.problem) if part)
-        remedy = "valid YAML, which is indented by spaces" if "'\\t'" in found else "valid YAML"
+        remedy = "valid YAML, indented with spaces" if "'\\t'" in found else "valid YAML"
         raise _unusable(path, found, remedy, None if mark is None else mark.line + 1) from None
     except yaml.reader.ReaderError as problem:
         line = text.count("\n", 0, problem.position) + 1
         found = f"the character {text[problem.position]!r}"
         raise _unusable(path, found, "text without control characters", line) from None
     except RecursionError:
-        raise _unusable(path, "lists or mappings nested without end", what) from None
+        raise _unusable(path, "lists or mappings nested too deeply", what) from None
     if node is None:
         raise _unusable(path, "an empty file", what)
     return Item(Document(str(path)), "", node)
@@ -340,7 +342,7 @@ def _read(path: Path, what: str) -> str:
         return text_of(content, str(path))
     except UnicodeDecodeError as problem:
         line = content.count(b"\n", 0, problem.start) + 1
-        remedy = "text whose encoding can be told: save it as UTF-8"
+        remedy = "text in a recognizable encoding: save it as UTF-8"
         raise _unusable(path, f"the byte 0x{content[problem.start]:02x}", remedy, line) from None
 
 

@@ -1,4 +1,4 @@
-"""The text of a YAML file, however it was saved. Each line keeps its number."""
+"""Decodes and normalizes the text of a YAML file, preserving line numbers."""
 
 from __future__ import annotations
 
@@ -9,27 +9,27 @@ import yaml
 from checker.formats import code_pages
 from checker.formats.files import encoding_of
 
-#: Marks of the order of bytes, and spaces that YAML takes for letters.
+#: Byte order marks and Unicode spaces, which YAML would treat as ordinary characters.
 _UNSEEN = {0xFEFF: None, 0x200B: None, **dict.fromkeys((0xA0, 0x2007, 0x202F), " ")}
 
-#: Around what was copied from a page or a chat.
+#: Markdown code fences around pasted text.
 _FENCES = re.compile(r"\A\s*```\w*[ \t]*$|^```\s*\Z", re.MULTILINE)
 
-#: How wide editors show a tab.
+#: Common tab widths in editors.
 _TAB_WIDTHS = (2, 4, 8)
 
 _UNREAD = "\N{REPLACEMENT CHARACTER}"
 
 
 def text_of(content: bytes, name: str) -> str:
-    """Of the file `name`. Raises UnicodeDecodeError."""
+    """Decode and normalize the content of the file `name`. Raises UnicodeDecodeError."""
     try:
         return _tidy(content.decode(encoding_of(content[:8]) or "utf-8"))
     except UnicodeDecodeError:
         if encoding_of(content[:8]) is not None:
             raise
         text = _tidy(content.decode(errors="replace"))
-        if (meaning := _meaning(text)) is not None and _UNREAD not in meaning:  # in comments only
+        if (meaning := _meaning(text)) is not None and _UNREAD not in meaning:  # only comments are undecodable
             return text
         if (guessed := code_pages.decoded(content, name)) is None:
             raise
@@ -37,19 +37,19 @@ def text_of(content: bytes, name: str) -> str:
 
 
 def _tidy(text: str) -> str:
-    text = re.sub(r"\r\n?", "\n", text.translate(_UNSEEN).rstrip("\x1a\0"))  # DOS ends files with a mark
+    text = re.sub(r"\r\n?", "\n", text.translate(_UNSEEN).rstrip("\x1a\0"))  # DOS end-of-file marker
     text = _FENCES.sub("#", text)
     return _without_tabs(text) if "\t" in text and _meaning(text) is None else text
 
 
 def _without_tabs(text: str) -> str:
-    """YAML wants spaces. Nobody knows how wide a tab was, so all widths that make sense have to say the same."""
-    # Those that only align: at the end of a line, before a comment, and behind a dash or the name of a field.
+    """Replace tabs with spaces if every plausible tab width gives the same document."""
+    # First the tabs that only align: at the end of a line, before a comment, and after a dash or field name.
     text = re.sub(r"(?m)(?<![ \t])[ \t]+$", "", text)
     text = re.sub(r"(?<=\S) *\t[ \t]*#", " #", text)
     text = re.sub(r"(?m)^([ \t]*(?:-[ \t]+)?\w[\w -]*:) *\t[ \t]*", r"\1 ", text)
     if re.search(r"(?m)^ +[^\s#]", text) is None and _meaning(steps := _expanded(text, 2)) is not None:
-        return steps  # tabs alone indent
+        return steps  # indented with tabs only
     tried = (_expanded(text, width) for width in _TAB_WIDTHS)
     readings = {meaning: one for one in tried if (meaning := _meaning(one, wrapped=False)) is not None}
     return readings.popitem()[1] if len(readings) == 1 else text
@@ -60,8 +60,10 @@ def _expanded(text: str, width: int) -> str:
 
 
 def _meaning(text: str, *, wrapped: bool = True) -> str | None:
-    """The same for texts that say the same; None for what is no YAML. Without `wrapped` also where an item of a list
-    is indented so far that YAML takes it for more words of the one before."""
+    """Return a string that is equal for equivalent YAML texts, or None for invalid YAML.
+
+    Unless `wrapped`, also return None if a list item is indented so far that it continues the previous item.
+    """
     try:
         events = list(yaml.parse(text, Loader=yaml.SafeLoader))
     except yaml.YAMLError:

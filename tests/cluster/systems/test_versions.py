@@ -103,7 +103,7 @@ def test_a_number_that_nobody_has_is_named():
             "7.2 at the place docker; expected a release of Debian, such as trixie, or an image",
         ),
         ("redis", "trixie", "local", "expected a number, such as 3.5.1, or the path"),
-        ("lockd", "7.2", "local", "it for lockd, of which there is one version"),
+        ("lockd", "7.2", "local", "it for lockd, which has only one version"),
     ],
 )
 def test_a_version_is_named_as_the_place_understands_it(system, version, place, told, tmp_path):

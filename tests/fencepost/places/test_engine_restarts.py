@@ -135,7 +135,7 @@ def test_a_run_whose_engine_hangs_ends_and_says_so(own: OwnEngine, tmp_path: Pat
         code, stdout, stderr = finish(process, 400)
         document = json.loads(stdout)
         assert (code, document["verdict"]) == (255, "unknown"), stderr
-        assert "docker did not say within 15 s what it still has" in document["run"]["failure"]
+        assert "docker did not answer a health check within 15 s" in document["run"]["failure"]
     finally:
         own.resume()
     code, _, stderr = finish(inside(own, tmp_path, "heal", "--json"), 120)

@@ -46,7 +46,7 @@ def run(folder: Path, place: str, code: int = 255) -> Outcome:
         ("NeverHeals", f"could not be healed: not within {nemesis.HEAL_BUDGET_S:g} s"),
         ("FailsTwice", "no room for nodes; no room for logs either"),
         ("LosesItsEngine", "the engine was stopped"),
-        ("LosesTouch", f"sim did not say within {place_health.ANSWER_BUDGET_S:g} s what it still has"),
+        ("LosesTouch", f"sim did not answer a health check within {place_health.ANSWER_BUDGET_S:g} s"),
     ],
 )
 def test_each_step_has_a_budget_and_a_message(tmp_path: Path, place: str, words: str) -> None:

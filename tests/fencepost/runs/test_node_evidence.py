@@ -67,15 +67,15 @@ def test_two_leaders_of_one_term_and_a_node_that_failed_are_told(tmp_path: Path)
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ('{"began":"c","at":9}\n{"index":1,\n' + GRANT, "line 2: not what a node writes down"),
-        (GRANT, "line 1: no life of the node has begun"),
-        ('{"began":"c","at":9}\n{"index":"x"}\n' + GRANT, "line 2: not what a node writes down"),
+        ('{"began":"c","at":9}\n{"index":1,\n' + GRANT, "line 2: not a valid applied-log entry"),
+        (GRANT, "line 1: an entry precedes the node's start"),
+        ('{"began":"c","at":9}\n{"index":"x"}\n' + GRANT, "line 2: not a valid applied-log entry"),
     ],
 )
 def test_another_file_is_refused_with_its_line(tmp_path: Path, text: str, words: str) -> None:
     with pytest.raises(UserError, match=words):
         node_evidence.read(folder(tmp_path, n1=text))
-    with pytest.raises(UserError, match=r"origin\.json: not what a run writes there"):
+    with pytest.raises(UserError, match=r"origin\.json: malformed evidence file"):
         node_evidence.read(folder(tmp_path / "other", "[]", n1=""))
 
 

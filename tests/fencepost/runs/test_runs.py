@@ -128,7 +128,7 @@ def test_the_first_signal_ends_the_load_and_analyses_what_there_is(
     assert document["claims"]["linearizable"]["verdict"] == "valid"
     assert code == document["run"]["exit_code"]
     assert (code, document["verdict"]) == (2, "unknown"), stderr
-    assert "stopping the load" in stderr
+    assert "stopping the workload" in stderr
     check_again(tmp_path, f"{number.name} ended the run early")
     assert history_has(tmp_path, '"partition"', '"healed"')
     assert history_has(tmp_path, '"phase"', '"end"')

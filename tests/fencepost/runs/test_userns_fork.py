@@ -37,5 +37,5 @@ def test_a_run_has_rights_and_its_end_is_told_to_who_asked_for_it() -> None:
         "rights False True False",
         "UserError no room",
         "KeyboardInterrupt ",
-        "PlaceError the run's process ended before the run did",
+        "PlaceError the run's process exited before the run finished",
     ], done.stderr

@@ -97,7 +97,7 @@ def test_an_empty_file(tmp_path: Path) -> None:
 def test_a_file_in_another_encoding(tmp_path: Path) -> None:
     path = tmp_path / "latin.yaml"
     path.write_bytes(WHOLE.encode() + b"name: caf\xe9\x81\n")
-    assert problems(path) == ["3: found the byte 0xe9; expected text whose encoding can be told: save it as UTF-8"]
+    assert problems(path) == ["3: found the byte 0xe9; expected text in a recognizable encoding: save it as UTF-8"]
 
 
 def test_a_file_of_a_gigabyte_is_not_read(tmp_path: Path) -> None:
@@ -116,7 +116,7 @@ def test_a_file_of_a_gigabyte_is_not_read(tmp_path: Path) -> None:
 def test_nesting_without_end(tmp_path: Path, opening: str) -> None:
     path = tmp_path / "deep.yaml"
     path.write_text(opening * 20_000)
-    assert problems(path) == ["found lists or mappings nested without end; expected a scenario"]
+    assert problems(path) == ["found lists or mappings nested too deeply; expected a scenario"]
 
 
 def test_what_aliases_unfold_to_is_bounded(tmp_path: Path) -> None:

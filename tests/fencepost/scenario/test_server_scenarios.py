@@ -32,7 +32,7 @@ def test_a_server_without_a_lock_needs_a_library_and_says_so_in_one_line(tmp_pat
     with pytest.raises(ScenarioError) as refused:
         load(written(tmp_path, SCENARIO.format("redis")))
     (line,) = str(refused.value).splitlines()
-    assert "redis, a server without a lock of its own" in line
+    assert "redis, a server without its own lock client" in line
     assert "library:" in line
 
 

@@ -86,10 +86,10 @@ def test_how_a_file_was_saved_changes_nothing(tmp_path: Path, content: bytes) ->
         ("90s", "1:30", "5: time_limit: found '1:30'; .* may be hours or minutes"),
         ("90s", "1M", "M may be minutes or months"),
         ("90s", "90", "found '90'; expected a number with a unit"),
-        ("seed: 7", "seed: 1,000", "without marks between its digits"),
-        ("seed: 7", "seed: 1.000", "without marks between its digits"),
+        ("seed: 7", "seed: 1,000", "without digit separators"),
+        ("seed: 7", "seed: 1.000", "without digit separators"),
         ("name: mine", "name: \xc1\xa4\xba\xb8", "save it as UTF-8"),
-        ("seed: 7", "a:\n  b:\n\tc: 1", "6: found a syntax error: .* indented by spaces"),
+        ("seed: 7", "a:\n  b:\n\tc: 1", "6: found a syntax error: .* indented with spaces"),
     ],
 )
 def test_what_has_two_meanings_is_refused_with_the_cause(tmp_path: Path, plain: str, written: str, says: str) -> None:

@@ -250,7 +250,7 @@ def test_a_repetition_counts_violations_and_claims() -> None:
     assert Repetition(5, (VALID, VALID)).exit is Exit.UNKNOWN
     stopped = Repetition(5, (VALID, VALID), "the store cannot be written")
     assert stopped.exit is Exit.HARNESS
-    assert stopped.words().endswith("(0%); then no more could be made: the store cannot be written")
+    assert stopped.words().endswith("(0%); no further run could start: the store cannot be written")
     assert Repetition(5, (VIOLATED,), "the store cannot be written").exit is Exit.VIOLATED
 
 
