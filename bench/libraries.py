@@ -63,7 +63,7 @@ def search() -> int:
     parser.add_argument("adapters", nargs="*", metavar="ADAPTER", help="else all")
     parser.add_argument("--seeds", type=int, default=len(libraries.WORKS), help="how many, from 0 on")
     parser.add_argument("--jobs", type=int, default=16, help="runs side by side")
-    parser.add_argument("--store", type=Path, default=Path("store"), help="where the folders of runs go")
+    parser.add_argument("--store", type=Path, default=Path("store"), help="the directory that stores runs")
     chosen = parser.parse_args()
     if unknown := set(chosen.adapters) - set(names()):
         parser.error(f"there is no adapter {', '.join(sorted(unknown))}; there are {', '.join(names())}")

@@ -1,9 +1,11 @@
-"""Finds out whether a distributed lock really locks. `fencepost docs python` lists the public names.
+"""Tests distributed locks under faults. `fencepost docs python` lists the public names.
 
-Importing it takes next to no time, as programs do that only watch their locks: each name is loaded when it is used.
+Names are imported on first use, so that programs that only call `watch` start quickly.
 """
 
 from __future__ import annotations
+
+import importlib
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -24,9 +26,8 @@ _HOMES = {
 def __getattr__(name: str) -> object:
     if name not in _HOMES:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    import importlib
 
-    if name == "watch":  # it needs none of our other packages, and must leave the program's imports alone
+    if name == "watch":  # `watch` needs none of our other packages, and must not touch the program's imports
         found = importlib.import_module(_HOMES[name]).watch
     else:
         from fencepost.own_packages import own_packages

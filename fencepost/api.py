@@ -1,7 +1,7 @@
-"""`fencepost.run`: a scenario from Python, with all that the command line says of it.
+"""`fencepost.run`: runs a scenario from Python.
 
-It is the command line that runs, in a process of its own. So the caller may have threads, event loops and signal
-handlers as it likes, and a run that hangs or crashes takes nobody with it.
+The run is the command line in a subprocess. So the caller's threads, event loops and signal handlers do not interfere,
+and a run that hangs or crashes cannot take the caller down.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ from fencepost.scenario.reader import clock_error_of
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What a run came to.
+    """The result of a run.
 
-    `results` is the checker's word on each claim. `passed`: the run ended as its scenario says that it must. `failure`
-    says what the harness failed at; then `results` are about what was recorded until then. `exit_code` is that of the
-    command line.
+    `results` has the checker's verdict on each claim. `passed` is whether the run met its scenario's expectation.
+    `failure` describes a harness failure, in which case `results` cover only what was recorded. `exit_code` is the
+    command line's.
     """
 
     verdict: Verdict
@@ -50,7 +50,7 @@ class Result:
 
     @property
     def findings(self) -> Sequence[Finding]:
-        """The violations, of all claims."""
+        """The violations of all claims."""
         claims = self.results.claims.values()
         return [one for claim in claims for one in claim.findings if one.verdict is Verdict.INVALID]
 
@@ -61,7 +61,7 @@ class Result:
 
     @property
     def report(self) -> Path:
-        """The page to open in a browser."""
+        """The path of the HTML report."""
         return self.folder / "report.html"
 
     @property
@@ -70,10 +70,10 @@ class Result:
 
     @own_packages()
     def explain(self, width: int = 100) -> str:
-        """The violation that says most, told step by step, and how to see more; or what is missing."""
-        return "\n".join(self._told(width))
+        """Explain the most informative violation step by step, or say why there is no verdict."""
+        return "\n".join(self._explanation(width))
 
-    def _told(self, width: int) -> Iterator[str]:
+    def _explanation(self, width: int) -> Iterator[str]:
         if (test := locktest.read(self.folder)) is not None:
             yield from details(test)
             return
@@ -104,11 +104,11 @@ def run(
     store: str | os.PathLike[str] = "store",
     stop_at_first: bool = False,
 ) -> Result:
-    """Run a scenario file, as `fencepost run` does, and wait for its verdict.
+    """Run a scenario file like `fencepost run`, and wait for its verdict.
 
-    What is given counts instead of what the file says; `time_limit` is a duration such as "30s". The run's folder goes
-    into `store`. Ctrl-C ends the load; once all is healed, KeyboardInterrupt is raised. Raises UserError for a file
-    that is no scenario, and for what this machine lacks.
+    Arguments override the file's fields; `time_limit` is a duration such as "30s". The run directory is created in
+    `store`. Ctrl-C stops the workload and raises KeyboardInterrupt once the faults are healed. Raises UserError if the
+    file is not a valid scenario or this machine cannot run it.
     """
     options = {"--seed": seed, "--nodes": nodes, "--time-limit": time_limit, "--place": place, "--store": store}
     words = [f"{name}={value}" for name, value in options.items() if value is not None]
@@ -117,13 +117,13 @@ def run(
 
 
 def called(words: Sequence[str], variables: Mapping[str, str] | None = None) -> Result:
-    """What a command says that runs one scenario, with these variables in its environment. Raises UserError."""
-    said, complaints, code = _call(words, variables or {})
+    """Run a single-scenario command with extra environment variables and parse its result. Raises UserError."""
+    stdout, stderr, code = _call(words, variables or {})
     try:
-        document = json.loads(said)
+        document = json.loads(stdout)
         about = document["run"]
     except (ValueError, KeyError):  # there was no run
-        raise UserError(complaints.strip() or f"{NAME} ended with {code}") from None
+        raise UserError(stderr.strip() or f"{NAME} ended with {code}") from None
     with own_packages():  # msgspec resolves annotations by module name
         results = msgspec.convert(document, Results)
     return Result(
@@ -138,9 +138,9 @@ def called(words: Sequence[str], variables: Mapping[str, str] | None = None) -> 
 
 
 def _call(words: Sequence[str], variables: Mapping[str, str]) -> tuple[str, str, int]:
-    """What the command line says on either stream, and its exit code."""
+    """Run the command line and return its stdout, stderr and exit code."""
     theirs, ours = os.pipe()
-    # Our end is closed with this process, in whatever way it ends, and the run ends with it.
+    # However this process ends, its end of the pipe closes, which stops the run.
     with open(theirs, "rb") as lifeline, open(ours, "wb"):
         process = subprocess.Popen(
             [sys.executable, "-P", "-m", NAME, *words],
@@ -150,13 +150,13 @@ def _call(words: Sequence[str], variables: Mapping[str, str]) -> tuple[str, str,
             stderr=subprocess.PIPE,
             text=True,
             errors="replace",
-            start_new_session=True,  # so that Ctrl-C comes once
+            start_new_session=True,  # so that the run receives Ctrl-C only once, from us
         )
         with process:
             try:
-                said, complaints = process.communicate()
+                stdout, stderr = process.communicate()
             except BaseException:
                 process.send_signal(signal.SIGINT)
                 process.communicate()
                 raise
-    return said, complaints, process.returncode
+    return stdout, stderr, process.returncode

@@ -1,7 +1,7 @@
-"""The console script `fencepost`, from its start to its exit code, which is always one of `fencepost.exits`.
+"""The entry point of `fencepost`. It maps every way of ending to an exit code of `fencepost.exits`.
 
-The commands are imported after `start.ours_first`. Until then there is nothing to heal, so Ctrl-C ends the process
-at once, without a traceback.
+The commands are imported after `start.ours_first`. Until then there is nothing to heal, so Ctrl-C exits immediately
+without a traceback.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from fencepost import defaults, start
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.terminal import harmless
 
-#: What the interpreter may take to end once all is done and said.
+#: How long the interpreter may take to shut down after the command has finished.
 END_S_MAX = 10.0
 
 
 def main() -> NoReturn:
-    """The console script."""
-    # Not where whoever started this wants Ctrl-C to be ignored.
+    """Run the command line and exit."""
+    # Leave SIGINT alone if the parent process chose to ignore it.
     quiet = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if quiet:
         signal.signal(signal.SIGINT, _leave)
@@ -42,11 +42,11 @@ def main() -> NoReturn:
         if quiet:
             signal.signal(signal.SIGINT, signal.default_int_handler)
         code = _exit_code(commands.app)
-    except KeyboardInterrupt:  # once more, while the first was answered
+    except KeyboardInterrupt:  # a second Ctrl-C while the first was being handled
         code = 255
-    except Exception as problem:  # while what explains a failure was loaded
+    except Exception as problem:  # importing the commands or the error handlers failed
         code = 255
-        with contextlib.suppress(Exception):  # whatever else is broken, the code stays
+        with contextlib.suppress(Exception):  # keep the exit code even if reporting fails
             message = start.intruder() or f"the harness failed: {type(problem).__name__}: {problem}"
             sys.stderr.write(f"fencepost: {message}\n")
             _as_json(message, code)
@@ -55,7 +55,7 @@ def main() -> NoReturn:
 
 
 def _warning(message: Warning | str, *_: object, **__: object) -> str:
-    """Without the line of our source that gave it."""
+    """Format a warning without its source location."""
     return harmless(f"fencepost: warning: {message}") + "\n"
 
 
@@ -65,10 +65,10 @@ def _leave(number: int, frame: object) -> NoReturn:  # noqa: ARG001
 
 
 def _end_in_time(code: int) -> None:
-    """Python waits at its end for every thread, and one of a library under test may never end."""
+    """Force the exit after `END_S_MAX`. Python waits for all threads, and a tested library's may never end."""
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, lambda *_: os._exit(code))
-    with contextlib.suppress(OSError, ValueError):  # nobody reads it, or it is closed
+    with contextlib.suppress(OSError, ValueError):  # the pipe is broken or closed
         sys.stdout.flush()
     timer = threading.Timer(END_S_MAX, os._exit, [code])
     timer.daemon = True
@@ -81,14 +81,14 @@ def _exit_code(app: Callable[[], object]) -> int:
     except Finished as finished:
         return finished.code
     except SystemExit as left:
-        # --help and --version leave with 0, wrong arguments with 2, a broken pipe with 1, Ctrl-C with 130.
+        # Typer exits with 0 for --help and --version, 2 for bad arguments, 1 for a broken pipe and 130 for Ctrl-C.
         if left.code == 130:
             return _complain("interrupted", Exit.HARNESS)
-        if left.code == 2:  # said already
+        if left.code == 2:  # Typer has printed the message
             said = getattr(left.__context__, "format_message", lambda: "wrong arguments")  # with the option's name
             return _as_json(said(), Exit.BAD_INPUT)
         if left.code == 1:
-            return _complain("stopped, since nobody reads what it prints", Exit.HARNESS)
+            return _complain("stopped because the output pipe was closed", Exit.HARNESS)
         return {0: Exit.VALID, None: Exit.VALID}.get(left.code, Exit.HARNESS)  # type: ignore[arg-type]
     except KeyboardInterrupt:
         return _complain("interrupted", Exit.HARNESS)
@@ -98,21 +98,21 @@ def _exit_code(app: Callable[[], object]) -> int:
 
 
 def _explain(problem: Exception) -> int:
-    """Whose fault it is, and what to say."""
+    """Print the message for an exception, and return the exit code for bad input or a harness failure."""
     from checker import HistoryError, OptionsError
     from cluster.errors import PlaceError
     from fencepost.scenario.yaml_file import ScenarioError
 
     match problem:
         case ScenarioError():
-            # Each line begins with the file and the place in it, as those of a compiler do.
+            # Each line starts with FILE:LINE, like a compiler's.
             print(harmless(str(problem)), file=sys.stderr)
             return _as_json(str(problem), Exit.BAD_INPUT)
         case UserError() | HistoryError() | OptionsError():
             return _complain(str(problem), Exit.BAD_INPUT)
         case MemoryError():
             return _complain(
-                "too little memory; a long history takes least with --jobs 1 and without --report or --certificate",
+                "out of memory; a long history needs the least with --jobs 1 and without --report or --certificate",
                 Exit.HARNESS,
             )
         case PlaceError():
@@ -128,14 +128,14 @@ def _complain(message: str, code: Exit) -> Exit:
 
 
 def _as_json(message: str, code: int) -> int:
-    """Who reads JSON on standard output gets a document also where nothing came of the command."""
+    """In JSON mode, print the error as a JSON document on stdout. Return `code`."""
     if "--json" in sys.argv or defaults.asks_for_json(sys.argv[1:]):
         print(json.dumps({"error": message, "exit_code": int(code)}, indent=2))
     return code
 
 
 def _unexpected(problem: Exception) -> str:
-    """One line for the user; the traceback goes to a file."""
+    """Write the traceback to a temporary file and return a one-line message that names it."""
     text = "".join(traceback.format_exception(problem))
     says = start.intruder() or f"the harness failed: {type(problem).__name__}: {problem}"
     try:
@@ -145,4 +145,4 @@ def _unexpected(problem: Exception) -> str:
             file.write(text)
     except OSError:
         return says
-    return f"{says}; where: {file.name}"
+    return f"{says}; traceback: {file.name}"

@@ -1,8 +1,8 @@
-"""What options are where a command line doesn't say: from the environment, or from `fencepost.toml` in this folder.
+"""Default values for options, from the environment or from `fencepost.toml` in the current directory.
 
-FENCEPOST_PLACE=sim is `--place sim` for every command that has it, FENCEPOST_RUN_PLACE=sim for `run` alone; so are
-`place = "sim"` at the top of the file, and in its table [run]. The environment comes before the file, and what is said
-of one command before what is said of all.
+FENCEPOST_PLACE=sim sets `--place sim` for every command that has the option, and FENCEPOST_RUN_PLACE=sim for `run`
+only. In the file, `place = "sim"` does the same at the top level and in the table [run]. The environment overrides the
+file, and within each a command's own setting overrides a general one.
 """
 
 from __future__ import annotations
@@ -22,41 +22,45 @@ PREFIX = "FENCEPOST_"
 
 
 def of(command: str, options: dict[str, str]) -> dict[str, Any]:
-    """For the parameters of a command, whose `options` are named as on its command line. Raises UserError."""
-    said = _file()
-    own = said.get(command, {})
+    """Return a command's defaults by parameter. `options` maps option names to parameters. Raises UserError."""
+    settings = _file()
+    own = settings.get(command, {})
     if not isinstance(own, dict):
         raise UserError(f"{FILE}: {command}: found {own!r}; expected a table [{command}] of its options")
-    if strangers := [name for name in own if name.replace("_", "-") not in options]:
-        raise UserError(f"{FILE}: [{command}]: found {', '.join(strangers)}; expected some of {', '.join(options)}")
-    found = {parameter: _value(command, option, said) for option, parameter in options.items()}
+    if unknown := [name for name in own if name.replace("_", "-") not in options]:
+        raise UserError(f"{FILE}: [{command}]: found {', '.join(unknown)}; expected some of {', '.join(options)}")
+    found = {parameter: _value(command, option, settings) for option, parameter in options.items()}
     return {parameter: value for parameter, value in found.items() if value is not None}
 
 
 def warn_of_typos(names: Collection[str], all_names: Callable[[], Collection[str]]) -> None:
-    """At the top of the file: what is nearly one of a command's `names`, and no other command's. To know those takes
-    longer than a short command does, so it is asked last."""
+    """Warn about top-level settings that resemble one of a command's `names` and match no command or option.
+
+    `all_names` imports every command, which is slow, so it is called last.
+    """
     for name in _file():
         option = name.replace("_", "-")
         close = difflib.get_close_matches(option, names, 1, 0.65)
         if close and option not in names and option not in all_names():
-            warnings.warn(f"{FILE}: nothing is called {name}; did you mean {close[0]}?", stacklevel=1)
+            warnings.warn(f"{FILE}: unknown setting {name}; did you mean {close[0]}?", stacklevel=1)
 
 
 def asks_for_json(words: Sequence[str]) -> bool:
-    """For a command line that has failed, maybe because of the file."""
+    """Return whether the defaults turn on --json, even if the file is broken."""
     try:
-        said = _file()
+        settings = _file()
     except UserError:
-        said = {}
-    return str(_value(words[0] if words else "", "json", said)).lower() in ("1", "true", "t", "yes", "y", "on")
+        settings = {}
+    return str(_value(words[0] if words else "", "json", settings)).lower() in ("1", "true", "t", "yes", "y", "on")
 
 
-def _value(command: str, option: str, said: dict[str, Any]) -> Any:
+def _value(command: str, option: str, settings: dict[str, Any]) -> Any:
     name = option.replace("-", "_")
     variables = (f"{PREFIX}{command.upper().replace('-', '_')}_{name.upper()}", f"{PREFIX}{name.upper()}")
     values = [os.environ.get(variable) for variable in variables]
-    values += [table.get(option, table.get(name)) for table in (said.get(command), said) if isinstance(table, dict)]
+    values += [
+        table.get(option, table.get(name)) for table in (settings.get(command), settings) if isinstance(table, dict)
+    ]
     return next((value for value in values if value is not None and not isinstance(value, dict)), None)
 
 

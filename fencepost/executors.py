@@ -1,12 +1,12 @@
-"""Where work runs: processes of this machine, or the workers of a Dask cluster.
+"""Executors that run work in local processes or on a Dask cluster.
 
-    engine = engines.named("dask://10.0.0.7:8786")   # None: this machine
-    with engine.open() as pool:                      # a concurrent.futures.Executor
+    engine = executors.named("dask://10.0.0.7:8786")  # None: this machine
+    with engine.open() as pool:                       # a concurrent.futures.Executor
         futures = [pool.submit(function, argument) for argument in arguments]
 
-Whatever is submitted must be a function of a module (it is looked up where it runs), a pure one: work that is lost with
-its worker is done again. Dask does that by itself; of a local pool that is broken (`LOST`) a new one has to be opened.
-Either way each future has one result. Workers must have the same version of fencepost; `open` looks.
+Submitted functions must be importable by the workers, and pure, because work that is lost with its worker is repeated.
+Dask repeats it automatically; a broken local pool (`LOST`) must be opened again. Either way each future has one result.
+`open` checks that the workers have the same version of Fencepost.
 """
 
 from __future__ import annotations
@@ -26,62 +26,64 @@ from typing import Any, Protocol
 from checker.jobs import end_with_parent
 from cluster.extras import install_command
 
-#: What a future raises whose worker, or whose whole pool, was lost; the work may be given to a newly opened pool.
+#: Raised by a future whose worker or pool was lost. The work can be submitted to a new pool.
 LOST: tuple[type[BaseException], ...] = (BrokenExecutor, CancelledError)
 
 DASK = "dask://"
 
-#: How long the scheduler may take to answer, and then a first worker to be there.
+#: The timeout for reaching the scheduler, and then for its first worker.
 CONNECT_S = 10.0
 
-#: How often a Dask scheduler is asked for its workers at most.
+#: The minimum interval between queries for a Dask cluster's size.
 WIDTH_S = 2.0
 
 
 class EngineError(Exception):
-    """There is nothing to run on; the message is for the user, and says what would do."""
+    """The engine cannot be used. The message tells the user what to do."""
 
 
 class WorkerCrashError(RuntimeError):
-    """One worker after the other died of this very piece of work."""
+    """The same job killed several workers in a row."""
 
 
 class Engine(Protocol):
     def open(self) -> Executor:
-        """A new pool, to be shut down by the caller. Raises EngineError."""
+        """Open a new pool, which the caller must shut down. Raises EngineError."""
 
     def width(self, pool: Executor) -> int:
-        """How much can run in it at once."""
+        """Return how many jobs the pool can run at once."""
 
 
 def named(text: str | None, jobs: int | None = None) -> Engine:
-    """The engine of that name, `dask://HOST:PORT` of a scheduler; None: `jobs` processes here, one per core without.
-    Raises EngineError."""
+    """Return the engine for `dask://HOST:PORT` or, for None, `jobs` local processes (default: one per core).
+
+    Raises EngineError.
+    """
     if text is None:
         return Processes(jobs or os.cpu_count() or 1)
     host, colon, port = text.removeprefix(DASK).rpartition(":")
     if not text.startswith(DASK) or not host or not colon or not port.isdigit():
         raise EngineError(f"no engine {text!r}: expected the address of a Dask scheduler, such as dask://10.0.0.7:8786")
     if jobs is not None:
-        raise EngineError("the scheduler knows its workers; leave out the number of processes")
+        raise EngineError("--jobs does not apply to a Dask cluster, whose scheduler manages the workers")
     return Dask(f"tcp://{host}:{port}")
 
 
 @dataclass(frozen=True, slots=True)
 class Processes:
-    """This machine's cores."""
+    """A pool of local processes."""
 
     count: int
 
     def open(self) -> Executor:
-        return _Workers(self.count, mp_context=get_context("spawn"), initializer=_begin)
+        return _Workers(self.count, mp_context=get_context("spawn"), initializer=_init_worker)
 
     def width(self, pool: Executor) -> int:
         return self.count
 
 
 class _Workers(ProcessPoolExecutor):
-    """Processes that leave Ctrl-C to the one that starts them, from their first moment: they inherit what it blocks."""
+    """A process pool whose workers never see Ctrl-C: they inherit a signal mask that blocks SIGINT."""
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         if not hasattr(signal, "pthread_sigmask"):
@@ -94,14 +96,14 @@ class _Workers(ProcessPoolExecutor):
 
 
 def abandon(pool: Executor) -> None:
-    """Shut it down without waiting for what runs in processes of this machine, which may take minutes."""
+    """Shut a pool down, terminating local workers instead of waiting for jobs that may take minutes."""
     for worker in active_children():
         worker.terminate()
     pool.shutdown(cancel_futures=True)
 
 
-def _begin() -> None:
-    """A worker says nothing by itself, and ends with the process that started it."""
+def _init_worker() -> None:
+    """Silence a worker's log and make it exit with its parent."""
     end_with_parent()
     logging.disable(logging.CRITICAL)
 
@@ -127,7 +129,7 @@ class Dask:
             ) from None
         try:
             client.wait_for_workers(1, timeout=CONNECT_S)
-            # A function of ours would have to be found by a worker that may not have us.
+            # Use a standard function, because the worker may not have Fencepost.
             self._compare(client.run(metadata.version, "fencepost", on_error="return"))
         except TimeoutError:
             client.close()
@@ -144,9 +146,9 @@ class Dask:
         here = metadata.version("fencepost")
         for worker, version in sorted(versions.items()):
             if isinstance(version, BaseException):
-                raise EngineError(f"the Dask worker {worker} has no fencepost; install {here} there, as it is here")
+                raise EngineError(f"the Dask worker {worker} has no fencepost; install version {here} there")
             if version != here:
-                raise EngineError(f"the Dask worker {worker} has fencepost {version}; here is {here}")
+                raise EngineError(f"the Dask worker {worker} has fencepost {version}; this machine has {here}")
 
     def width(self, pool: Executor) -> int:
         assert isinstance(pool, _DaskPool)
@@ -158,7 +160,7 @@ def _first_line(problem: BaseException | None) -> str:
 
 
 class _DaskPool(Executor):
-    """`distributed`'s own executor. It ends its client with itself, and tells of deadly work in our words."""
+    """Wraps Dask's executor: closes the client on shutdown, and raises WorkerCrashError for a KilledWorker."""
 
     def __init__(self, client: Any) -> None:
         self._client = client
@@ -175,7 +177,7 @@ class _DaskPool(Executor):
         ours: Future[Any] = Future()
         theirs: Future[Any] = self._executor.submit(fn, *args, **kwargs)
         ours.add_done_callback(lambda _: theirs.cancel())
-        theirs.add_done_callback(lambda _: _hand_on(theirs, ours))
+        theirs.add_done_callback(lambda _: _copy_outcome(theirs, ours))
         return ours
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
@@ -183,7 +185,7 @@ class _DaskPool(Executor):
         self._client.close()
 
 
-def _hand_on(theirs: Future[Any], ours: Future[Any]) -> None:
+def _copy_outcome(theirs: Future[Any], ours: Future[Any]) -> None:
     if theirs.cancelled():
         ours.cancel()
         return

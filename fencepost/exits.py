@@ -1,4 +1,4 @@
-"""What a command's exit code says."""
+"""Exit codes, and the exceptions that end a command."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from enum import IntEnum
 
 
 class Exit(IntEnum):
-    """The exit codes of every subcommand, and nothing but these."""
+    """The exit codes of all commands."""
 
     VALID = 0
     VIOLATED = 1
@@ -17,22 +17,22 @@ class Exit(IntEnum):
     HARNESS = 255
 
 
-#: Which of several runs' codes is the code of all: a violation is never hidden by anything, and a run that did not
-#: happen (the harness failed, the file is bad) says less than one that ended without a verdict.
+#: Precedence when combining runs, lowest first. Nothing hides a violation, and a run that did not happen (a harness
+#: failure or a bad file) is worse than one without a verdict.
 _DOMINANCE = (Exit.VALID, Exit.COVERAGE, Exit.UNKNOWN, Exit.BAD_INPUT, Exit.HARNESS, Exit.VIOLATED)
 
 
 def worst(codes: Iterable[Exit]) -> Exit:
-    """The code that dominates; VALID when there is none."""
+    """Return the code with the highest precedence, or VALID if there are none."""
     return max(codes, key=_DOMINANCE.index, default=Exit.VALID)
 
 
 class UserError(Exception):
-    """Something that the user can put right; the message says what is wrong, and where."""
+    """A mistake that the user can fix. The message says what is wrong and where."""
 
 
 class Finished(Exception):
-    """A command is done; what it exits with."""
+    """Ends a command with an exit code."""
 
     def __init__(self, code: int) -> None:
         super().__init__(code)

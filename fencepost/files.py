@@ -1,4 +1,4 @@
-"""Files that are written whole or not at all, and read as far as they can be."""
+"""Atomic file writes and tolerant JSON reads."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-#: How a system says that a disk, or the user's share of it, is full.
+#: The errors for a full disk or an exceeded quota.
 NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 
 
 def document(path: Path) -> dict[str, Any]:
-    """A JSON file with an object in it; nothing where there is none."""
+    """Return the JSON object in a file, or {} if the file is missing or holds anything else."""
     try:
         found = json.loads(path.read_text(encoding="utf-8"))
     except (OSError, ValueError, RecursionError):
@@ -28,14 +28,14 @@ def write_json(path: Path, document: Any) -> None:
 
 
 def write_text(path: Path, text: str) -> None:
-    """Write a whole file or nothing of it. What is no file, such as /dev/stdout or a pipe, is written to as it is."""
+    """Write a file atomically. Links and special files, such as /dev/stdout or a pipe, are written directly."""
     if path.is_symlink() or (path.exists() and not path.is_file()):
         with path.open("w", encoding="utf-8", errors="backslashreplace") as file:
             file.write(text)
         return
     handle, temporary = tempfile.mkstemp(prefix=f".{path.name}-", dir=path.parent)
     try:
-        # A key can hold half of a surrogate pair, which has no UTF-8.
+        # A key can contain a lone surrogate, which UTF-8 cannot encode.
         with os.fdopen(handle, "w", encoding="utf-8", errors="backslashreplace") as file:
             file.write(text)
         umask = os.umask(0)
@@ -49,5 +49,5 @@ def write_text(path: Path, text: str) -> None:
 
 
 def unwritable(path: Path, problem: OSError) -> str:
-    """What to tell of a file or folder of the store, as the system's own words often name none."""
+    """Return the message for a failed write to the store. It adds the path, which the OS error often lacks."""
     return f"the store cannot be written: {path}: {problem.strerror or problem}"

@@ -1,4 +1,4 @@
-"""How this program is started, for commands that are printed to be typed again."""
+"""Formats `fencepost` command lines that the user can paste into a shell."""
 
 from __future__ import annotations
 
@@ -10,20 +10,23 @@ from pathlib import Path
 from fencepost.terminal import quoted
 
 NAME = "fencepost"
-#: In the environment of a run that a program waits for, which has the other end of its standard input.
+#: Set in the environment of a run whose caller holds the other end of its standard input.
 CALLED = "FENCEPOST_CALLED"
 #: What `python -m fencepost` runs.
 MODULE = Path(__file__).with_name("__main__.py")
 
 
 def command(words: Sequence[str]) -> str:
-    """A line for a shell. The program goes by its name where that leads to it, else by how it was started, such as
-    .venv/bin/fencepost or python -m fencepost."""
+    """Return a quoted shell command.
+
+    The program is `fencepost` if PATH resolves that to this program. Otherwise it is written as it was started, such as
+    .venv/bin/fencepost or python -m fencepost.
+    """
     return " ".join(map(quoted, [*_program(), *words]))
 
 
 def is_command() -> bool:
-    """Whether this process is the program's own, and no other one that uses it as a library."""
+    """Return whether Fencepost is running as the main program rather than as a library."""
     started = Path(sys.argv[0])
     return (started.name == NAME and started.is_file()) or started == MODULE
 
@@ -32,7 +35,7 @@ def _program() -> Sequence[str]:
     started = Path(sys.argv[0])
     if started == MODULE:
         return sys.executable, "-m", NAME
-    if not is_command():  # there is no script that could be named
+    if not is_command():  # there is no script to name
         return (NAME,)
     found = shutil.which(NAME)
     return (NAME if found is not None and started.samefile(found) else sys.argv[0],)

@@ -19,7 +19,7 @@ def plain(text: str) -> str:
 
 
 def write_suite(path: Path, name: str, cases: Iterable[TestCase]) -> None:
-    """Raises OSError."""
+    """Write one test suite as a JUnit XML file. Raises OSError."""
     suite = TestSuite(plain(name))
     for case in cases:
         suite.add_testcase(case)

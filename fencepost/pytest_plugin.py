@@ -1,6 +1,6 @@
-"""The pytest plugin: scenario files as tests, where somebody asks for it, and a fixture for the makers of locks.
+"""The pytest plugin: collects scenario files as tests on request, and provides fixtures for testing locks.
 
-pytest loads it wherever Fencepost is installed, so it imports next to nothing until it is used.
+pytest loads it wherever Fencepost is installed, so it defers almost all imports.
 """
 
 from __future__ import annotations
@@ -31,23 +31,23 @@ SCENARIOS, SEEDS, STORE = "fencepost_scenarios", "fencepost_seeds", "fencepost_s
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    group = parser.getgroup("fencepost", "locks under chaos (Fencepost)")
+    group = parser.getgroup("fencepost", "distributed lock testing (Fencepost)")
     group.addoption(
         "--fencepost-scenarios",
         action="append",
         metavar="PATTERN",
         help="Scenario files to collect as tests, such as 'scenarios/*.yaml'. May be given several times.",
     )
-    group.addoption(
-        "--fencepost-seeds", metavar="SEEDS", help="Run each scenario once with each of these: 1..5, or 3,7."
+    group.addoption("--fencepost-seeds", metavar="SEEDS", help="Run each scenario once per seed, such as 1..5 or 3,7.")
+    parser.addini(
+        SCENARIOS, "Scenario files to collect as tests, as patterns relative to the root directory.", "args", []
     )
-    parser.addini(SCENARIOS, "Scenario files to collect as tests: patterns from the root folder.", "args", [])
     parser.addini(SEEDS, "Seeds with which each scenario is run, such as 1..5, or 3,7.", default="")
-    parser.addini(STORE, "Where the folders of runs go, from the root folder.", default="store")
+    parser.addini(STORE, "The directory that stores runs, relative to the root directory.", default="store")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", f"{MARK}: runs a scenario of Fencepost, which takes as long as that says")
+    config.addinivalue_line("markers", f"{MARK}: runs a Fencepost scenario, which lasts for its time limit")
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:
@@ -73,7 +73,7 @@ _files = pytest.StashKey[frozenset[Path]]()
 
 
 def _asked_for(config: pytest.Config) -> frozenset[Path]:
-    """The scenario files that the user has named, and no other YAML."""
+    """Return the scenario files that match the user's patterns."""
     if _files not in config.stash:
         patterns = [*config.getini(SCENARIOS), *(config.getoption("fencepost_scenarios") or ())]
         found = (glob.glob(str(config.rootpath / pattern), recursive=True) for pattern in patterns)
@@ -82,7 +82,7 @@ def _asked_for(config: pytest.Config) -> frozenset[Path]:
 
 
 def _seeds(text: str) -> list[int]:
-    """3,7 or 1..5. Raises pytest.UsageError."""
+    """Parse seeds such as 3,7 or 1..5. Raises pytest.UsageError."""
     seeds: list[int] = []
     for part in filter(None, re.split(r"[,\s]+", text)):
         found = re.fullmatch(r"(\d+)(?:\.\.(\d+))?", part)
@@ -148,7 +148,7 @@ def _expect_passed(test: pytest.Item, result: Result) -> None:
 
 @pytest.fixture
 def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[..., Result]:
-    """Puts a lock of one's own under chaos: `fencepost_lock(MyLock, faults=["client-pause", "kill"])`.
+    """Test a lock under faults: `fencepost_lock(MyLock, faults=["client-pause", "kill"])`.
 
     `MyLock` is an adapter, or a function that makes a lock (`fencepost docs libraries`).
     Its clients run in this environment, so they use the library under test. A violation fails the test, with an

@@ -1,4 +1,4 @@
-"""One run's folder in the store, `store/<scenario>/<time>/`."""
+"""The layout of a run directory, `store/<scenario>/<time>/`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from fencepost.files import document
 
 
 class RunFolder(msgspec.Struct, frozen=True):
-    """One run's folder and the names in it."""
+    """A run directory and the paths of its files."""
 
     path: Path
 

@@ -1,8 +1,8 @@
-"""What both console scripts do before anything of ours is loaded.
+"""Start-up steps that both console scripts take before importing the other packages.
 
-Our packages have ordinary names, and a folder on PYTHONPATH may have one called `cluster` as well. Ours come first for
-ourselves: such a folder is looked in last, as those of scenarios are. Where another distribution has put a package of
-that name into the very folder of ours, nothing helps but an environment of its own, and the user is told.
+Our packages have common names, so a directory on PYTHONPATH may contain its own `cluster`. Such directories are moved
+to the end of `sys.path`. If another distribution has installed a package of the same name into our directory, only a
+separate environment helps, and the error message says so.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ HOME = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 
 def ours_first() -> None:
-    """In this process, and in those that it makes by `multiprocessing`."""
+    """Reorder `sys.path` so that our packages win. Children of `multiprocessing` inherit the order."""
     before = sys.path[: sys.path.index(HOME)] if HOME in sys.path else list(sys.path)
     others = [folder for folder in before if os.path.abspath(folder) != HOME and _has_one_of_ours(folder)]
     if others:
@@ -34,24 +34,24 @@ def _has_one_of_ours(folder: str) -> bool:
 
 
 def write_anything() -> None:
-    """A terminal or a pipe that knows few letters gets the others as escapes, such as \\xfc: no run ends for that."""
+    """Escape characters that stdout or stderr cannot encode, such as \\xfc, instead of raising."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and stream.encoding.lower().replace("-", "") != "utf8":
             stream.reconfigure(errors="backslashreplace")
 
 
 def silence_the_log() -> None:
-    """Python prints warnings that nobody has asked for, and those of a run belong into its folder."""
+    """Stop Python from printing log warnings to stderr. A run's log goes to its directory."""
     logging.getLogger().addHandler(logging.NullHandler())
 
 
 def intruder() -> str | None:
-    """What to tell somebody whose environment has another package in the place of one of ours."""
+    """Return an error message if another distribution provides one of our packages, else None."""
     for name, owners in metadata.packages_distributions().items():
-        strangers = sorted({owner for owner in owners if owner != "fencepost"})
-        if name in OURS and strangers:
+        others = sorted({owner for owner in owners if owner != "fencepost"})
+        if name in OURS and others:
             return (
-                f"the package {name} of {', '.join(strangers)} is installed in the same environment, among our own "
+                f"the package {name} of {', '.join(others)} is installed in the same environment, among our own "
                 f"{name}: install Fencepost in an environment of its own, such as with pipx"
             )
     return None
@@ -63,7 +63,7 @@ def lockd() -> NoReturn:
     write_anything()
     try:
         from cluster.node.cli import main
-    except Exception as problem:  # all else is answered there
+    except Exception as problem:  # `main` reports all later errors itself
         print(f"lockd: {intruder() or f'cannot be loaded: {type(problem).__name__}: {problem}'}", file=sys.stderr)
         sys.exit(255)
     main()

@@ -1,7 +1,7 @@
-"""Text of other people's on its way to a terminal.
+"""Escapes untrusted text before it is printed to a terminal.
 
-Names of nodes and faults, keys and errors come from histories that somebody sent. A terminal obeys the control
-characters in them: they could hide a violation, or write `VALID` over it.
+Node names, fault names, keys and errors can come from someone else's history. Control characters in them could hide a
+violation or overwrite it with `VALID`.
 """
 
 from __future__ import annotations
@@ -9,25 +9,25 @@ from __future__ import annotations
 import re
 import shlex
 
-#: All that a terminal obeys instead of showing it, but for the ends of lines: C0, DEL, C1, what turns the direction of
-#: text around, and halves of surrogate pairs, which cannot be written at all.
-_OBEYED = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
+#: Characters that a terminal interprets, except newline: C0, DEL, C1 and bidirectional controls. Also lone surrogates,
+#: which cannot be encoded.
+_CONTROL = re.compile("[\x00-\x09\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
 def quoted(word: str) -> str:
-    """A word for a shell, in which nothing is left that a terminal would obey: those characters stand in $'...'."""
-    if _OBEYED.search(word) is None:
+    """Quote a word for a shell, escaping control characters with $'...'."""
+    if _CONTROL.search(word) is None:
         return shlex.quote(word)
     escaped = word.replace("\\", "\\\\").replace("'", "\\'")
-    return f"$'{_OBEYED.sub(_in_shell, escaped)}'"
+    return f"$'{_CONTROL.sub(_in_shell, escaped)}'"
 
 
 def _in_shell(found: re.Match[str]) -> str:
     code = ord(found[0])
-    # What can't be written as UTF-8 came from a byte of a file's name.
+    # A surrogate stands for an undecodable byte of a file name.
     return f"\\x{code:02x}" if code < 0x80 else f"\\x{code - 0xDC00:02x}" if code >= 0xD800 else f"\\u{code:04x}"
 
 
 def harmless(text: str) -> str:
-    """The text with what a terminal would obey as Python writes it, such as \\x1b."""
-    return _OBEYED.sub(lambda found: found[0].encode("unicode_escape").decode(), text)
+    """Replace control characters with Python escapes, such as \\x1b."""
+    return _CONTROL.sub(lambda found: found[0].encode("unicode_escape").decode(), text)

@@ -1,4 +1,4 @@
-"""Which versions are installed."""
+"""Looks up the versions of installed distributions."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ def own() -> str:
 
 
 def of(library: str) -> str | None:
-    """None if it isn't installed."""
+    """Return a distribution's version, or None if it is not installed."""
     try:
         return metadata.version(library)
     except metadata.PackageNotFoundError:

@@ -41,7 +41,7 @@ def run(
     seed: int,
     key: Path | None,
 ) -> Audit:
-    """Raises UserError and ScenarioError; for bad arguments, before anything is written."""
+    """Run the suite and write the audit. Raises UserError, ScenarioError; bad arguments before any write."""
     if out.exists() and (not out.is_dir() or any(out.iterdir())):
         raise UserError(f"{out}: already exists; an audit needs a new or empty directory")
     if key is not None and not (key.is_file() and shutil.which("ssh-keygen")):

@@ -1,4 +1,4 @@
-"""All commands of `fencepost`, in modules that are loaded when one of theirs is called."""
+"""The commands of `fencepost`. Each module is imported only when one of its commands is used."""
 
 from fencepost.commands.app import app
 

@@ -1,4 +1,4 @@
-"""`fencepost new` and `try`: the first steps with a lock of one's own."""
+"""`fencepost new` and `fencepost try`: create an adapter and try it on a healthy server."""
 
 from __future__ import annotations
 
@@ -31,16 +31,18 @@ KINDS = ("library", "system", "scenario", "ci")
 
 @app.command()
 def new(
-    kind: Annotated[str, typer.Argument(metavar="library|system|scenario|ci", help="What it is for.")],
+    kind: Annotated[str, typer.Argument(metavar="library|system|scenario|ci", help="What to create.")],
     name: Annotated[str | None, typer.Argument(metavar="NAME", help="Its name. For ci: github or gitlab.")] = None,
-    folder: Annotated[Path, typer.Option("--folder", metavar="DIR", help="Where the files go.")] = Path(),
+    folder: Annotated[
+        Path, typer.Option("--folder", metavar="DIR", help="The directory to write the files to.")
+    ] = Path(),
     language: Annotated[
         str, typer.Option(metavar="NAME", help=f"The language of a library: {', '.join(skeleton.LANGUAGES)}.")
     ] = "python",
 ) -> None:
-    """Write the first files for a lock, or a scenario, of your own.
+    """Create starter files for a library, a system, a scenario or CI.
 
-    They run as they are: a client library or a lock service in a calm scenario.
+    The files run unchanged, against an example lock.
     """
     if kind == "ci":
         print("\n".join(workflow.write(name, folder)))
@@ -55,7 +57,7 @@ def new(
         raise UserError("new: --language applies only to a library")
     written = write(name, folder) if language == "python" else skeleton.program(name, folder, language)
     print(f"wrote {', '.join(map(str, written.files))}")
-    print("they run as they are; put your own in its place, and see after each step:")
+    print("they run unchanged; replace the example with your lock, and check each step with:")
     for command in written.next:
         print(f"  {command}")
 
@@ -65,15 +67,13 @@ def try_adapter(
     library: Annotated[str, typer.Argument(metavar="ADAPTER", help="MODULE:CLASS, or the YAML file of a program.")],
     system: Annotated[str | None, typer.Option(metavar="NAME", help="The system, instead of the adapter's.")] = None,
     installed: Annotated[
-        bool, typer.Option("--installed", help="Take the library as it is installed beside Fencepost.")
+        bool, typer.Option("--installed", help="Use the library that is installed beside Fencepost.")
     ] = False,
     store: StoreOption = Path("store"),
 ) -> None:
-    """Try a library's adapter on a healthy server.
+    """Try an adapter on a healthy server, and describe how the lock behaves.
 
-    It says in words what the lock does.
-
-    Exits with 1 when something is wrong: with the lock, or with the way it was connected.
+    Exits with 1 if the lock or its adapter misbehaves.
     """
     console = make_console(False)
     look_in(Path.cwd())
@@ -84,9 +84,7 @@ def try_adapter(
     except (UnknownNameError, PromiseError) as problem:
         raise UserError(str(problem)) from problem
     if found.makes_locks:
-        raise UserError(
-            f"{library} is a function, whose locks can't be told how long to wait: only a class can be tried"
-        )
+        raise UserError(f"{library} is a function, whose locks accept no wait timeout; `try` needs an adapter class")
     served_by = system or found.server
     if served_by is None:
         raise UserError(f'{found.file} names no server: give it `server = "redis"`, or use --system')
@@ -114,11 +112,13 @@ def try_adapter(
     console.print()
     for claim in adapters.CLAIMS:
         if claim in OF_SEVERAL and not promises.several:
-            continue  # nobody asks
+            continue  # these claims apply only to locks with several holders
         if (reason := adapters.unjudged(claim, found, promises)) is None:
             console.print(f"can be judged      {claim}", soft_wrap=True)
         else:
             console.print(f"cannot be judged   {claim}: {reason}", soft_wrap=True)
     if wrong:
-        console.print(f"look first at what is wrong; what the library said is in {folder / 'clients'}", soft_wrap=True)
+        console.print(
+            f"fix the checks marked wrong first; the clients' logs are in {folder / 'clients'}", soft_wrap=True
+        )
     raise Finished(Exit.VIOLATED if wrong else Exit.VALID)

@@ -25,42 +25,39 @@ EPILOG = (
     "255 the harness failed."
 )
 
-#: Columns of what is printed into a file or a pipe.
+#: The output width for files and pipes.
 LOG_WIDTH = 120
 
 
 app = program("fencepost", "A chaos testbed and linearizability checker for distributed locks.", EPILOG, LazyGroup)
 
-StoreOption = Annotated[Path, typer.Option("--store", metavar="DIR", help="Where the folders of runs go.")]
+StoreOption = Annotated[Path, typer.Option("--store", metavar="DIR", help="The directory that stores runs.")]
 HostsOption = Annotated[
-    Path | None, typer.Option("--hosts", metavar="FILE", help="The hosts for the place ssh, instead of the file's.")
+    Path | None,
+    typer.Option("--hosts", metavar="FILE", help="The hosts file for the place ssh. Overrides the scenario's."),
 ]
 NetworkOption = Annotated[
     str | None,
-    typer.Option(
-        "--network", metavar="NAME", help="How nodes reach each other at the place local: namespaces or proxies."
-    ),
+    typer.Option("--network", metavar="NAME", help="How local nodes are connected: namespaces or proxies."),
 ]
 AcceptOption = Annotated[
     bool,
-    typer.Option(
-        "--accept-new-host-keys", help="Take the word of hosts whose key is unknown, and write it to known_hosts."
-    ),
+    typer.Option("--accept-new-host-keys", help="Trust unknown SSH host keys and add them to known_hosts."),
 ]
 QuietOption = Annotated[bool, typer.Option("--quiet", "-q", help="Print the result only.")]
-VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Print the log as well, on stderr.")]
+VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Also print the log, on stderr.")]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print one JSON document on stdout and nothing else.")]
 
 
 def make_console(as_json: bool, *, quiet: bool = False, verbose: bool = False) -> Console:
-    """What a command shows beside its result; with `verbose`, its log comes on stderr as well."""
+    """Return the console for progress output. With `verbose`, also send the log to stderr."""
     if verbose:
         handler = logging.StreamHandler()
         handler.setFormatter(logging.Formatter("%(levelname)-7s %(name)s: %(message)s"))
         logging.getLogger().addHandler(handler)
         logging.getLogger().setLevel(logging.INFO)
     console = Console(stderr=as_json, quiet=quiet)
-    # A log has no width of its own.
+    # Files and pipes have no terminal width.
     return console if console.is_terminal else Console(stderr=as_json, quiet=quiet, width=LOG_WIDTH)
 
 
@@ -69,9 +66,9 @@ def print_json(document: dict[str, Any]) -> None:
 
 
 def expect_writable(path: Path) -> None:
-    """Before long work whose result is to go there. Raises UserError."""
+    """Raise UserError if `path` cannot be written. Call this before starting long work."""
     if not path.absolute().parent.is_dir():
-        raise UserError(f"{path}: there is no folder {path.parent} to write it into")
+        raise UserError(f"{path}: the folder {path.parent} does not exist")
     if path.is_dir():
         raise UserError(f"{path}: found a folder; expected the path of a file")
     if not os.access(path if path.exists() else path.absolute().parent, os.W_OK):
@@ -79,7 +76,7 @@ def expect_writable(path: Path) -> None:
 
 
 def write_file(path: Path, write: Callable[[Path], None]) -> None:
-    """Have `write` write the file. Raises UserError."""
+    """Call `write(path)`, turning an OSError into a UserError."""
     try:
         write(path)
     except OSError as problem:

@@ -1,4 +1,4 @@
-"""`fencepost explain` and `open`: what a run found, told in a terminal or shown in a browser."""
+"""`fencepost explain` and `fencepost open`: show a run's violation in the terminal or its report in a browser."""
 
 from __future__ import annotations
 
@@ -33,14 +33,14 @@ RunArgument = Annotated[Path, typer.Argument(metavar="RUN", help="A run's folder
 @app.command()
 def explain(
     run: RunArgument = Path("store/latest"),
-    claim: Annotated[str | None, typer.Option(metavar="NAME", help="Tell of this claim's violation.")] = None,
-    number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Its N-th finding.")] = 1,
+    claim: Annotated[str | None, typer.Option(metavar="NAME", help="Explain a violation of this claim.")] = None,
+    number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Explain the N-th finding.")] = 1,
     as_json: JsonOption = False,
 ) -> None:
-    """Tell the violation that a run found.
+    """Explain a violation step by step.
 
-    It has a headline, a drawing, what happened step by step, and what that means. RUN may also be a recorded history.
-    Exits with 1 when there is a violation to tell, with 0 when nothing was violated.
+    Prints a headline, a timeline, the sequence of events and their meaning. RUN may also be a history file. Exits with
+    1 if there is a violation, otherwise with 0.
     """
     if (test := result.read(run)) is not None:
         run, claim, number = *_failure(test, run, claim, number, as_json), 1
@@ -88,7 +88,7 @@ def _failure(
 
 
 def _results(path: Path) -> tuple[Mapping[str, Any], Sequence[Event]]:
-    """What a run's folder has on record, or what a check of the history says now. Raises UserError."""
+    """Return a run's stored results and events, checking the history if there are no results. Raises UserError."""
     folder = RunFolder(path)
     if path.is_dir() and (results := document(folder.results)):
         return results, checker.read(folder.history).events
@@ -102,7 +102,7 @@ def open_report(run: RunArgument = Path("store/latest")) -> None:
     """Open a run's report in the browser."""
     report = RunFolder(run).report
     if not report.is_file():
-        raise UserError(f"{run}: has no report.html; `fencepost check {run} --report FILE` makes one")
+        raise UserError(f"{run}: has no report.html; `fencepost check {run} --report FILE` creates one")
     if not webbrowser.open(report.resolve().as_uri()):
         raise UserError(f"no browser could be started; the page is {report.resolve()}")
     raise Finished(Exit.VALID)

@@ -32,28 +32,30 @@ app = typer.Typer()
 def explore(
     bound: Annotated[
         list[str] | None,
-        typer.Option("--bound", metavar="NAME=N", help="How much of something, such as timeouts=2; may be repeated."),
+        typer.Option("--bound", metavar="NAME=N", help="Set a bound, such as timeouts=2. Repeatable."),
     ] = None,
     led: Annotated[
-        bool | None, typer.Option("--led/--cold", help="Begin with a leader, or with nodes that have just started.")
+        bool | None, typer.Option("--led/--cold", help="Start with an elected leader, or with freshly started nodes.")
     ] = None,
     mutant: Annotated[
-        str | None, typer.Option(metavar="NAME", help="A mutant of lockd, in bounds that fit it.")
+        str | None, typer.Option(metavar="NAME", help="Explore this mutant of lockd, with bounds that suit it.")
     ] = None,
-    depth: Annotated[int | None, typer.Option(min=1, metavar="N", help="Go no further than so many events.")] = None,
-    for_: Annotated[str | None, typer.Option("--for", metavar="DURATION", help="Stop after so long.")] = None,
+    depth: Annotated[
+        int | None, typer.Option(min=1, metavar="N", help="The maximum number of events in a trace.")
+    ] = None,
+    for_: Annotated[str | None, typer.Option("--for", metavar="DURATION", help="Stop after this time.")] = None,
     out: Annotated[
-        Path | None, typer.Option("--out", metavar="FILE", help="Write the trace of a violation there, as Mermaid.")
+        Path | None, typer.Option("--out", metavar="FILE", help="Write a violation's trace to this file, as Mermaid.")
     ] = None,
     quiet: QuietOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Check the invariants in all states of a small cluster.
+    """Check lockd's invariants in every state of a small cluster.
 
-    Within bounds, and breadth first: what is found has the shortest trace. Bounds are sizes (nodes, clients, in_flight:
-    messages on one link at once) and how often something may happen in a run (timeouts, crashes, losses, beats,
-    requests, leases, gone, patience); reads, wait and slow_disks are 0 or 1. Exits with 1 when
-    an invariant is violated. Ctrl-C ends it with what was seen until then, and 2.
+    The search is bounded and breadth-first, so a violation comes with its shortest trace. Bounds are sizes (nodes,
+    clients, and in_flight, the messages on one link) and event counts per run (timeouts, crashes, losses, beats,
+    requests, leases, gone, patience); reads, wait and slow_disks are 0 or 1. Exits with 1 if an invariant is violated.
+    Ctrl-C prints the partial result and exits with 2.
     """
     if mutant is not None:
         known_mutant(mutant)
@@ -75,13 +77,13 @@ def explore(
     except exploring.InitialStateError as problem:
         raise UserError(f"--led: {problem}") from None
     except Violation as violation:
-        raise UserError(f"the beginning already violates something ({violation}); begin with --cold") from None
+        raise UserError(f"the initial state already violates an invariant ({violation}); use --cold") from None
     if explored.interrupted:
-        console.print("interrupted before all was seen")
+        console.print("interrupted before all states were visited")
     told = list(lines(space, explored.trace))
     for number, line in enumerate(told, 1):
         if number == len(begin) + 1 and begin:
-            console.print("    after that beginning:")
+            console.print("    after this set-up:")
         way = f"{line.source} -> {line.target}" if line.target else line.source
         console.print(f"{number:>4}  {way:<16}{line.words}", markup=False, highlight=False, soft_wrap=True)
     console.print(explored.verdict(), markup=False, highlight=False, soft_wrap=True)
@@ -106,7 +108,7 @@ def explore(
 
 
 def _bounded(bounds: Bounds, given: Sequence[str]) -> Bounds:
-    """Raises UserError."""
+    """Apply the `--bound` options. Raises UserError."""
     known = bounds.to_dict()
     for text in given:
         name, equals, number = text.partition("=")

@@ -1,4 +1,4 @@
-"""`fencepost fuzz`: many seeds, and what they find."""
+"""`fencepost fuzz`: search for violations with many seeds."""
 
 from __future__ import annotations
 
@@ -44,10 +44,10 @@ from fencepost.suites import workers
 app = typer.Typer()
 
 
-#: So many findings of one search are run once more into folders of their own; of the others the scenario is written.
+#: This many findings per search are repeated into run directories. For the rest, only the scenario is written.
 KEPT_MAX = 20
 
-#: Lines of progress come no more often, in seconds.
+#: The minimum interval between progress lines.
 PROGRESS_S = 2.0
 
 
@@ -55,47 +55,45 @@ PROGRESS_S = 2.0
 def fuzz(
     scenarios: Annotated[
         list[Path] | None,
-        typer.Argument(metavar="SCENARIO...", help="Scenario files (YAML); else those shipped for lockd."),
+        typer.Argument(metavar="SCENARIO...", help="Scenario files. Default: the shipped lockd scenarios."),
     ] = None,
-    seeds: Annotated[str | None, typer.Option(metavar="A..B", help="The seeds, both ends included.")] = None,
+    seeds: Annotated[str | None, typer.Option(metavar="A..B", help="The range of seeds, inclusive.")] = None,
     for_: Annotated[
-        str | None, typer.Option("--for", metavar="DURATION", help="Seeds without end, for so long, such as 10m.")
+        str | None, typer.Option("--for", metavar="DURATION", help="Try new seeds for this long, such as 10m.")
     ] = None,
     jobs: JobsOption = None,
     engine: EngineOption = None,
     guide: Annotated[
         bool | None,
-        typer.Option("--guide/--no-guide", help="Every second run is a change of one that reached something new."),
+        typer.Option("--guide/--no-guide", help="Make every second run a mutation of one that reached new coverage."),
     ] = None,
     corpus: Annotated[
         Path | None,
-        typer.Option(metavar="DIR", help="Begin with the runs in this folder, and keep the best there in the end."),
+        typer.Option(metavar="DIR", help="Start from the scenarios in this directory, and save the best ones there."),
     ] = None,
-    keep_going: Annotated[
-        bool, typer.Option("--keep-going", help="Collect violations and failures, don't stop at the first.")
-    ] = False,
+    keep_going: Annotated[bool, typer.Option("--keep-going", help="Continue after a violation or failure.")] = False,
     mutant: Annotated[str | None, typer.Option(metavar="NAME", help="Run a mutant of lockd instead.")] = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Look for violations in the simulation, with many seeds.
+    """Search for violations with many seeds.
 
-    Each seed runs a variant of the scenario: sizes, leases and faults are drawn from it. What violates a claim is at
-    once run again into a folder of its own, with the YAML that `repro` and `shrink` take. The exit code is that of the
-    worst run; 3 if no run reached the coverage floor. Ctrl-C ends it with what there is: violations, or no verdict.
+    Each seed runs a simulated variant of the scenario, with random sizes, leases and faults. A violating run is
+    repeated at once into a run directory, with a YAML file for `repro` and `shrink`. The exit code is that of the worst
+    run, or 3 if no run reached the coverage floor. Ctrl-C stops the search and reports the violations so far, or no
+    verdict.
 
-    Clients of a library run in real time, some scenarios side by side; of such a scenario only the library and its
-    server stay, and work and faults are drawn.
+    Library scenarios run in real time, several in parallel. Only their library and server are kept; the workload and
+    faults are random.
 
-    With --for, a part of the time goes to short variants, of which load, faults and settings are all drawn. And every
-    second run is a change of an earlier one that reached something new in the nodes; with --seeds only if
-    you ask for it with --guide or --corpus. Without scenarios and --corpus, that search begins with the runs of a
-    corpus that is shipped.
+    With --for, part of the time goes to short variants whose workload, faults and settings are all random, and every
+    second run mutates an earlier one that reached new coverage in the nodes. With --seeds, this guidance needs --guide
+    or --corpus. Without scenarios or --corpus, a guided search starts from the shipped corpus.
     """
     console = make_console(as_json, quiet=quiet)
     if (seeds is None) == (for_ is None):
-        raise UserError("say how many seeds: either --seeds A..B or --for DURATION")
+        raise UserError("give either --seeds A..B or --for DURATION")
     try:
         chosen: Iterable[int] | None = None if seeds is None else variants.seeds_of(seeds)
     except ValueError as problem:
@@ -104,10 +102,10 @@ def fuzz(
         with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else scenario_schedule.shipped())
     ]
     if corpus is not None and (guide is False or any(one.library is not None for one in loaded)):
-        raise UserError("--corpus guides a search in the simulation: it goes with neither --no-guide nor a library")
+        raise UserError("--corpus guides a simulated search: it cannot be combined with --no-guide or a library")
     if any(one.library is not None for one in loaded):
         if others := [one.name for one in loaded if one.library is None]:
-            raise UserError(f"{', '.join(others)}: no library; these are simulated, so search them by themselves")
+            raise UserError(f"{', '.join(others)}: no library; search simulated scenarios separately")
         for_s = None if for_ is None else seconds("--for", for_)
         numbers = itertools.count() if chosen is None else chosen
         search = libraries.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
@@ -122,17 +120,17 @@ def fuzz(
     planned = (
         fuzzing.jobs_of(scenario_schedule.turns(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
     )
-    watch = _Watch(console, folder)
+    reporter = _Reporter(console, folder)
     where = engine_named(engine, jobs)
-    distillery = corpora.CorpusMinimizer()
+    minimizer = corpora.CorpusMinimizer()
     if corpus is not None and mutant is None:
         write_file(corpus, lambda path: path.mkdir(parents=True, exist_ok=True))
         expect_writable(corpora.file_in(corpus, 1))
 
     def observe(tally: Tally, ran: Ran) -> None:
         if corpus is not None:
-            distillery.add(ran)
-        watch.observe(tally, ran)
+            minimizer.add(ran)
+        reporter.observe(tally, ran)
 
     try:
         with terminable():
@@ -147,20 +145,20 @@ def fuzz(
     except executors.EngineError as problem:
         raise UserError(str(problem)) from None
     _show_gaps(tally, console)
-    watch.line(tally)
+    reporter.line(tally)
     if corpus is not None and mutant is None:
-        # A search that ends early, or at a bug that the corpus shows, must not cost the corpus its runs.
-        if tally.runs > len(kept) and not (tally.found or tally.failed) and (best := distillery.plans()):
+        # Do not overwrite the corpus after a search that ended early or found a bug, which would lose entries.
+        if tally.runs > len(kept) and not (tally.found or tally.failed) and (best := minimizer.plans()):
             write_file(corpus, lambda path: corpora.write(path, best))
             console.print(f"kept        {counted(len(best), 'run')} in {corpus}", markup=False, soft_wrap=True)
         else:
             console.print(f"unchanged   {corpus}", markup=False, soft_wrap=True)
     if tally.interrupted:
-        console.print(f"interrupted after {counted(tally.runs, 'run')}; more could have violated something")
+        console.print(f"interrupted after {counted(tally.runs, 'run')}; the search is incomplete")
     if as_json:
-        print_json({**tally.to_dict(), "folders": watch.folders})
+        print_json({**tally.to_dict(), "folders": reporter.folders})
     elif quiet:
-        print("  ".join([tally.words(), *watch.folders]))
+        print("  ".join([tally.words(), *reporter.folders]))
     raise Finished(tally.exit)
 
 
@@ -187,20 +185,22 @@ def _show_gaps(tally: Tally, console: Console) -> None:
         console.print(line, style="yellow", markup=False, highlight=False, soft_wrap=True)
 
 
-class _Watch:
-    """What is seen of a search: one plain line now and then, and each finding as soon as it is there. It is run once
-    more into a folder of its own at once: what a night has found is not lost with the process."""
+class _Reporter:
+    """Prints a search's progress and findings.
+
+    Each finding is repeated into a run directory immediately, so that it survives if the process is killed.
+    """
 
     def __init__(self, console: Console, folder: Path) -> None:
         self._console = console
         self._folder = folder
         self._kept = 0
-        #: Of the runs that were made again.
+        #: The run directories of the repeated findings.
         self.folders: list[str] = []
         self._last = 0.0
 
     def observe(self, tally: Tally, ran: Ran) -> None:
-        """Raises KeyboardInterrupt where a finding's run was interrupted."""
+        """Report one finished run. Raises KeyboardInterrupt if repeating a finding was interrupted."""
         if time.monotonic() - self._last >= PROGRESS_S:
             self.line(tally)
         if ran.finding:
@@ -229,8 +229,9 @@ class _Watch:
 
     def _keep(self, plan: Scenario) -> None:
         try:
-            outcome = runner.run(replace(plan, path=None), self._folder, self._console)  # no file says just that
-        except UserError as problem:  # such as a store that is full: the seed, which is told, gives the same again
+            # No file describes this variant.
+            outcome = runner.run(replace(plan, path=None), self._folder, self._console)
+        except UserError as problem:  # for example a full store; the printed seed still reproduces the run
             self._say(f"not kept    {problem}")
         else:
             self.folders.append(str(outcome.folder.path))

@@ -1,4 +1,4 @@
-"""The commands on recorded histories."""
+"""`fencepost check`, `verify`, `export` and `lint`: the commands that read recorded histories."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HistoryArgument = Annotated[Path, typer.Argument(metavar="HISTORY", help="A hist
 FormatOption = Annotated[
     str,
     typer.Option(
-        "--format", metavar="NAME", help="auto, jsonl, json, edn, jepsen-log or kv-log; auto looks for itself."
+        "--format", metavar="NAME", help="auto, jsonl, json, edn, jepsen-log or kv-log. auto detects the format."
     ),
 ]
 
@@ -44,15 +44,15 @@ def check(
     ],
     claims: Annotated[
         list[str] | None,
-        typer.Option(metavar="CLAIM,...", help="The claims to check; without it, those that need only clients."),
+        typer.Option(metavar="CLAIM,...", help="The claims to check. Default: those that need only client events."),
     ] = None,
     clock_error: Annotated[
         str | None,
         typer.Option(
             "--clock-error",
             metavar="SHARE|DURATION",
-            help="Declared error of the lease clocks, such as 1% (default 0). Of recordings also how far the clocks of"
-            " hosts may be apart, such as 100ms.",
+            help="The assumed rate error of lease clocks, such as 1% (default 0). For recordings, also the maximum "
+            "offset between the hosts' clocks, such as 100ms.",
         ),
     ] = None,
     tokens_span_keys: Annotated[
@@ -64,27 +64,27 @@ def check(
     ] = False,
     settle: Annotated[
         bool,
-        typer.Option(help="Settle operations of unknown outcome from the nodes' log, where there is one."),
+        typer.Option(help="Resolve operations of unknown outcome from the nodes' logs, if available."),
     ] = True,
-    report: Annotated[Path | None, typer.Option(metavar="FILE", help="Write a report (HTML) there.")] = None,
+    report: Annotated[Path | None, typer.Option(metavar="FILE", help="Write an HTML report to this file.")] = None,
     draw: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Draw each finding that cites operations there, as SVG.")
+        Path | None, typer.Option(metavar="DIR", help="Write an SVG here for each finding that cites operations.")
     ] = None,
     sub_history: Annotated[
         Path | None,
-        typer.Option(metavar="DIR", help="Write the smallest parts of the history that are refused as well there."),
+        typer.Option(metavar="DIR", help="Write minimal sub-histories that show the same violations here."),
     ] = None,
     certificate: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Write proofs of the verdicts there, for `verify`.")
+        Path | None, typer.Option(metavar="FILE", help="Write proofs of the verdicts to this file, for `verify`.")
     ] = None,
     format: FormatOption = "auto",
     maps: Annotated[
         list[str] | None,
-        typer.Option("--map", metavar="THEIRS=OURS", help="An operation's other name, such as seize=acquire."),
+        typer.Option("--map", metavar="THEIRS=OURS", help="Rename an operation, such as seize=acquire."),
     ] = None,
     map_errors: Annotated[
         list[str] | None,
-        typer.Option("--map-error", metavar="THEIRS=OURS", help="An error's other name, such as busy=held."),
+        typer.Option("--map-error", metavar="THEIRS=OURS", help="Rename an error, such as busy=held."),
     ] = None,
     map_fields: Annotated[
         list[str] | None,
@@ -94,30 +94,32 @@ def check(
         str | None,
         typer.Option(metavar="ns|us|ms|s", help="The unit of numeric times. Default: ns, or s if any has a fraction."),
     ] = None,
-    token: Annotated[str | None, typer.Option(metavar="FIELD", help="Where in a value the token is.")] = None,
-    key: Annotated[str, typer.Option(help="The key of operations that name none.")] = "lock",
+    token: Annotated[
+        str | None, typer.Option(metavar="FIELD", help="The field of a value that holds the token.")
+    ] = None,
+    key: Annotated[str, typer.Option(help="The key for operations that have none.")] = "lock",
     model: Annotated[
         str | None,
-        typer.Option(metavar="NAME|MODULE:CLASS", help="Search for an order that fits this model; needs no tokens."),
+        typer.Option(metavar="NAME|MODULE:CLASS", help="Check linearizability against this model. Needs no tokens."),
     ] = None,
     independent: Annotated[
         bool, typer.Option("--independent", help="With --model: values are pairs of a key and a value.")
     ] = False,
     initial: Annotated[
         str | None,
-        typer.Option(metavar="VALUE", help="With --model register: its value at the start. Without it: nothing or 0."),
+        typer.Option(metavar="VALUE", help="With --model register: the initial value. Default: nil or 0."),
     ] = None,
     nil_unknown: Annotated[
-        bool, typer.Option("--nil-unknown", help="With --model register: a read of nil does not say what it saw.")
+        bool, typer.Option("--nil-unknown", help="With --model register: treat a read of nil as an unknown value.")
     ] = False,
-    seconds: Annotated[float, typer.Option(help="With --model: what the search may take.")] = 60.0,
-    megabytes: Annotated[int, typer.Option(help="With --model: what the search may take.")] = 2000,
+    seconds: Annotated[float, typer.Option(help="With --model: the search's time limit.")] = 60.0,
+    megabytes: Annotated[int, typer.Option(help="With --model: the search's memory limit.")] = 2000,
     engine: Annotated[
         str,
-        typer.Option(metavar="auto|columns|python", help="How long histories are checked; the answers are the same."),
+        typer.Option(metavar="auto|columns|python", help="The engine for long histories. All give the same results."),
     ] = "auto",
     jobs: Annotated[
-        int, typer.Option(metavar="N", help="Processes that check a long history; 0: as many as there are processors.")
+        int, typer.Option(metavar="N", help="Processes for checking a long history; 0 means one per core.")
     ] = 0,
     fields: Annotated[
         Path | None,
@@ -126,18 +128,19 @@ def check(
         ),
     ] = None,
     all_recorded: Annotated[
-        bool, typer.Option("--all-recorded", help="Of recordings: all clients of these locks are in them.")
+        bool,
+        typer.Option("--all-recorded", help="For recordings: assert that every client of these locks was recorded."),
     ] = False,
     quiet: QuietOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Check a recorded history.
 
-    Given the folder of a run, its scenario says which claims, which clock error and which coverage; a run that was
-    interrupted has no verdict then, unless it shows a violation. Histories of Jepsen (history.edn, history.txt, its
-    log, or the folder), of Porcupine, and other JSON are recognised, also compressed. Models: register, cas-register,
-    mutex, owner-mutex, leased-mutex, reentrant-mutex, fenced-mutex, reentrant-fenced-mutex, semaphore, read-write-lock,
-    fifo-queue, set, key-value, or a class of your own.
+    For a run directory, the scenario supplies the claims, clock error and coverage; an interrupted run has no verdict
+    unless it shows a violation. Jepsen histories (history.edn, history.txt, the log or the directory), Porcupine
+    histories and other JSON are detected, even if compressed. Models: register, cas-register, mutex, owner-mutex,
+    leased-mutex, reentrant-mutex, fenced-mutex, reentrant-fenced-mutex, semaphore, read-write-lock, fifo-queue, set,
+    key-value, or your own class.
     """
     names = [name.strip() for name in ",".join(claims).split(",") if name.strip()] if claims else None
     reading = external_formats.reading(
@@ -156,12 +159,14 @@ def check(
         time_unit,
     )
     if model is not None and (report is not None or certificate is not None or names is not None):
-        raise UserError("--model checks one thing; --claims, --report and --certificate are for histories of locks")
+        raise UserError(
+            "--model cannot be combined with --claims, --report or --certificate, which apply to lock histories"
+        )
     history = histories[0]
     recorded = fields is not None or recordings.is_recording(history)
     if not recorded and (all_recorded or len(histories) > 1):
         what = "--all-recorded" if all_recorded else "several files"
-        raise UserError(f"{what}: for folders of fencepost.watch, and for logs with --fields")
+        raise UserError(f"{what}: only for folders of fencepost.watch, and for logs with --fields")
     with nullcontext(history) if recorded else external_formats.opened(history) as path:
         if recorded:
             found = recordings.recorded(histories, clock_error, all_recorded, fields)
@@ -173,14 +178,14 @@ def check(
             request = structs.replace(request, options=replace(request.options, tokens_dense=True))
         if certificate is not None and (recorded or external_formats.is_foreign(request.path, reading)):
             raise UserError(
-                f"--certificate is for histories in our own format; `fencepost export` makes one of {history}"
+                f"--certificate needs a history in Fencepost's format; convert {history} with `fencepost export`"
             )
         results, events = checking.check(request, events_wanted=report is not None)
         document, code = results.to_dict(), Exit(results.exit_code)
         lines = [] if quiet else [*verdicts.results_lines(results, request.options.coverage)]
         if request.cut_short is not None and code is not Exit.VIOLATED:
             document, code = {**document, "verdict": "unknown"}, Exit.UNKNOWN
-            lines.append(verdicts.no_verdict_line(results, "UNKNOWN: the run did not come to its end"))
+            lines.append(verdicts.no_verdict_line(results, "UNKNOWN: the run did not finish"))
         else:
             lines.append(verdicts.verdict_line(results))
         if request.cut_short is not None:
@@ -199,14 +204,14 @@ def check(
             )
         if certificate is not None:
             extras.append(lambda: _write_certificate(request, results, certificate))
-        code = worst([code, *(_add(extra, err=as_json or quiet) for extra in extras)])
+        code = worst([code, *(_write_extra(extra, err=as_json or quiet) for extra in extras)])
         if as_json:
             print_json(document)
         raise Finished(code)
 
 
-def _add(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
-    """Make what was asked for beside the verdict, and say so. The verdict is there: what goes wrong never hides it."""
+def _write_extra(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
+    """Write one optional output and print its lines. A failure is reported without hiding the verdict."""
     try:
         for line in extra():
             typer.echo(harmless(line), err=err)
@@ -229,9 +234,9 @@ def verify(
     certificate: Annotated[Path, typer.Argument(metavar="CERTIFICATE", help="From `check --certificate`.")],
     as_json: JsonOption = False,
 ) -> None:
-    """Verify a certificate of `check`, without trusting the checker.
+    """Verify a certificate from `check` without trusting the checker.
 
-    Exits with 0 when it proves that claims hold, 1 when it proves that one was violated, 254 when it proves nothing.
+    Exits with 0 if it proves that the claims hold, 1 if it proves a violation, and 254 if it proves nothing.
     """
     with external_formats.opened(history) as path:
         proved = certificates.verify(path, certificate)
@@ -248,7 +253,9 @@ def export(
     target: Annotated[
         str, typer.Option("--to", metavar="edn|perfetto|jsonl|graphml", help="The format to write.")
     ] = "edn",
-    output: Annotated[Path | None, typer.Option("--output", "-o", metavar="FILE", help="Instead of stdout.")] = None,
+    output: Annotated[
+        Path | None, typer.Option("--output", "-o", metavar="FILE", help="Write to this file instead of stdout.")
+    ] = None,
     format: FormatOption = "auto",
 ) -> None:
     """Write a history in another format.
@@ -271,10 +278,10 @@ def export(
 
 @app.command(epilog=EPILOG)
 def lint(history: HistoryArgument, format: FormatOption = "auto") -> None:
-    """Name what is suspicious in a history.
+    """Report suspicious entries in a history.
 
-    That is what is well-formed and hardly what was meant, such as a timeout that counts as a failure. Exits with 0
-    whatever is found.
+    These are well-formed but probably unintended, such as a timeout recorded as a failure. Findings do not affect the
+    exit code, which is 0.
     """
     with external_formats.opened(history) as path:
         found = external_formats.suspicions(path, format)

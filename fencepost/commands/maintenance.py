@@ -1,4 +1,4 @@
-"""The commands that look after machines: what they can do, and what runs have left on them."""
+"""`fencepost heal`, `clean`, `doctor` and `image`: inspect and maintain the machines that run tests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from fencepost.scenario import hosts_file
 app = typer.Typer()
 
 
-image_app = typer.Typer(help="The image that nodes run from in Docker.", no_args_is_help=True, rich_markup_mode=None)
+image_app = typer.Typer(help="Manage the Docker image for nodes.", no_args_is_help=True, rich_markup_mode=None)
 app.add_typer(image_app, name="image")
 
 
@@ -30,10 +30,10 @@ def heal(
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Undo what a run left whose harness was killed.
+    """Undo the faults of a killed run and remove its leftovers.
 
-    Its faults, containers, networks, processes, and what it has on hosts: whatever bears the run's mark is removed,
-    logs are collected, and the ledger is closed. A harness that lives heals by itself.
+    Removes the containers, networks, processes and remote files that are labelled with the run, collects its logs and
+    closes its ledger. A run that is still alive heals itself.
     """
     _finish_upkeep(upkeep.heal(folder, _lines(as_json, verbose)), as_json)
 
@@ -41,18 +41,19 @@ def heal(
 @app.command(epilog=EPILOG)
 def clean(
     everything: Annotated[
-        bool, typer.Option("--all", help="Also what is in use, and what other machines' runs made.")
+        bool, typer.Option("--all", help="Also remove resources that are in use or belong to other machines' runs.")
     ] = False,
-    images: Annotated[bool, typer.Option("--images", help="Also images of older versions.")] = False,
+    images: Annotated[bool, typer.Option("--images", help="Also remove the images of older versions.")] = False,
     hosts: Annotated[
-        Path | None, typer.Option("--hosts", metavar="FILE", help="Also what is found on the hosts of this file.")
+        Path | None, typer.Option("--hosts", metavar="FILE", help="Also clean the hosts in this file.")
     ] = None,
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Remove what any runs left whose harness was killed.
+    """Remove the leftovers of all killed runs.
 
-    On hosts: what runs of this user on this machine have left; with --hosts, whatever is there.
+    On SSH hosts, this removes what this user's runs from this machine left. With --hosts, it removes the leftovers of
+    any run on those hosts.
     """
     named = () if hosts is None else hosts_file.load(hosts)
     report = upkeep.clean(_lines(as_json, verbose), everything=everything, images=images, hosts=named)
@@ -62,7 +63,7 @@ def clean(
 @app.command(epilog=EPILOG)
 def doctor(
     hosts: Annotated[
-        Path | None, typer.Option("--hosts", metavar="FILE", help="Look at the hosts of this file as well.")
+        Path | None, typer.Option("--hosts", metavar="FILE", help="Also examine the hosts in this file.")
     ] = None,
     accept_new_host_keys: AcceptOption = False,
     place: Annotated[
@@ -70,10 +71,10 @@ def doctor(
     ] = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Say what this machine, and hosts, can do, and what would help.
+    """Show what this machine supports and what is missing.
 
-    Exits with 0 whatever is missing, but for what was asked for by name: with 255, as a run there would, if no node can
-    run at the place of --place or on one of the hosts of --hosts.
+    Exits with 0 even if something is missing, except that it exits with 255, as a run would, if no node can run at
+    --place or on one of the --hosts.
     """
     if place is not None and place not in places.names():
         raise UserError(f"--place: found {place!r}; expected one of {', '.join(places.names())}")
@@ -91,14 +92,14 @@ def build_image(
     from_packages: Annotated[
         bool,
         typer.Option(
-            "--base-from-packages", help="Make the base from Debian packages, without a registry; needs mmdebstrap."
+            "--base-from-packages", help="Build the base from Debian packages, without a registry. Needs mmdebstrap."
         ),
     ] = False,
 ) -> None:
-    """Build the image, unless the engine has it already.
+    """Build the node image, unless the engine already has it.
 
-    `run --place docker` does so by itself when it is missing. The base is an official Python image; where that can't be
-    pulled, one from Debian packages, and a line says so.
+    `run --place docker` does this automatically. The base is an official Python image. If that cannot be pulled, the
+    base is built from Debian packages, with a notice.
     """
     client = docker_engine.connect()
     image = build.build(client, print, from_packages=True) if from_packages else build.ensure(client, print)

@@ -1,4 +1,4 @@
-"""`fencepost mutants`: nodes that are broken on purpose."""
+"""`fencepost mutants`: check that deliberately broken variants of lockd are detected."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ from fencepost.search.kill_matrix import Row
 app = typer.Typer()
 
 
-mutants_app = typer.Typer(help="Nodes that are broken on purpose: are they found?", no_args_is_help=True)
+mutants_app = typer.Typer(help="Check that planted bugs in lockd are detected.", no_args_is_help=True)
 app.add_typer(mutants_app, name="mutants")
 
 
 @mutants_app.command("list")
 def mutants_list(as_json: JsonOption = False) -> None:
-    """List the mutants and what is wrong with each."""
+    """List the mutants and their bugs."""
     if as_json:
         print_json({name: mutant.description for name, mutant in sorted(MUTANTS.items())})
     else:
@@ -49,18 +49,19 @@ def mutants_list(as_json: JsonOption = False) -> None:
 def mutants_run(
     name: Annotated[str, typer.Argument(metavar="NAME", help="A mutant.")],
     scenarios: Annotated[
-        list[Path] | None, typer.Argument(metavar="SCENARIO...", help="Scenario files; else those that fit it.")
+        list[Path] | None,
+        typer.Argument(metavar="SCENARIO...", help="Scenario files. Default: those that suit the mutant."),
     ] = None,
-    seeds: Annotated[int, typer.Option("--seeds", min=1, metavar="N", help="Give up after so many.")] = 100,
-    place: Annotated[str, typer.Option(metavar="NAME", help="Where it runs, such as local.")] = "sim",
+    seeds: Annotated[int, typer.Option("--seeds", min=1, metavar="N", help="Give up after this many seeds.")] = 100,
+    place: Annotated[str, typer.Option(metavar="NAME", help="The place to run at, such as local.")] = "sim",
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Run one mutant until a claim finds it. Exits with 1 when it is found, with 0 when it is not.
+    """Run a mutant until it violates a claim. Exits with 1 if it is detected, otherwise with 0.
 
-    In the simulation with variants of the scenarios, as `fuzz` does; on real nodes with the scenarios as they are, and
-    each run is kept.
+    In the simulation, this runs variants of the scenarios as `fuzz` does. On real nodes, it runs the scenarios
+    unchanged and stores every run.
     """
     known_mutant(name)
     hunted = matrix.scenarios_for(name) if not scenarios else _load(scenarios)
@@ -73,7 +74,7 @@ def mutants_run(
         with terminable():
             hunt = matrix.hunt(name, hunted, seeds, matrix.first_seed(name, 0), run)
     except KeyboardInterrupt:
-        console.print(f"interrupted: {name} was not found until then")
+        console.print(f"interrupted: {name} has not been detected yet")
         raise Finished(Exit.UNKNOWN) from None
     if as_json:
         print_json(hunt.to_dict())
@@ -87,7 +88,7 @@ def mutants_run(
 
 
 def _run_at(place: str, folder: Path, console: Console) -> Callable[[Scenario, int], Ran]:
-    """What makes the runs of a hunt on real nodes, and shows them; an interrupted one raises KeyboardInterrupt."""
+    """Return a function that runs one seed on real nodes, and raises KeyboardInterrupt if interrupted."""
 
     def run(scenario: Scenario, seed: int) -> Ran:
         plan = replace(scenario, place=place, seed=seed, path=None)
@@ -103,26 +104,30 @@ def _run_at(place: str, folder: Path, console: Console) -> Callable[[Scenario, i
 
 @mutants_app.command("matrix")
 def mutants_matrix(
-    names: Annotated[list[str] | None, typer.Argument(metavar="NAME...", help="Some mutants; else all.")] = None,
-    seeds: Annotated[int, typer.Option("--seeds", min=1, metavar="N", help="Give a search up after so many.")] = 100,
-    repeats: Annotated[int, typer.Option(min=1, help="Searches for each, from different seeds; medians are told.")] = 5,
+    names: Annotated[list[str] | None, typer.Argument(metavar="NAME...", help="Mutants. Default: all.")] = None,
+    seeds: Annotated[
+        int, typer.Option("--seeds", min=1, metavar="N", help="Give up a search after this many seeds.")
+    ] = 100,
+    repeats: Annotated[
+        int, typer.Option(min=1, help="Searches per mutant, from different seeds. Medians are reported.")
+    ] = 5,
     jobs: JobsOption = None,
     out: Annotated[
-        Path, typer.Option("--out", metavar="FILE", help="The table; its data go beside it as JSON.")
+        Path, typer.Option("--out", metavar="FILE", help="The Markdown table. Its data is written beside it as JSON.")
     ] = Path("docs/kill-matrix.md"),
-    resume: Annotated[bool, typer.Option("--resume", help="Go on with what FILE's data have already.")] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="Continue from the data already saved beside FILE.")] = False,
 ) -> None:
-    """Hunt every mutant, and write which claim finds it.
+    """Search for every mutant, and tabulate which claim detects it.
 
-    In the simulation; the table also says after how many seeds and seconds. It is written after every hunt, so one that
-    was interrupted can be resumed.
+    The searches are simulated, and the table also shows the seeds and seconds that each needed. It is saved after every
+    search, so an interrupted command can be resumed.
     """
     for name in names or ():
         known_mutant(name)
     expect_writable(out)
     data = out.with_suffix(".json")
     if out == data:
-        raise UserError(f"--out: found {out}, where the data go; expected a page's name, such as matrix.md")
+        raise UserError(f"--out: found {out}, which is the data file; expected a Markdown file, such as matrix.md")
     logging.disable(logging.CRITICAL)
     console = make_console(False)
     hunted = names or matrix.all_names()
@@ -138,25 +143,25 @@ def mutants_matrix(
                     write_text(out, matrix.table(told, seeds))
                     write_json(data, {"seeds": seeds, "repeats": repeats, "rows": [row.to_dict() for row in told]})
     except KeyboardInterrupt:
-        console.print("interrupted: --resume goes on from here")
+        console.print("interrupted: --resume continues from here")
         raise Finished(Exit.UNKNOWN) from None
     console.print(f"written     {out} and {data}", markup=False, soft_wrap=True)
     raise Finished(Exit.VALID if all(rows[name].found for name in hunted) else Exit.UNKNOWN)
 
 
 def _rows_in(data: Path, seeds: int, repeats: int) -> dict[str, Row]:
-    """Raises UserError."""
+    """Read the rows that an earlier command saved. Raises UserError."""
     try:
         plain = json.loads(data.read_text(encoding="utf-8"))
         if (plain["seeds"], plain["repeats"]) != (seeds, repeats):
             raise UserError(
-                f"--resume: {data} has hunts of {plain['seeds']} seeds, {plain['repeats']} of each; ask for the same"
+                f"--resume: {data} used --seeds {plain['seeds']} and --repeats {plain['repeats']}; use the same values"
             )
         return {one["mutant"]: matrix.Row.from_dict(one) for one in plain["rows"]}
     except OSError as problem:
         raise UserError(f"--resume: {data} cannot be read: {problem.strerror or problem}") from None
     except (ValueError, KeyError, TypeError) as problem:
-        raise UserError(f"--resume: {data} is no matrix's data ({type(problem).__name__}: {problem})") from None
+        raise UserError(f"--resume: {data} is not kill matrix data ({type(problem).__name__}: {problem})") from None
 
 
 def _load(paths: Iterable[Path]) -> list[Scenario]:

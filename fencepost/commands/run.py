@@ -1,4 +1,4 @@
-"""The commands that run scenarios, and the one that lists what was run."""
+"""`fencepost run`, `repro` and `runs`: run scenarios and list the stored runs."""
 
 from __future__ import annotations
 
@@ -35,24 +35,25 @@ from fencepost.terminal import harmless
 app = typer.Typer()
 
 
-#: What tells `git bisect run` that a commit can't be tested.
+#: The exit code that tells `git bisect run` to skip a commit.
 BISECT_SKIP = 125
 
 
 @app.command(epilog=EPILOG)
 def run(
     scenario: Annotated[Path, typer.Argument(metavar="SCENARIO", help="A scenario file (YAML).")],
-    place: Annotated[str | None, typer.Option(metavar="NAME", help="Instead of the file's place.")] = None,
+    place: Annotated[str | None, typer.Option(metavar="NAME", help="Override the scenario's place.")] = None,
     hosts: HostsOption = None,
     network: NetworkOption = None,
     accept_new_host_keys: AcceptOption = False,
-    seed: Annotated[int | None, typer.Option(help="Instead of the file's seed.")] = None,
-    nodes: Annotated[int | None, typer.Option(help="Instead of the file's number of nodes.")] = None,
+    seed: Annotated[int | None, typer.Option(help="Override the scenario's seed.")] = None,
+    nodes: Annotated[int | None, typer.Option(help="Override the scenario's number of nodes.")] = None,
     time_limit: Annotated[
-        str | None, typer.Option("--time-limit", metavar="DURATION", help="Instead of the file's, such as 30s.")
+        str | None,
+        typer.Option("--time-limit", metavar="DURATION", help="Override the scenario's time limit, such as 30s."),
     ] = None,
     stop_at_first: Annotated[
-        bool, typer.Option("--stop-at-first", help="Check while it runs, and end the load at the first violation.")
+        bool, typer.Option("--stop-at-first", help="Check during the run, and stop at the first violation.")
     ] = False,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
@@ -61,10 +62,11 @@ def run(
 ) -> None:
     """Run one scenario and give a verdict.
 
-    The exit code follows the verdict alone: a scenario that expects a violation exits with 1 when it shows one. (In a
-    suite it counts as passed.) Ctrl-C or SIGTERM ends the load early: faults are healed, and what was recorded is
-    analysed. A violation in it is one (1), without one the run has no verdict (2). A second signal heals and leaves at
-    once (255).
+    The exit code depends only on the verdict: a scenario that expects a violation exits with 1 when it shows one,
+    although a suite counts it as passed.
+
+    Ctrl-C or SIGTERM stops the workload, heals the faults and checks the partial history. The exit code is then 1 for a
+    violation and otherwise 2. A second signal heals and exits with 255 without checking.
     """
     plan = runner.load(
         scenario, place=place, hosts=hosts, network=network, seed=seed, nodes=nodes, time_limit=time_limit
@@ -86,9 +88,9 @@ def run(
 @app.command(epilog=EPILOG)
 def repro(
     scenario: Annotated[Path, typer.Argument(metavar="FILE", help="A run's repro.yaml, or any scenario file.")],
-    place: Annotated[str | None, typer.Option(metavar="NAME", help="Instead of the file's place.")] = None,
+    place: Annotated[str | None, typer.Option(metavar="NAME", help="Override the scenario's place.")] = None,
     network: NetworkOption = None,
-    times: Annotated[int, typer.Option(min=1, help="Run it so many times and print how often it was violated.")] = 1,
+    times: Annotated[int, typer.Option(min=1, help="Run this many times and print the violation rate.")] = 1,
     subject: Annotated[
         str | None, typer.Option(metavar="PATH|IMAGE", help="Test this wheel, sdist, folder, program or image instead.")
     ] = None,
@@ -96,7 +98,7 @@ def repro(
         bool,
         typer.Option(
             "--bisect",
-            help="Exit as `git bisect run` wants it: 1 if a claim was violated, 0 if not, 125 if nobody knows.",
+            help="Use exit codes for `git bisect run`: 1 for a violation, 0 if valid, 125 if unknown.",
         ),
     ] = False,
     folder: StoreOption = Path("store"),
@@ -104,10 +106,10 @@ def repro(
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Run a repro.yaml, or a bug report's YAML, again.
+    """Reproduce a run or a bug report from its YAML file.
 
-    Exits as `run` does; of many runs the worst counts, so one violation is enough for 1. Because 2 and 3 would count
-    as bad in a bisection, and 254 and 255 end it, `--bisect` makes them 125, "cannot be tested".
+    Exit codes are those of `run`. With several runs the worst counts, so one violation gives 1. `git bisect` treats 2
+    and 3 as bad and aborts on 254 and 255, so `--bisect` turns them into 125 (skip).
     """
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
@@ -127,7 +129,7 @@ def repro(
         except UserError as problem:
             if not outcomes:
                 raise
-            stopped = str(problem)  # such as a store that is full: what the runs before have shown still counts
+            stopped = str(problem)  # for example a full store; the earlier runs still count
             break
         except KeyboardInterrupt:  # between two runs
             if not outcomes:
@@ -152,16 +154,16 @@ def repro(
 @app.command(epilog=EPILOG)
 def runs(
     folder: StoreOption = Path("store"),
-    most: Annotated[int, typer.Option(min=1, help="How many to list.")] = 20,
+    most: Annotated[int, typer.Option(min=1, help="The maximum number of runs to list.")] = 20,
     as_json: JsonOption = False,
 ) -> None:
-    """List the runs in the store, the last one first.
+    """List the stored runs, newest first.
 
-    Their verdicts are in `index.sqlite` there, which is made from the folders of the runs. One without a verdict is
-    running, or it was killed; `fencepost check` judges what it recorded.
+    Verdicts come from the store's `index.sqlite`, which is built from the run directories. A run without a verdict is
+    still running or was killed; `fencepost check` checks what it recorded.
     """
     if not folder.is_dir():
-        raise UserError(f"{folder}: there is no such folder; --store names the one with the runs")
+        raise UserError(f"{folder}: there is no such folder; use --store to name the folder of runs")
     found = index.runs(folder)
     states = {run.folder: _state(folder / run.folder) for run in found[:most] if run.verdict is None}
     if as_json:
@@ -176,6 +178,6 @@ def runs(
 
 
 def _state(folder: Path) -> str:
-    """Of a run without results."""
+    """Return whether a run without results is "running" or was "killed"."""
     harness = Harness.parse(str(RunFolder(folder).recorded().get("harness")))
     return "running" if harness is not None and harness.alive() else "killed"

@@ -1,4 +1,4 @@
-"""What the commands on simulated runs share: options, and what is made of them."""
+"""Options and argument parsing shared by the search commands."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from fencepost.exits import UserError
 from fencepost.scenario import Scenario
 
 JobsOption = Annotated[
-    int | None, typer.Option("--jobs", min=1, metavar="N", help="Processes that run seeds; without it, one per core.")
+    int | None,
+    typer.Option("--jobs", min=1, metavar="N", help="The number of worker processes. Default: one per core."),
 ]
 
 EngineOption = Annotated[
@@ -32,12 +33,12 @@ def engine_named(name: str | None, jobs: int | None) -> Engine:
 
 
 def with_mutant(scenario: Scenario, mutant: str | None) -> Scenario:
-    """Raises UserError."""
+    """Return the scenario with the mutant, if one is given. Raises UserError."""
     if mutant is None:
         return scenario
     known_mutant(mutant)
     if scenario.system != "lockd":
-        raise UserError(f"{scenario.name} is about {scenario.system}; only lockd has mutants")
+        raise UserError(f"{scenario.name} tests {scenario.system}; only lockd has mutants")
     return replace(scenario, mutant=mutant)
 
 

@@ -1,4 +1,4 @@
-"""`fencepost serve`: findings, releases, runs and what goes on now, in a browser."""
+"""`fencepost serve`: browse findings, releases, and stored and active runs."""
 
 from __future__ import annotations
 
@@ -21,20 +21,21 @@ app = typer.Typer()
 
 @app.command()
 def serve(
-    host: Annotated[str, typer.Option(metavar="ADDRESS", help="Where it listens.")] = "127.0.0.1",
-    port: Annotated[int, typer.Option(min=0, max=65535, help="0: any that is free.")] = 7480,
-    findings: Annotated[Path | None, typer.Option(metavar="DIR", help="Findings; else those in the store.")] = None,
-    accepted: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Findings that you have decided to live with (YAML).")
+    host: Annotated[str, typer.Option(metavar="ADDRESS", help="The address to listen on.")] = "127.0.0.1",
+    port: Annotated[int, typer.Option(min=0, max=65535, help="The port; 0 picks a free one.")] = 7480,
+    findings: Annotated[
+        Path | None, typer.Option(metavar="DIR", help="The findings directory. Default: in the store.")
     ] = None,
+    accepted: Annotated[Path | None, typer.Option(metavar="FILE", help="A YAML file of accepted findings.")] = None,
     folder: StoreOption = Path("store"),
 ) -> None:
-    """Show the store in a browser.
+    """Browse runs and findings in a web browser.
 
-    It is read-only. Beyond this machine (--host) the address has a token, which a browser keeps.
+    The site is read-only. If --host is not a loopback address, the printed URL contains an access token, which the
+    browser remembers.
     """
     if not folder.is_dir():
-        raise UserError(f"{folder}: there is no such folder; --store names the one with the runs")
+        raise UserError(f"{folder}: there is no such folder; use --store to name the folder of runs")
     decided = None if accepted is None else load(accepted)
     local = _is_loopback(host)
     token = None if local else secrets.token_urlsafe(16)

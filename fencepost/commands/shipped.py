@@ -1,4 +1,4 @@
-"""`fencepost scenarios` and `docs`: what comes with the package."""
+"""`fencepost scenarios` and `fencepost docs`: the shipped scenarios and manual."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ DOCS = Path(__file__).parents[1] / "docs"
 
 @scenarios_app.callback()
 def scenarios(context: typer.Context, as_json: JsonOption = False) -> None:
-    """Without a command: list them. `run`, `suite` and all that takes a scenario take these names as well."""
+    """List the scenarios if no subcommand is given. Every command that takes a scenario accepts these names."""
     if context.invoked_subcommand is None:
         _list(as_json)
 
 
 @scenarios_app.command("list")
 def list_scenarios(as_json: JsonOption = False) -> None:
-    """List their names, and what each is about."""
+    """List the scenarios with their descriptions."""
     _list(as_json)
 
 
@@ -60,20 +60,21 @@ def _list(as_json: bool) -> None:
 
 @scenarios_app.command()
 def show(names: Names) -> None:
-    """Print their files."""
+    """Print scenario files."""
     print("\n".join(file.read_text(encoding="utf-8") for file in _files(names).values()), end="")
     raise Finished(Exit.VALID)
 
 
 @scenarios_app.command()
 def copy(
-    names: Names, folder: Annotated[Path, typer.Option("--to", metavar="DIR", help="Where the files go.")] = Path()
+    names: Names,
+    folder: Annotated[Path, typer.Option("--to", metavar="DIR", help="The directory to copy to.")] = Path(),
 ) -> None:
-    """Copy their files, to change them."""
+    """Copy scenario files, so that you can edit them."""
     found = {folder / f"{name}.yaml": file for name, file in _files(names).items()}
     for target in found:
         if target.exists():
-            raise UserError(f"{target}: is there already")
+            raise UserError(f"{target}: already exists")
     folder.mkdir(parents=True, exist_ok=True)
     for target, file in found.items():
         write_file(target, lambda path, file=file: shutil.copyfile(file, path))  # type: ignore[misc]
@@ -83,10 +84,10 @@ def copy(
 
 def _files(names: list[str]) -> Mapping[str, Path]:
     known = {**shipped.suites(), **shipped.scenarios()}
-    return {name: known[name] if name in known else _nobody(name) for name in names}
+    return {name: known[name] if name in known else _reject_unknown(name) for name in names}
 
 
-def _nobody(name: str) -> Path:
+def _reject_unknown(name: str) -> Path:
     raise UserError(f"{name}: no scenario of that name is shipped; `fencepost scenarios` lists them")
 
 

@@ -1,4 +1,4 @@
-"""`fencepost shrink`: a failing scenario, made small."""
+"""`fencepost shrink`: minimize a failing scenario."""
 
 from __future__ import annotations
 
@@ -35,40 +35,40 @@ def shrink(
     scenario: Annotated[Path, typer.Argument(metavar="FILE", help="A failing run's repro.yaml, or a scenario file.")],
     claim: Annotated[
         str | None,
-        typer.Option(metavar="CLAIM", help="The claim that must stay violated; else the one that `explain` tells."),
+        typer.Option(metavar="CLAIM", help="The claim that must stay violated. Default: the one that `explain` shows."),
     ] = None,
     mutant: Annotated[str | None, typer.Option(metavar="NAME", help="Run a mutant of lockd instead.")] = None,
-    seed: Annotated[int | None, typer.Option(help="Instead of the file's seed.")] = None,
+    seed: Annotated[int | None, typer.Option(help="Override the scenario's seed.")] = None,
     for_: Annotated[
         str | None,
-        typer.Option("--for", metavar="DURATION", help="Stop after so long; else after 2m, on real nodes after 30m."),
+        typer.Option("--for", metavar="DURATION", help="Stop after this time. Default: 2m, or 30m on real nodes."),
     ] = None,
     place: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Run candidates there; else in the simulation, if it can.")
+        str | None, typer.Option(metavar="NAME", help="The place to run candidates at. Default: sim, if possible.")
     ] = None,
     jobs: JobsOption = None,
     out: Annotated[
-        Path | None, typer.Option("--out", metavar="FILE", help="Where the result goes; else FILE.min.yaml here.")
+        Path | None,
+        typer.Option("--out", metavar="FILE", help="The output file. Default: FILE.min.yaml in the current directory."),
     ] = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
 ) -> None:
-    """Make a failing scenario as small as it gets.
+    """Minimize a failing scenario.
 
-    Fewer and shorter faults, fewer nodes, clients, keys and operations, less time, while the same claim stays violated.
-    The result is a scenario that `repro` runs, and beside it the sequence of what happened (Mermaid and SVG). Ctrl-C
-    ends it with the smallest one so far. Exits with 0 when there is one, with 2 when nothing is violated to begin with
-    or that was not seen yet.
+    Removes and shortens faults, and reduces nodes, clients, keys, operations and time, as long as the same claim stays
+    violated. Writes a scenario for `repro` and a sequence diagram (Mermaid and SVG). Ctrl-C writes the smallest
+    scenario so far. Exits with 0 if there is a result, and with 2 if the original scenario has shown no violation.
 
-    What can be simulated is, where the result is exact. On real nodes each candidate runs until it fails, and several
-    times before it is given up; how often the result fails is measured.
+    Scenarios are simulated where possible, which makes the result deterministic. On real nodes, each candidate runs
+    several times before it is rejected, and the result's failure rate is measured.
     """
     if claim is not None and claim not in CLAIMS:
         raise UserError(f"--claim: found {claim!r}; there are {', '.join(CLAIMS)}")
     target = out or Path(f"{scenario.stem}.min.yaml")
     pictures = {".mmd": sequence.mermaid, ".svg": sequence.svg}
     if target.suffix in pictures:
-        raise UserError(f"--out: found {out}, where a picture goes; expected a scenario's name, such as small.yaml")
+        raise UserError(f"--out: found {out}, which is a diagram's name; expected a YAML file, such as small.yaml")
     expect_writable(target)
     console = make_console(False, quiet=quiet)
     plan = with_mutant(runner.load(scenario, place=place, seed=seed), mutant)
@@ -109,7 +109,7 @@ def shrink(
     except executors.LOST:
         if shrinker.best is None:
             raise
-        say("a process that ran seeds was killed, perhaps for want of memory: this is as far as it got")
+        say("a worker process was killed, perhaps for lack of memory: keeping the smallest scenario so far")
         best = shrinker.best
     finally:
         if shrinker.pool is not None:

@@ -1,4 +1,4 @@
-"""`fencepost suite`: many scenarios, what is new, and whether to trust it."""
+"""`fencepost suite`: run many scenarios and report new findings."""
 
 from __future__ import annotations
 
@@ -44,49 +44,60 @@ def suite(
         typer.Argument(metavar="FILE|FOLDER...", help="Scenario files, suite files, folders of scenario files."),
     ],
     budget: Annotated[
-        str | None, typer.Option("--for", metavar="DURATION", help="Run for so long, each scenario once at least.")
+        str | None,
+        typer.Option("--for", metavar="DURATION", help="Run for this long, and each scenario at least once."),
     ] = None,
     jobs: Annotated[
         int | None,
-        typer.Option("--jobs", "-j", min=1, help="How many run side by side; else one, or of libraries four a core."),
+        typer.Option("--jobs", "-j", min=1, help="Parallel runs. Default: 1, or 4 per core for library scenarios."),
     ] = None,
     engine: EngineOption = None,
-    shard: Annotated[str, typer.Option(metavar="I/N", help="Only the I-th of N parts, for N machines.")] = "1/1",
+    shard: Annotated[
+        str, typer.Option(metavar="I/N", help="Run only the I-th of N parts, to split a suite across machines.")
+    ] = "1/1",
     network: NetworkOption = None,
-    seed: Annotated[int | None, typer.Option(min=0, help="For what the suite draws; else the date.")] = None,
+    seed: Annotated[
+        int | None, typer.Option(min=0, help="Seed for the suite's random choices. Default: the date.")
+    ] = None,
     newest: Annotated[
-        bool, typer.Option("--newest", help="Take the newest release of each library instead of the scenario's.")
+        bool, typer.Option("--newest", help="Use each library's newest release instead of the scenario's version.")
     ] = False,
-    resume: Annotated[bool, typer.Option("--resume", help="Go on with the last one, which was cut off.")] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="Continue the last interrupted run of this suite.")] = False,
     fail_on: Annotated[
         Literal["new", "any"], typer.Option("--fail-on", help="Which violations count for the exit code.")
     ] = "any",
     on_new: Annotated[
-        str | None, typer.Option("--on-new", metavar="CMD", help="Run for each new finding, as JSON on its input.")
+        str | None,
+        typer.Option(
+            "--on-new", metavar="CMD", help="Run this command for each new finding, with the finding as JSON on stdin."
+        ),
     ] = None,
     findings: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Where findings are kept; else in the store.")
+        Path | None, typer.Option(metavar="DIR", help="The findings directory. Default: in the store.")
     ] = None,
-    accepted: Annotated[
-        Path | None, typer.Option(metavar="FILE", help="Findings that you have decided to live with (YAML).")
-    ] = None,
+    accepted: Annotated[Path | None, typer.Option(metavar="FILE", help="A YAML file of accepted findings.")] = None,
     junit: Annotated[Path | None, typer.Option(metavar="FILE", help="Write the summary as JUnit XML.")] = None,
     summary: Annotated[Path | None, typer.Option(metavar="FILE", help="Write the summary as JSON.")] = None,
-    markdown: Annotated[Path | None, typer.Option(metavar="FILE", help="Write it as Markdown, for CI's page.")] = None,
-    metrics: Annotated[Path | None, typer.Option(metavar="FILE", help="Write numbers in OpenMetrics' form.")] = None,
+    markdown: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Write the summary as Markdown, for CI.")
+    ] = None,
+    metrics: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Write metrics in the OpenMetrics format.")
+    ] = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Run many scenarios, and say what is new.
+    """Run many scenarios and report new findings.
 
-    A run passes when it ends as its scenario expects; one that expects a violation passes by showing it. Of all runs
-    the worst gives the exit code: a violation (1) dominates, then a failed harness (255), a bad scenario file (254),
-    no verdict, an interrupted run or an expected violation that did not show (2), too little coverage (3). A suite
-    whose green would mean nothing, since no fault took effect or a planted bug was missed, exits with 2 at least. In
-    JUnit, violations, missed expectations and too little coverage are failures, told apart by their type; a missing
-    verdict, an interrupted run, a failed harness and a bad file are errors.
+    A run passes if it meets its scenario's expectation, which may be a violation. The worst run sets the exit code, in
+    this order: a violation (1); a harness failure (255); a bad scenario file (254); no verdict, an interrupted run or a
+    missing expected violation (2); too little coverage (3). A suite in which no fault took effect, or which missed a
+    planted bug, proves nothing and exits with 2 or worse.
+
+    In JUnit XML, violations, missed expectations and too little coverage are failures of different types. A missing
+    verdict, an interrupted run, a harness failure and a bad file are errors.
     """
     cluster = None if engine is None else engine_named(engine, jobs)
     progress = make_console(as_json, quiet=quiet, verbose=verbose)
@@ -151,5 +162,5 @@ def _seconds(text: str | None) -> float | None:
 def _shard(text: str) -> tuple[int, int]:
     number, _, count = text.partition("/")
     if not (number.isdecimal() and count.isdecimal() and 1 <= int(number) <= int(count)):
-        raise UserError(f"--shard: found {text!r}; expected a part and how many there are, such as 1/4")
+        raise UserError(f"--shard: found {text!r}; expected I/N with I from 1 to N, such as 1/4")
     return int(number), int(count)

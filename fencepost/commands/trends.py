@@ -1,4 +1,4 @@
-"""`fencepost diff` and `gc`: what a store of many runs is good for, and how it stays small."""
+"""`fencepost diff` and `fencepost gc`: compare and prune stored runs."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ app = typer.Typer()
 @app.command(epilog=EPILOG)
 def diff(
     before: Annotated[str, typer.Argument(metavar="A", help="A version or commit of the subject, or a store.")],
-    after: Annotated[str, typer.Argument(metavar="B", help="What is compared with it.")],
+    after: Annotated[str, typer.Argument(metavar="B", help="The version, commit or store to compare with A.")],
     folder: StoreOption = Path("store"),
     as_json: JsonOption = False,
 ) -> None:
     """Compare two releases, scenario by scenario.
 
-    Exits with 1 when one got worse, with 2 when the two have no scenario in common.
+    Exits with 1 if a scenario got worse, and with 2 if the releases have no scenario in common.
     """
     old, new = _runs(before, folder), _runs(after, folder)
     rows = comparison.compare(old, new)
@@ -56,7 +56,7 @@ def diff(
 
 
 def _runs(of: str, store: Path) -> list[Run]:
-    """Raises UserError where there are none."""
+    """Return the runs of a version, commit or store. Raises UserError if there are none."""
     if Path(of).is_dir():
         found = index.runs(Path(of))
     else:
@@ -70,14 +70,14 @@ def _runs(of: str, store: Path) -> list[Run]:
 
 @app.command()
 def gc(
-    keep: Annotated[int, typer.Option(min=1, help="So many runs of each scenario and version stay.")] = 20,
-    age: Annotated[str, typer.Option(metavar="DURATION", help="What is younger stays, such as 24h.")] = "720h",
-    delete: Annotated[bool, typer.Option("--delete", help="Delete; without it, say what would be.")] = False,
+    keep: Annotated[int, typer.Option(min=1, help="Keep this many runs per scenario and version.")] = 20,
+    age: Annotated[str, typer.Option(metavar="DURATION", help="Keep runs younger than this, such as 24h.")] = "720h",
+    delete: Annotated[bool, typer.Option("--delete", help="Delete the runs instead of only listing them.")] = False,
     folder: StoreOption = Path("store"),
 ) -> None:
-    """Delete old runs that nobody needs.
+    """Delete old runs.
 
-    Runs that broke a claim stay, and so do findings.
+    Findings and runs that violated a claim are always kept.
     """
     try:
         young = timedelta(microseconds=parse_duration_ns(age) / 1000)
@@ -91,5 +91,5 @@ def gc(
     else:
         for run in found:
             print(folder / run.folder)
-        print(f"{len(found)} of {len(runs)} runs would go; --delete deletes them")
+        print(f"{len(found)} of {len(runs)} runs would be deleted; --delete deletes them")
     raise Finished(Exit.VALID)

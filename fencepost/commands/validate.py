@@ -1,4 +1,4 @@
-"""`fencepost validate`: whether files can be used, and what would be done, without doing it."""
+"""`fencepost validate`: check files and show their plans without running them."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ def validate(
     files: Annotated[list[Path], typer.Argument(metavar="FILE...", help="Scenarios, suites or hosts files.")],
     as_json: JsonOption = False,
 ) -> None:
-    """Say whether files can be used, and which faults they plan.
+    """Validate files and show the faults that they plan.
 
-    Nothing is run. Exits with 254 when one of them can't be used.
+    Nothing is run. Exits with 254 if a file is invalid.
     """
     told: list[dict[str, Any]] = []
     for file in files:
@@ -46,7 +46,7 @@ def validate(
 
 
 def _found(file: Path) -> dict[str, Any]:
-    """Raises ScenarioError."""
+    """Return the scenarios, hosts or faults that a file defines. Raises ScenarioError."""
     if suite_file.is_suite(file):
         suite = suite_file.load(file)
         return {"scenarios": [one.load().name for one in (*suite.entries, *suite.planted)]}

@@ -1,1 +1,1 @@
-"""What runs print for people, on a terminal or into a log."""
+"""Console output for runs: progress and verdicts."""

@@ -1,7 +1,7 @@
-"""What is shown while a run goes on: live on a terminal, a plain line every few seconds elsewhere.
+"""Shows a run's progress: a live display on a terminal, otherwise a plain line every few seconds.
 
-It is fed with the events of the history as they are recorded, and with the phases that have no event; so it shows
-what a reader of the history would know, and can be tested with a list of events.
+Its only inputs are the history's events and the phases that record no event. So it shows what a reader of the history
+would know, and can be tested with a list of events.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from rich.text import Text
 
 from checker.history import NEMESIS, Event
 
-#: Rates are those of the last so many seconds.
+#: The sliding window for operation rates.
 RATE_WINDOW_S = 2.0
 LINE_EVERY_S = 5.0
 OUTCOMES = ("ok", "fail", "info")
@@ -28,8 +28,11 @@ _STYLES = {"ok": "green", "fail": "yellow", "info": "magenta"}
 
 
 class Progress:
-    """The state of a run as its events tell it. `clock` is in seconds, and None where time is virtual: there it is as
-    late as the last event. `limit_s` is the scenario's time limit."""
+    """A run's state, derived from its events.
+
+    `clock` returns seconds; pass None in simulated time to use the time of the last event. `limit_s` is the scenario's
+    time limit.
+    """
 
     def __init__(self, title: str, limit_s: float, clock: Callable[[], float] | None = time.monotonic) -> None:
         self.phase = "starting"
@@ -73,7 +76,7 @@ class Progress:
                 self.faults[str(fault)] = f"{event.f} of {targets}" if targets else event.f
 
     def rate(self, outcome: str) -> float:
-        """Completions per second, lately."""
+        """Return the completions per second with this outcome over the last `RATE_WINDOW_S`."""
         now, recent = self._clock(), self._recent[outcome]
         while recent and recent[0] < now - RATE_WINDOW_S:
             recent.popleft()
@@ -82,11 +85,11 @@ class Progress:
 
     @property
     def elapsed_s(self) -> float:
-        """Of the main phase; of the whole run before it."""
+        """The time since the main phase began or, before that, since the run began."""
         return self._clock() - (self._began if self._main_began is None else self._main_began)
 
     def line(self) -> str:
-        """All of it in one plain line."""
+        """Return the state as one line of plain text."""
         rates = ", ".join(f"{outcome} {self.counts[outcome]} ({self.rate(outcome):.0f}/s)" for outcome in OUTCOMES)
         return " · ".join(
             [

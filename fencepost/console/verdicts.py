@@ -1,6 +1,6 @@
-"""What the checker found, as lines for a terminal, with its colours in them.
+"""Formats the checker's results as coloured terminal lines.
 
-Written by hand: a library for terminals takes longer to load than most histories to check.
+It does not use Rich, which takes longer to import than most histories take to check.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
 from fencepost.exits import Exit
 from fencepost.terminal import harmless
 
-#: Findings of one claim on the terminal; the report has more.
+#: The number of findings printed per claim. The report shows more.
 FINDINGS_MAX = 3
 
-#: Columns of what is printed into a file or a pipe, which have no width of their own.
+#: The output width for files and pipes.
 LOG_WIDTH = 120
-#: Between the columns of a table.
+#: The space between table columns.
 GAP = "  "
 
 _COLOURS = {Verdict.VALID: "green", Verdict.INVALID: "red", Verdict.UNKNOWN: "yellow"}
 
 
 def show(lines: Iterable[str], *, err: bool = False) -> None:
-    """Print lines of this module: with their colours on a terminal, unless NO_COLOR says otherwise."""
+    """Print lines, keeping their colours on a terminal unless NO_COLOR is set."""
     for line in lines:
         typer.echo(line, err=err, color=False if os.environ.get("NO_COLOR") else None)
 
@@ -40,7 +40,7 @@ def width() -> int:
 
 
 def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str]:
-    """The claims with their verdicts, numbers and first findings, then operations and coverage."""
+    """Yield each claim's verdict, counts and first findings, then the operation and coverage counts."""
     yield from _below_floor(results)
     claims = {name: result for name, result in results.claims.items() if name != COVERAGE}
     first = max(map(len, ("claim", *claims)))
@@ -83,7 +83,7 @@ def _covered(results: Results, name: str, needed: int | None) -> str:
 
 
 def _settled(results: Results) -> Iterator[str]:
-    """What became of the operations of unknown outcome, where the nodes' log says it."""
+    """Yield a row on the unknown outcomes that were resolved from the nodes' logs, if any."""
     numbers = results.claims["linearizable"].numbers if "linearizable" in results.claims else {}
     effect, none, unsettled = (numbers.get(name, 0) for name in SETTLED_NUMBERS)
     if effect or none or unsettled:
@@ -103,13 +103,13 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
         for part in harmless(finding.message).splitlines()
         for line in _wrapped(part, room)
     ]
-    # Only the first violations are findings; all are counted.
+    # Only the first violations are kept as findings, but all are counted.
     more = max(len(result.findings), int(result.numbers.get("violations", 0))) - len(result.findings[:FINDINGS_MAX])
     return [*lines, dim(f"and {more:,} more")] if more > 0 else lines
 
 
 def _in_words(claim: str, number: str) -> str:
-    """What is lost where no guard is breaks no claim; beside `valid` that needs saying."""
+    """Return a count's label. Unguarded lost updates violate no claim, so beside `valid` the label says so."""
     words = number.replace("_", " ")
     return words.replace("lost updates", "updates lost unguarded") if claim == "resource" else words
 
@@ -131,7 +131,7 @@ def verdict_line(results: Results) -> str:
 
 
 def no_verdict_line(results: Results, words: str, colour: str = _COLOURS[Verdict.UNKNOWN]) -> str:
-    """In place of a verdict that would be taken for one on the whole run."""
+    """Return the verdict line of an incomplete run, whose partial verdict must not look like the whole run's."""
     recorded = f"{results.verdict}: violated {', '.join(results.violated)}" if results.violated else results.verdict
     return f"{dim('verdict     ')}{typer.style(words, fg=colour, bold=True)} (what was recorded: {recorded})"
 

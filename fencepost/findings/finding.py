@@ -123,7 +123,7 @@ class Finding:
 
     @staticmethod
     def parse(document: Mapping[str, Any]) -> Finding:
-        """Raises KeyError or TypeError if the document is not a finding."""
+        """Parse the content of finding.json. Raises KeyError or TypeError if it is not a finding."""
         signature = document["signature"]
         return Finding(
             Signature(

@@ -65,7 +65,7 @@ def load(folder: Path) -> list[Finding]:
 
 
 def save(folder: Path, finding: Finding) -> None:
-    """Raises OSError."""
+    """Write a finding's finding.json and finding.md. Raises OSError."""
     write_json(folder / finding.id / "finding.json", finding.to_dict())
     write_text(folder / finding.id / "finding.md", page(finding))
 

@@ -1,1 +1,1 @@
-"""Checking recorded files."""
+"""Checks recorded histories, recordings and logs for `fencepost check`."""

@@ -62,7 +62,7 @@ class Proved:
     def _given(self) -> list[str]:
         """Return the proofs' assumptions."""
         promises, settled = self.certificate.promises, len(self.certificate.settled)
-        granted = [f"clocks that err by {promises.clock_error:.3g} at most"] if promises.clock_error else []
+        granted = [f"a clock error of at most {promises.clock_error:.3g}"] if promises.clock_error else []
         granted += ["one order of tokens over all keys"] if promises.tokens_span_keys else []
         granted += ["tokens that leave no gaps"] if promises.tokens_dense else []
         granted += [f"what the nodes' log says of {settled} operations"] if settled else []

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 import checker
+from checker import subhistory
+from checker.explain import drawing
 from checker.history import Event
 from fencepost.exits import UserError
 from fencepost.histories import external_formats, recordings
@@ -17,7 +19,7 @@ from fencepost.histories.recordings import parse_share
 from fencepost.histories.request import Reading, Request
 from fencepost.run_folder import RunFolder
 
-# Scenarios and reports are imported on demand: they take longer to load than most histories take to check.
+# Scenarios and reports are imported on demand: they pull in every place and system, and Jinja.
 if TYPE_CHECKING:
     from fencepost import report
 
@@ -37,7 +39,7 @@ def request(
     Raises UserError, OptionsError.
     """
     if claims is not None and not claims:
-        raise UserError(f"--claims names none; there are {', '.join(checker.CLAIMS)}")
+        raise UserError(f"--claims is empty; expected some of {', '.join(checker.CLAIMS)}")
     if recordings.is_recording(path):
         return of_recording(recordings.recorded([path], clock_error), claims)
     path = RunFolder.context_of(path).path
@@ -78,11 +80,9 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
     Raises HistoryError, OptionsError, UserError.
     """
     results, events = _check(request, events_wanted)
-    if "linearizable" in results.violated and request.reading.model is None:
-        from checker import subhistory
-
-        if sum(results.operations.values()) <= subhistory.OPERATIONS_MAX_FOR_PARTS:
-            results = subhistory.with_parts(results, _history(request, events), request.options)
+    small = sum(results.operations.values()) <= subhistory.OPERATIONS_MAX_FOR_PARTS
+    if "linearizable" in results.violated and request.reading.model is None and small:
+        results = subhistory.with_parts(results, _history(request, events), request.options)
     return replace(results, warnings=(*results.warnings, *request.warnings)), events
 
 
@@ -94,7 +94,6 @@ def _history(request: Request, events: Sequence[Event]) -> checker.History:
 
 def write_parts(results: checker.Results, request: Request, events: Sequence[Event], folder: Path) -> list[Path]:
     """Write the smallest invalid sub-history of each `linearizable` finding, and return the paths. Raises UserError."""
-    from checker import subhistory
 
     history = _history(request, events)
     results = subhistory.with_parts(results, history, request.options)
@@ -136,7 +135,9 @@ def about(request: Request) -> report.About:
     return report.About(
         title=request.scenario.name if request.scenario else path.name,
         facts=facts,
-        notices=[] if request.cut_short is None else [f"All this is on what was recorded: {request.cut_short}."],
+        notices=[]
+        if request.cut_short is None
+        else [f"This report covers only what was recorded: {request.cut_short}."],
         minimums=request.options.coverage,
         options=request.options,
         clock_error=request.options.clock_error,
@@ -155,7 +156,6 @@ def write_report(path: Path, events: Sequence[Event], results: dict[str, object]
 
 def draw(results: checker.Results, folder: Path) -> list[Path]:
     """Draw each finding that cites operations as `<claim>-<number>.svg`, and return the paths. Raises UserError."""
-    from checker.explain import drawing
 
     written = []
     try:

@@ -129,7 +129,7 @@ def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnin
     try:
         return History.of(events, (*warnings, *named, *guesses))
     except HistoryError as problem:
-        # It counts events, and records may begin on any line.
+        # The error counts events, but a record can start on any line.
         line = None if problem.line is None else records[problem.line - 1].line
         raise HistoryError(problem.problem, line=line, path=str(path)) from None
 

@@ -31,8 +31,8 @@ def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, s
     warnings: tuple[str, ...] = ()
     if spans is None:
         warnings = (
-            f"whether tokens of {scenario.system} increase over all keys is not known here; fencing is checked within"
-            " each (--tokens-span-keys: over all)",
+            f"it is unknown whether the tokens of {scenario.system} increase across keys, so fencing is checked per "
+            "key (use --tokens-span-keys if they do)",
         )
     found = node_evidence.read(folder.path)
     options = analysis.options(scenario, spans is True, found)

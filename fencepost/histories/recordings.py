@@ -4,21 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from checker import Results
 from checker.events import Event
 from checker.history import paused_collector
-from checker.recordings import PATTERN, files
+from checker.recordings import PATTERN, files, logs, watched
+from checker.recordings import check as judging
+from checker.recordings.calls import Recording
+from checker.recordings.check import Assumptions
+from cluster import quantities
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
-
-# Imported on demand: loading these takes longer than checking most histories.
-if TYPE_CHECKING:
-    from checker.recordings.calls import Recording
-    from checker.recordings.check import Assumptions
 
 
 class Recorded(msgspec.Struct, frozen=True):
@@ -30,17 +28,13 @@ class Recorded(msgspec.Struct, frozen=True):
 
     def check(self, claims: Sequence[str] | None) -> tuple[Results, Sequence[Event]]:
         """Return the results and the merged events. Raises HistoryError, OptionsError, UserError."""
-        from checker.recordings import check as judging
-
         with paused_collector():
             return judging.check(self._read(), claims, self.assumptions)
 
     def _read(self) -> Recording:
-        from checker.recordings import watched
 
         if self.fields is not None:
-            from checker.recordings import logs
-            from fencepost.histories import field_map  # the YAML reader is slow to import
+            from fencepost.histories import field_map  # imports the scenario package, which is slow
 
             found = [file for path in self.paths for file in (_logs(path, self.fields) if path.is_dir() else [path])]
             return logs.read(found, field_map.load(self.fields))
@@ -70,12 +64,8 @@ def recorded(
     paths: Sequence[Path], clock_error: str | None, complete: bool = False, fields: Path | None = None
 ) -> Recorded:
     """Build a `Recorded` from command-line values. Raises UserError."""
-    from checker.recordings.check import Assumptions
-
     share, apart_ns = 0.0, None
     if clock_error is not None:
-        from cluster import quantities
-
         try:
             apart_ns = quantities.parse_duration_ns(clock_error)
         except ValueError:
@@ -85,8 +75,6 @@ def recorded(
 
 def parse_share(text: str) -> float:
     """Parse a fraction written as 1% or 0.01. Raises UserError."""
-    from cluster import quantities
-
     try:
         share = float(text)
     except ValueError:

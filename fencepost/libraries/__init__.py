@@ -1,1 +1,1 @@
-"""Connecting a client library: a first file to fill in, and a trial of what it says before any chaos."""
+"""Helps users connect a client library: starter files, `fencepost try` and the pytest fixture's scenario."""

@@ -1,4 +1,4 @@
-"""A scenario made from a lock class and the names of faults, for the tests of a library."""
+"""Builds the scenario for the pytest fixtures from an adapter and a list of fault names."""
 
 from __future__ import annotations
 
@@ -14,17 +14,18 @@ from cluster.requirements import INSTALLED
 from cluster.venvs import PATH_VARIABLE
 from fencepost.exits import UserError
 
-#: What is done to whom, and for how many seconds: longer than the lease and than the time-outs of most libraries. What
-#: has an `after` begins so many seconds after the first.
+#: The target and duration in seconds of each named fault. Durations exceed the lease and most libraries' timeouts.
+#: `after` delays a part by that many seconds from the first.
 FAULTS: Mapping[str, Sequence[Mapping[str, Any]]] = {
-    # A holder that outlived its lease may give back a lock that is another one's by then. It shows if that one surely
-    # holds on: so it stands still too, within its lease, while the first one goes on.
+    # A holder that outlived its lease may release a lock that now belongs to another client. That is visible only if
+    # the new holder provably still holds it, so the new holder is paused too, within its lease, while the first
+    # resumes.
     "client-pause": ({"target": "holder", "for": 6}, {"target": "holder", "after": 5, "for": 2}),
     "client-kill": ({"target": "holder", "for": 1},),
     "pause": ({"target": "one", "for": 7},),
     "kill": ({"target": "one", "for": 2},),
 }
-#: Seconds of calm before the first fault, and after each.
+#: The fault-free time before the first fault and after each one.
 CALM_S = 3
 
 
@@ -38,7 +39,9 @@ def header(adapter: Callable[..., Any] | str | Path, name: str, server: str | No
             **system,
         }
     if "<locals>" in adapter.__qualname__:
-        raise UserError(f"{adapter.__name__} is defined in a function; clients can only load it from a module's top")
+        raise UserError(
+            f"{adapter.__name__} is defined in a function; clients can only load it from a module's top level"
+        )
     file = inspect.getsourcefile(adapter)
     if file is None:
         raise UserError(f"{adapter.__name__} has no file that clients could load")
@@ -59,8 +62,10 @@ def scenario(
     server: str | None = None,
     time_limit: str | None = None,
 ) -> dict[str, Any]:
-    """Clients that contend for a lock while one fault comes after the other. It lasts as long as those that have only a
-    name take, unless `time_limit` says how long. Raises UserError."""
+    """Return a scenario in which clients contend for one lock while the faults occur in turn. Raises UserError.
+
+    Without `time_limit`, it lasts as long as the faults that are given by name.
+    """
     at_s = CALM_S
     nemesis = []
     for fault in faults:
@@ -93,10 +98,10 @@ def scenario(
 
 
 def write(path: Path, described: Mapping[str, Any]) -> None:
-    """JSON is YAML."""
+    """Write the scenario as JSON, which is valid YAML."""
     path.write_text(json.dumps(described, indent=2) + "\n", encoding="utf-8")
 
 
 def module_path() -> dict[str, str]:
-    """In the environment of a run, so that its clients find the modules that this process does."""
+    """Return the environment variable that gives a run's clients this process's `sys.path`."""
     return {PATH_VARIABLE: os.pathsep.join(entry or os.getcwd() for entry in sys.path)}

@@ -1,4 +1,4 @@
-"""A server with a few clients of a library, for a trial."""
+"""Starts a server and a few library clients for `fencepost try`."""
 
 from __future__ import annotations
 
@@ -24,8 +24,10 @@ READY_BUDGET_S = 60.0
 async def opened(
     library: Adapter, system_name: str, folder: Path, clients: tuple[str, ...], say: Callable[[str], object]
 ) -> AsyncIterator[LibraryClients]:
-    """The fewest nodes that the system has, on this machine, and clients that have connected; all gone afterwards.
-    Raises PlaceError, UnknownName, EnvironmentProblem."""
+    """Start the system's smallest local cluster, yield connected clients, and stop everything afterwards.
+
+    Raises PlaceError, UnknownNameError, InstallError.
+    """
     if library.program is not None:
         program.prepare(library.program, say)
     python = venvs.build(library.packages, say, python=library.python).python

@@ -1,4 +1,4 @@
-"""First files for a lock of one's own: they run as they are, and say in comments what to change."""
+"""Writes the starter files of `fencepost new`. They run unchanged, and their comments say what to edit."""
 
 from __future__ import annotations
 
@@ -41,14 +41,14 @@ LANGUAGES = ("python", *_PROGRAMS)
 
 @dataclass(frozen=True, slots=True)
 class Skeleton:
-    """The files that were written, and what to do with them next."""
+    """The files that were written, and the commands to run next."""
 
     files: tuple[Path, ...]
     next: tuple[str, ...]
 
 
 def library(name: str, folder: Path) -> Skeleton:
-    """An adapter of a client library, and a scenario. Raises UserError."""
+    """Write a Python adapter for a client library, and a scenario. Raises UserError."""
     module = _module(name)
     return _write(folder, module, {f"{module}.py": _adapter(module, "redis"), f"{module}.yaml": _scenario(module)})
 
@@ -69,7 +69,7 @@ def program(name: str, folder: Path, language: str) -> Skeleton:
 
 
 def system(name: str, folder: Path) -> Skeleton:
-    """A service, a client of it, and a scenario. Raises UserError."""
+    """Write a system module, an adapter for it and a scenario. Raises UserError."""
     module = _module(name)
     client = f"{module}_client"
     files = {
@@ -81,7 +81,7 @@ def system(name: str, folder: Path) -> Skeleton:
 
 
 def scenario(name: str, folder: Path) -> Skeleton:
-    """A scenario of lockd, and the schema by which editors complete it. Raises UserError."""
+    """Write a lockd scenario and the JSON Schema for editor completion. Raises UserError."""
     name = re.sub(r"(?<=.)\.ya?ml$", "", name)
     text = (TEMPLATES / "scenario.yaml.txt").read_text(encoding="utf-8").replace("NAME", json.dumps(name))
     written = _write(folder, name, {f"{folder_name(name)}.yaml": text})

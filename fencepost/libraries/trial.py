@@ -1,8 +1,8 @@
-"""Tries an adapter on a healthy server, one question at a time, and says in words what its lock does.
+"""`fencepost try`: runs a series of checks on an adapter against a healthy server, and describes the results.
 
-Most mistakes of an adapter are visible without any fault: an exception where None was meant, seconds that were taken
-for milliseconds, a lock that is not exclusive. Each question has a key of its own, so that a lock that is stuck spoils
-no other answer. What is timed is told, and judged only where a busy machine can't be the reason.
+Most adapter mistakes show without any fault: an exception instead of None, seconds confused with milliseconds, a lock
+that is not exclusive. Each check uses its own key, so a stuck lock does not affect the others. Timings are reported,
+but count as wrong only if a busy machine cannot explain them.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from cluster.errors import PlaceError
 from cluster.libraries.clients import GAVE_UP, HELD, LibraryClient, LibraryClients
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
 
-#: The lease that is asked for, where its end is waited for; servers such as etcd have none that are shorter.
+#: The lease for checks that wait for an expiry. Servers such as etcd allow no shorter one.
 SHORT_LEASE_S = 3.0
 LONG_LEASE_S = 30.0
-#: What a lock may live past its lease before it counts as one that doesn't end by itself.
+#: A lock that outlives its lease by this much is considered not to expire.
 LATE_S = 4.0
-#: Servers notice within this that a client's session is over.
+#: How long a server may take to notice that a client's session has ended.
 SESSION_S = 15.0
-#: For each call, beside what it is told to wait.
+#: The timeout of each call, in addition to its wait.
 TIMEOUT_S = 20.0
 PATIENCE_S = 8.0
 POLL_S = 0.1
@@ -37,7 +37,7 @@ BLOCKED_S = 3.0
 _UNTIMELY = "waits until the lock is released; `timely` is not promised"
 
 CLIENTS = ("client-0", "client-1", "client-2", "client-3")
-#: The last one takes all permits of a semaphore but one, so that the others contend for that.
+#: The last client takes all but one of a semaphore's permits, so that the others contend for that one.
 CROWD = 3
 
 
@@ -49,7 +49,7 @@ class Mark(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What was tried, what came of it, and what would put it right."""
+    """The result of one check: what was tried, and what was observed, with any remedy."""
 
     tried: str
     found: str
@@ -57,8 +57,10 @@ class Answer:
 
 
 class Trial:
-    """`clients` have started. Afterwards `lease` is when a lock ends that nobody releases, in the words of `Promises`;
-    None: that could not be found out."""
+    """Runs the checks on clients that have already started.
+
+    Afterwards `lease` is the observed expiry behaviour, as a value of `Promises.lease`, or None if it is unknown.
+    """
 
     def __init__(self, clients: LibraryClients, promises: Promises) -> None:
         self._clients = clients
@@ -67,17 +69,17 @@ class Trial:
         self._timely = "timely" not in self._unpromised and not clients.adapter.makes_locks
         self._keys = 0
         self._tokens: list[int] = []
-        self._had = False
+        self._acquired = False
         self._crowd = 0
         self.lease: str | None = None
 
     async def run(self) -> AsyncIterator[Answer]:
-        """The answers, one after the other; it ends early when not even a free lock can be had."""
+        """Yield the result of each check. Stop early if even a free lock cannot be acquired."""
         first = await self._free_lock()
-        if self._promises.permits > 1 and self._had:
+        if self._promises.permits > 1 and self._acquired:
             yield self._permits()
         yield first
-        if (first.mark is Mark.WRONG and not self._had) or self._crowd < self._promises.permits - 1:
+        if (first.mark is Mark.WRONG and not self._acquired) or self._crowd < self._promises.permits - 1:
             return
         for question in (
             self._second_client,
@@ -98,13 +100,13 @@ class Trial:
     async def _free_lock(self) -> Answer:
         key = await self._key()
         outcome, seconds = await self._acquire(0, key)
-        self._had = outcome.type == "ok"
-        if not self._had:
-            return Answer("a free lock", f"could not be had: {_words(outcome)}", Mark.WRONG)
+        self._acquired = outcome.type == "ok"
+        if not self._acquired:
+            return Answer("a free lock", f"could not be acquired: {_describe(outcome)}", Mark.WRONG)
         released = await self._release(0, key, outcome)
         if released.type != "ok" and released.error != STEPPED_DOWN:
-            return Answer("a free lock", f"was had, and its release came to: {_words(released)}", Mark.WRONG)
-        return Answer("a free lock", f"is given after {seconds:.2f} s, and released")
+            return Answer("a free lock", f"was acquired, but its release failed: {_describe(released)}", Mark.WRONG)
+        return Answer("a free lock", f"is acquired after {seconds:.2f} s, and released")
 
     async def _second_client(self) -> AsyncIterator[Answer]:
         key, what = await self._key(), "a second client that does not wait"
@@ -114,16 +116,20 @@ class Trial:
         elif second.type == "ok":
             yield Answer(what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault", Mark.WRONG)
         elif second.error in (HELD, GAVE_UP):  # an election has no try-lock
-            slow = ", though it was not to wait" if seconds > 2 else ""
+            slow = ", although it should not have waited" if seconds > 2 else ""
             yield Answer(what, f"is refused after {seconds:.2f} s{slow}", Mark.NOTE if slow else Mark.FINE)
         else:
-            yield Answer(what, f"{_words(second)}; acquire has to answer None when somebody else has it", Mark.WRONG)
+            yield Answer(
+                what, f"{_describe(second)}; acquire must return None when another client holds the lock", Mark.WRONG
+            )
 
     async def _contend(
         self, key: str, wait_s: float, shared: tuple[bool, bool] = (False, False)
     ) -> tuple[Outcome | None, float]:
-        """Return a second client's outcome on a held lock, and its seconds. None: it blocked until the release, which
-        a lock may do that does not promise `timely`."""
+        """Return the outcome and duration of a second client's acquire on a held lock.
+
+        The outcome is None if it blocked until the release, which is allowed unless `timely` is promised.
+        """
         first, _ = await self._acquire(0, key, shared=shared[0])
         if first.type != "ok":
             return first, 0.0
@@ -137,13 +143,13 @@ class Trial:
     async def _other_key(self) -> AsyncIterator[Answer]:
         held, free = await self._key("1"), await self._key("10")
         first, _ = await self._acquire(0, held)
-        for what, key in (("another lock", free), ("a lock whose name begins alike", f"{held}0")):
+        for what, key in (("another lock", free), ("a lock whose name has the same prefix", f"{held}0")):
             second, _ = await self._acquire(1, key)
             if second.type == "ok":
-                yield Answer(what, "can be had meanwhile")
+                yield Answer(what, "can be acquired meanwhile")
                 await self._release(1, key, second)
             else:
-                yield Answer(what, f"can't be had while {held} is held: {_words(second)}", Mark.WRONG)
+                yield Answer(what, f"cannot be acquired while {held} is held: {_describe(second)}", Mark.WRONG)
         await self._release(0, held, first)
 
     async def _waiter_gives_up(self) -> AsyncIterator[Answer]:
@@ -152,9 +158,9 @@ class Trial:
         if second is None:
             yield Answer(what, _UNTIMELY)
         elif second.type == "ok":
-            yield Answer(what, f"got the lock while another had it: {self._too_many} HOLD IT", Mark.WRONG)
+            yield Answer(what, f"got the lock while another client held it: {self._too_many} HOLD IT", Mark.WRONG)
         elif second.error != GAVE_UP:
-            yield Answer(what, f"{_words(second)}; acquire has to answer None when it gives up", Mark.WRONG)
+            yield Answer(what, f"{_describe(second)}; acquire must return None when it gives up", Mark.WRONG)
         elif seconds < 0.5 and self._timely:
             yield Answer(what, f"gave up after {seconds:.2f} s: does the adapter pass wait_s on?", Mark.WRONG)
         else:
@@ -170,12 +176,12 @@ class Trial:
         await self._release(0, key, first)
         second, _ = await waiting
         if second.type == "ok":
-            yield Answer(what, f"has it {time.monotonic() - released_at:.2f} s later")
+            yield Answer(what, f"acquires it {time.monotonic() - released_at:.2f} s later")
             await self._release(1, key, second)
         elif second.error == GAVE_UP and not self._timely:
             yield Answer(what, "has already given up; `timely` is not promised")
         else:
-            yield Answer(what, f"does not get it within {PATIENCE_S:g} s: {_words(second)}", Mark.WRONG)
+            yield Answer(what, f"does not get it within {PATIENCE_S:g} s: {_describe(second)}", Mark.WRONG)
 
     async def _second_release(self) -> AsyncIterator[Answer]:
         key, what = await self._key(), "a second release of the same lock"
@@ -193,17 +199,15 @@ class Trial:
         third, _ = await asking
         await self._release(2, key, third)
         if done and third.type == "ok" and second.type == "ok":
-            yield Answer(
-                what, f"frees the lock of the client that has it by then: {self._too_many} HOLD IT", Mark.WRONG
-            )
+            yield Answer(what, f"frees the lock of the client that now holds it: {self._too_many} HOLD IT", Mark.WRONG)
         elif again.type == "ok":
-            yield Answer(what, "says that it worked, and does nothing", _note("answers" not in self._unpromised))
+            yield Answer(what, "reports success and does nothing", _note("answers" not in self._unpromised))
         elif again.type == "fail":
-            yield Answer(what, "says that the lock is not held any more")
+            yield Answer(what, "reports that the lock is no longer held")
         else:
             name = (again.error or "").removeprefix("raised ").partition(":")[0]
             advice = f"; if {name} always means that nothing has happened, list it in `certain`"
-            yield Answer(what, f"{_words(again)}{advice}", Mark.NOTE)
+            yield Answer(what, f"{_describe(again)}{advice}", Mark.NOTE)
 
     async def _renewal(self) -> AsyncIterator[Answer]:
         key = await self._key()
@@ -212,15 +216,15 @@ class Trial:
         number = (grant.value or {}).get("grant", 0)
         if (renewed := await client.renew(key, number, None)).error != UNABLE:
             fine = renewed.type == "ok"
-            yield Answer("a renewal", "works" if fine else _words(renewed), Mark.FINE if fine else Mark.WRONG)
+            yield Answer("a renewal", "works" if fine else _describe(renewed), Mark.FINE if fine else Mark.WRONG)
         if (lost := await client.lost(key, number)).error != UNABLE:
             fine = lost.error == HELD
-            words = "says yes" if fine else f"says no while it does: {_words(lost)}"
+            words = "says yes" if fine else f"says no while it does: {_describe(lost)}"
             yield Answer("asked whether it holds the lock, its holder", words, Mark.FINE if fine else Mark.WRONG)
         await self._release(0, key, grant)
 
     async def _lease(self) -> AsyncIterator[Answer]:
-        """A lock that nobody releases; and if it stays, one whose client is killed."""
+        """Check whether an unreleased lock expires and, if not, whether it ends when its client is killed."""
         key, what = await self._key(), f"a lock that nobody releases (lease {SHORT_LEASE_S:g} s)"
         before = time.monotonic()
         first, _ = await self._acquire(0, key, lease_s=SHORT_LEASE_S)
@@ -233,7 +237,7 @@ class Trial:
             yield self._promised(what, f"ends after {free:.1f} s")
             lost = await (await self._client(0)).lost(key, (first.value or {}).get("grant", 0))
             if lost.error == HELD:
-                yield Answer("then its holder", "is still told that it has the lock", Mark.NOTE)
+                yield Answer("then its holder", "is still told that it holds the lock", Mark.NOTE)
             elif lost.type == "ok":
                 yield Answer("then its holder", "is told that it has lost the lock, when it asks")
             return
@@ -243,12 +247,14 @@ class Trial:
         await self._clients.restart([CLIENTS[0]])
         if free is None:
             self.lease = "never"
-            yield self._promised(what, f"stays, and for {SESSION_S:g} s also when its client is killed")
+            yield self._promised(what, f"stays held, even {SESSION_S:g} s after its client is killed")
         else:
-            # What was renewed has some of its lease left; what ends at once has ended with its connection.
+            # A renewed lock has part of its lease left. One that ends at once was tied to its connection.
             seems: Lease = "session" if free < SHORT_LEASE_S * RENEWED_WITH_LEFT else "renewed"
             self.lease = self._promises.lease if self._promises.lease in ("renewed", "session") else seems
-            yield self._promised(what, f"stays while its client lives, and ends {free:.1f} s after that is killed")
+            yield self._promised(
+                what, f"stays while its client lives, and ends {free:.1f} s after the client is killed"
+            )
 
     def _promised(self, what: str, found: str) -> Answer:
         if self.lease == self._promises.lease:
@@ -257,7 +263,7 @@ class Trial:
         return Answer(what, f"{found}; {advice}", Mark.WRONG)
 
     async def _free_after(self, since: float, key: str, budget_s: float) -> float | None:
-        """When another client got the lock; None: not in time."""
+        """Return the seconds from `since` until another client acquires the lock, or None on timeout."""
         while time.monotonic() < since + budget_s:
             outcome, _ = await self._acquire(1, key)
             if outcome.type == "ok":
@@ -287,22 +293,22 @@ class Trial:
         yield Answer(what, f"blocks the others for {seconds:.1f} s" if blocks else "blocks nobody", _note(blocks))
 
     def _permits(self) -> Answer:
-        """Who asks for one more is refused, as the other questions see."""
+        """Report whether all permits can be held at once. The other checks verify that one more is refused."""
         permits = self._promises.permits
         if self._crowd < permits - 1:
-            return Answer(f"its {permits} permits", f"can't be had at once: only {self._crowd + 1}", Mark.WRONG)
-        return Answer(f"its {permits} permits", "can be had at once")
+            return Answer(f"its {permits} permits", f"cannot be held at once: only {self._crowd + 1}", Mark.WRONG)
+        return Answer(f"its {permits} permits", "can be held at once")
 
     async def _readers(self) -> AsyncIterator[Answer]:
         for what, first, second, together in (
             ("a second reader", True, True, True),
-            ("a writer, while somebody reads", True, False, False),
-            ("a reader, while somebody writes", False, True, False),
+            ("a writer, while a reader holds it", True, False, False),
+            ("a reader, while a writer holds it", False, True, False),
         ):
             key = await self._key()
             other, _ = await self._contend(key, 0, (first, second))
             granted = other is not None and other.type == "ok"
-            found = _UNTIMELY if other is None else "gets the lock as well" if granted else _words(other)
+            found = _UNTIMELY if other is None else "gets the lock as well" if granted else _describe(other)
             yield Answer(what, found, Mark.FINE if granted is together else Mark.WRONG)
 
     def _increase(self) -> Answer:
@@ -314,7 +320,7 @@ class Trial:
     # ---- calls
 
     async def _key(self, end: str = "") -> str:
-        """One that nobody has used, and of whose permits one is left."""
+        """Return a fresh key with exactly one free permit."""
         self._keys += 1
         key = f"try-{self._keys}-{time.time_ns()}{end}"
         taken = [(await self._acquire(CROWD, key))[0].type for _ in range(self._promises.permits - 1)]
@@ -326,7 +332,7 @@ class Trial:
         return "TWO CLIENTS" if self._promises.permits == 1 else f"{self._promises.permits + 1} CLIENTS"
 
     async def _client(self, number: int) -> LibraryClient:
-        """As soon as there is a process."""
+        """Connect to a client, waiting for its process if it is restarting."""
         deadline = time.monotonic() + 3 * TIMEOUT_S
         while True:
             try:
@@ -360,7 +366,7 @@ def _note(noted: bool) -> Mark:
     return Mark.NOTE if noted else Mark.FINE
 
 
-def _words(outcome: Outcome) -> str:
+def _describe(outcome: Outcome) -> str:
     if outcome.type == "ok":
         return "it worked"
     return outcome.error or outcome.type

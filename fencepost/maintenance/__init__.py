@@ -1,1 +1,1 @@
-"""Doctor, heal and clean."""
+"""The logic behind `fencepost doctor`, `heal`, `clean` and `gc`."""

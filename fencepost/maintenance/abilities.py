@@ -1,4 +1,4 @@
-"""Which faults can't be had at which place on this machine."""
+"""Works out which places and faults this machine supports, from the doctor's failed checks."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from cluster.places.base import Capability, Clock, usable
 from fencepost.scenario import Scenario, fault_plan
 from nemesis.kinds import CLOCK, KINDS, RANDOM, STARVE, Value, needs
 
-#: What `fencepost doctor` finds, by the names of its checks, that a place or a fault can't do without.
+#: The `fencepost doctor` checks that each place, and each capability, requires.
 NEEDED_BY_PLACE: Mapping[str, Collection[str]] = MappingProxyType({"docker": ("docker", "image"), "ssh": ("paramiko",)})
 NEEDED_BY_CAPABILITY: Mapping[Capability, Collection[str]] = MappingProxyType(
     {Capability.TURN_WALL_CLOCKS: ("proc mem",), Capability.MOUNT_DISKS: ("fuse",)}
 )
 
-#: Kinds that need different things with different options.
+#: Fault kinds whose requirements depend on their options.
 _VARIANTS: Mapping[str, Mapping[str, Mapping[str, Value]]] = MappingProxyType(
     {
         CLOCK: {"clock: lease": {"clock": Clock.LEASE}, "clock: wall": {"clock": Clock.WALL}},
@@ -26,20 +26,19 @@ _VARIANTS: Mapping[str, Mapping[str, Mapping[str, Value]]] = MappingProxyType(
 
 
 def lacks(scenario: Scenario, failed: Collection[str]) -> set[str]:
-    """Those of the failed checks that the scenario can't do without."""
+    """Return the failed checks that the scenario requires."""
     found = set(closed(failed).get(scenario.place, ()))
     return found.union(*(_lacks(scenario.place, ability, failed) for ability in fault_plan.needs(scenario)))
 
 
 def closed(failed: Collection[str]) -> dict[str, tuple[str, ...]]:
-    """The places where no node can run at all, each with those of the failed checks that it can't do without."""
+    """Map each place that cannot run nodes to the failed checks that it requires."""
     found = {place: tuple(name for name in needed if name in failed) for place, needed in NEEDED_BY_PLACE.items()}
     return {place: lacking for place, lacking in found.items() if lacking}
 
 
 def impossible(failed: Collection[str]) -> dict[str, dict[str, str]]:
-    """For each place that can have nodes, the faults that it can't do to `lockd`, and why; `failed` are the names of
-    checks that failed."""
+    """Map each usable place to the faults that it cannot inject into lockd, with the reasons."""
     found: dict[str, dict[str, str]] = {}
     for place in places.names():
         if place in closed(failed) or places.takes_servers(place):
@@ -60,7 +59,7 @@ def impossible(failed: Collection[str]) -> dict[str, dict[str, str]]:
 
 
 def _lacks(place: str, ability: Capability | None, failed: Collection[str]) -> list[str]:
-    """What does something to real processes here; a simulation needs nothing, and hosts have what they have."""
+    """Return the failed checks that a capability requires. Simulations and SSH hosts need nothing locally."""
     if ability is None or places.loop_factory(place) is not None or places.needs_hosts(place):
         return []
     if ability is Capability.TURN_WALL_CLOCKS and place == "local" and "libfaketime" not in failed:

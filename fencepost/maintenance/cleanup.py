@@ -1,4 +1,4 @@
-"""Cleaning up after runs whose harness is gone: `fencepost heal` for one run, `fencepost clean` for all."""
+"""Removes the leftovers of killed runs: `fencepost heal` for one run, `fencepost clean` for all."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ Say = Callable[[str], object]
 
 @dataclass(slots=True)
 class Report:
-    """What was removed, left alone and could not be removed, and which faults are healed by that."""
+    """The resources that were removed, kept or not removable, and the faults that were healed."""
 
     removed: list[str] = field(default_factory=list)
     kept: list[str] = field(default_factory=list)
@@ -42,17 +42,17 @@ class Report:
 
 
 def heal(path: Path, say: Say) -> Report:
-    """Undo what the dead harness of one run left: its faults, and all that it had made. `path` is the run's folder.
-    Raises UserError, also when the harness lives: it heals by itself."""
+    """Heal the faults and remove the resources of the killed run in the directory `path`.
+
+    Raises UserError, including when the run is still alive and will heal itself.
+    """
     folder = RunFolder(path.resolve())
     if not folder.path.is_dir():
         raise UserError(f"{path}: there is no such folder; give the folder of a run")
     found, without_docker = leftovers.find(folder.path)
     theirs = [leftover for leftover in found if leftover.folder == folder.path]
     if not theirs and not folder.is_run():
-        raise UserError(
-            f"{path}: not the folder of a run, as nothing in it is a run's; give such a one as store/<scenario>/<time>"
-        )
+        raise UserError(f"{path}: not the folder of a run; expected one such as store/<scenario>/<time>")
     own = Harness.parse(str(folder.recorded().get("harness")))
     for harness in [own, *(leftover.harness for leftover in theirs)]:
         if harness is not None and harness.alive():
@@ -63,7 +63,7 @@ def heal(path: Path, say: Say) -> Report:
     report = Report()
     faults = _unfinished(folder)
     for fault in faults:
-        say(f"open        {_words(fault)}")
+        say(f"open        {_describe(fault)}")
     for leftover in theirs:
         _remove(leftover, report, say)
     if without_docker is not None and folder.recorded().get("place") == "docker":
@@ -76,14 +76,16 @@ def heal(path: Path, say: Say) -> Report:
 
 
 def clean(say: Say, *, everything: bool = False, images: bool = False, hosts: Sequence[Host] = ()) -> Report:
-    """Remove what runs have left whose harness is dead; with `everything`, also what is in use or can't be judged.
-    With `images`, also images that were built from other content than the present one. With `hosts`, also what is found
-    on those, whoever's run has left it."""
+    """Remove the leftovers of killed runs.
+
+    `everything` also removes resources whose run is alive or cannot be checked. `images` also removes outdated node
+    images. `hosts` are cleaned too, whichever run left something there.
+    """
     report = Report()
     found, without_docker = leftovers.find()
     _remove_dead(found, report, say, everything)
     if hosts:
-        # Afterwards: what is recorded here as well is gone by then.
+        # Search the hosts second, when the leftovers that are also recorded locally are gone.
         there, problems = leftovers.find_on(hosts)
         for problem in problems:
             _fail(report, say, problem)
@@ -103,7 +105,7 @@ def _remove_dead(found: Iterable[Leftover], report: Report, say: Say, everything
         if alive is False or everything:
             _remove(leftover, report, say)
         elif leftover.describe() not in report.kept:
-            why = "its harness can't be judged from here" if alive is None else "its harness is alive"
+            why = "its harness cannot be checked from here" if alive is None else "its harness is alive"
             report.kept.append(leftover.describe())
             say(f"kept        {leftover.describe()}: {why} (--all removes it)")
 
@@ -156,7 +158,7 @@ def _unfinished(folder: RunFolder) -> Sequence[Entry]:
 
 
 def _close(folder: RunFolder, faults: Sequence[Entry], report: Report, say: Say) -> None:
-    """What a fault disturbed is gone; so it is healed, and the ledger says so."""
+    """Record the faults as healed in the ledger, now that the resources they affected are gone."""
     if not faults:
         return
     ledger = Ledger(folder.ledger)
@@ -164,11 +166,11 @@ def _close(folder: RunFolder, faults: Sequence[Entry], report: Report, say: Say)
         for fault in faults:
             ledger.write(msgspec.structs.replace(fault, action="healed", targets=(), detail={}))
             report.healed.append(fault.fault)
-            say(f"healed      {_words(fault)}")
+            say(f"healed      {_describe(fault)}")
     finally:
         ledger.close()
 
 
-def _words(fault: Entry) -> str:
+def _describe(fault: Entry) -> str:
     targets = f" of {', '.join(fault.targets)}" if fault.targets else ""
     return f"{fault.fault} {fault.kind}{targets}"

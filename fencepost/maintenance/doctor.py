@@ -1,7 +1,7 @@
-"""`fencepost doctor`: what this machine can do, what would enable the rest, and which shipped scenarios it can't run.
+"""`fencepost doctor`: reports what this machine supports, how to enable the rest, and which scenarios cannot run.
 
-Every check tries the thing itself where that leaves no trace: rules and queues in a network namespace that is gone
-afterwards, memory of a child process. Nothing of the machine's own is touched.
+Checks try the real operation where that leaves no trace, such as adding rules in a temporary network namespace or
+writing to a child process's memory. The machine's own configuration is never changed.
 """
 
 from __future__ import annotations
@@ -40,20 +40,20 @@ from fencepost import scenario as scenarios
 from fencepost.maintenance import abilities
 from fencepost.scenario import ScenarioError
 
-#: What is tried answers at once; an engine or a tool that hangs must not hang the doctor.
+#: Each check normally answers at once. A hung engine or tool must not hang the doctor.
 TRIAL_BUDGET_S = 10.0
 
-#: A place of 5 nodes with all its links and clients stays well below.
+#: Five nodes with all their links and clients need far fewer open files.
 FILES_WANTED = 4_096
 
-#: Of hosts that the user names: one line for each, or one for all when nothing can be said of any.
+#: The names of the check for one SSH host, and of the check that replaces them if none can be examined.
 HOST_CHECK, HOSTS_CHECK = "host", "hosts"
 HOST_CHECKS = (HOST_CHECK, HOSTS_CHECK)
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """`says`: what was found. `remedy`: what would enable it, where it is missing. `use`: what it is good for."""
+    """One check. `says` is the observation, `use` what the feature is needed for, `remedy` how to enable it."""
 
     name: str
     ok: bool
@@ -68,13 +68,13 @@ class Report:
     #: Shipped scenarios that can't run here, and why.
     unable: dict[str, str]
     scenarios: int
-    #: By place, faults that can't be had there, and why; of places that can have nodes.
+    #: For each usable place, the unavailable faults and the reasons.
     impossible: dict[str, dict[str, str]]
-    #: The places that can't, with those of the failed checks that they need.
+    #: The unusable places, with the failed checks that they require.
     closed: dict[str, tuple[str, ...]]
 
     def able(self, place: str | None) -> bool:
-        """Whether what was asked for by name can have nodes: each of the hosts, and the place, if there are any."""
+        """Return whether the given place and all examined hosts can run nodes."""
         return place not in self.closed and not any(check.name in HOST_CHECKS and not check.ok for check in self.checks)
 
     def to_dict(self) -> dict[str, Any]:
@@ -96,7 +96,7 @@ class Report:
             sign, style = ("yes", "green") if check.ok else ("no", "yellow")
             line = Text.assemble((f"{check.name:<13}", "bold"), (f"{sign:<5}", style), check.says)
             if not check.ok:
-                # The last of several lines is one to copy.
+                # Keep the remedy off the last line of a multi-line message, which is a command to copy.
                 line.append("\n" if "\n" in check.says else " ")
                 line.append(f"({check.use}; {check.remedy})", "dim")
             console.print(line, soft_wrap=True)
@@ -118,7 +118,7 @@ class Report:
 
 
 def examine(hosts: Sequence[Host] = (), *, accept_new_host_keys: bool = False) -> Report:
-    """Also of hosts for the place ssh, where some are given."""
+    """Run all checks on this machine and on the given SSH hosts."""
     checks = [look() for look in CHECKS]
     if hosts:
         checks += _hosts(hosts, accept_new_host_keys)
@@ -160,7 +160,7 @@ def _docker() -> Check:
     use = "the place docker"
     try:
         client = docker_engine.connect()
-        with docker_engine.explained("the engine did not say what it is"):
+        with docker_engine.explained("the engine did not report its version"):
             says = client.info()
     except PlaceError as problem:
         return Check("docker", False, str(problem), use, "install and start Docker; see above")
@@ -179,10 +179,10 @@ def _image() -> Check:
     except PlaceError as problem:
         return Check("image", False, str(problem), use, "Docker")
     if bases:
-        return Check("image", True, f"not built yet; can be, on {bases[0]}", use)
+        return Check("image", True, f"not built yet; can be built on {bases[0]}", use)
     if shutil.which("mmdebstrap"):
-        return Check("image", True, "not built yet; can be, from a registry or from Debian packages", use)
-    says = "not built yet; whether a registry can be reached shows when it is"
+        return Check("image", True, "not built yet; can be built from a registry or from Debian packages", use)
+    says = "not built yet; the build will show whether a registry is reachable"
     return Check("image", True, says, use)
 
 
@@ -195,7 +195,7 @@ def _mmdebstrap() -> Check:
 def _root() -> Check:
     root = os.geteuid() == 0
     says = "root" if root else f"user {os.geteuid()}"
-    return Check("root", root, says, "vDSO clocks and disks of other people's processes", "sudo")
+    return Check("root", root, says, "clock and disk faults on third-party servers", "sudo")
 
 
 def _namespaces() -> Check:
@@ -203,7 +203,7 @@ def _namespaces() -> Check:
     if problem := privileges.unsupported():
         says, _, remedy = problem.rpartition(": ")
         return Check("namespaces", False, says, use, remedy)
-    return Check("namespaces", True, "hosts with addresses of their own can be made", use)
+    return Check("namespaces", True, "each node can have its own host and address", use)
 
 
 def _nft() -> Check:
@@ -221,14 +221,14 @@ def _iptables() -> Check:
 
 
 def _netem() -> Check:
-    """Many kernels have none, so nothing is built on it."""
+    """Check for netem, for information only: many kernels lack it, so no fault depends on it."""
     problem = _in_namespace([Step(("tc", "qdisc", "add", "dev", "lo", "root", "netem", "delay", "1ms"))])
     use = "not needed: links' proxies delay, throttle, duplicate, reorder and corrupt, and nft loses packets"
-    return Check("netem", problem is None, problem or f"there, and {use}", use, "nothing is to be done")
+    return Check("netem", problem is None, problem or f"available, but {use}", use, "no action is needed")
 
 
 def _memory() -> Check:
-    """Whether a process' clock can be turned by way of its memory: that of a child."""
+    """Check that a child process's memory is writable, which vDSO clock faults require."""
     use, remedy = "clocks of running processes, by their vDSO", "root, or sysctl kernel.yama.ptrace_scope=0"
     if not vdso.supported():
         return Check("proc mem", False, f"the payload is for x86-64, not {platform.machine()}", use, "x86-64")
@@ -242,7 +242,9 @@ def _faketime() -> Check:
     if faketime.installed():
         version = metadata.version("libfaketime")
         if faketime.library() is None:
-            return Check("libfaketime", False, f"{version} from PyPI fools no Python here", use, "x86-64 and glibc")
+            return Check(
+                "libfaketime", False, f"{version} from PyPI has no effect on Python here", use, "x86-64 and glibc"
+            )
         return Check("libfaketime", True, f"{version} from PyPI: jumps, no rates", use)
     if any(Path("/usr/lib").glob("*/faketime/libfaketime.so.1")) or ctypes.util.find_library("faketime"):
         return Check("libfaketime", False, "the system's, which breaks CPython's waits", use, remedy)
@@ -250,7 +252,7 @@ def _faketime() -> Check:
 
 
 def _fuse() -> Check:
-    use = "disks of other people's systems"
+    use = "disk faults on third-party servers"
     if problem := mount.unsupported(hosts=True):
         says, _, remedy = problem.partition(": ")
         return Check("fuse", False, says, use, remedy)
@@ -266,7 +268,7 @@ def _paramiko() -> Check:
 
 
 def _servers() -> Check:
-    """Those that Fencepost starts for client libraries."""
+    """Check that the servers for client libraries are installed."""
     use = "servers at the place local; containers bring their own"
     shipped = {name: systems.create(name) for name in systems.names()}
     lacking = {name: packages(system) for name, system in shipped.items() if missing(system) is not None}
@@ -278,7 +280,7 @@ def _servers() -> Check:
 
 
 def _hosts(hosts: Sequence[Host], accept_new: bool) -> list[Check]:
-    """A line for each host, or one for all when nothing can be said of any."""
+    """Return a check per host, or a single failed check if none can be examined."""
     use = "a node of the place ssh"
     try:
         looks = inspection.look(hosts, accept_new=accept_new)
@@ -302,7 +304,7 @@ CHECKS: Sequence[Callable[[], Check]] = (
 
 
 def _in_namespace(steps: Sequence[Step]) -> str | None:
-    """Run the steps in a network namespace of their own; what went wrong, if so."""
+    """Run the steps in a temporary network namespace. Return the error message, or None on success."""
     unshare = shutil.which("unshare")
     if unshare is None:
         return "unshare is missing, so it can't be tried without touching the machine"

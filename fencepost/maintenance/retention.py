@@ -1,5 +1,7 @@
-"""`fencepost gc`: which runs of a store may go. What shows a finding stays, and so does the newest of each scenario and
-version, since comparisons need them."""
+"""Selects and deletes old runs for `fencepost gc`.
+
+Runs that show a violation are kept, and so are the newest of each scenario and version, which comparisons need.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +16,11 @@ from fencepost.store.index import Run
 
 
 def superfluous(runs: Sequence[Run], keep: int, age: timedelta, now: datetime) -> list[Run]:
-    """Of runs, the last one first: those older than `age` that are not among the `keep` newest of their scenario and
-    version, broke nothing, and came to their end."""
+    """Return the runs to delete, given `runs` newest first.
+
+    These have finished without a violation, are older than `age`, and are not among the `keep` newest of their scenario
+    and version.
+    """
     seen: Counter[tuple[str, str | None, str | None]] = Counter()
     found = []
     for run in runs:
@@ -27,7 +32,7 @@ def superfluous(runs: Sequence[Run], keep: int, age: timedelta, now: datetime) -
 
 
 def remove(store: Path, runs: Sequence[Run]) -> int:
-    """How many bytes that gave back."""
+    """Delete the runs' directories, ignoring errors. Return their prior size in bytes."""
     freed = 0
     for run in runs:
         folder = store / run.folder
@@ -37,7 +42,7 @@ def remove(store: Path, runs: Sequence[Run]) -> int:
 
 
 def _began(run: Run) -> datetime:
-    """A folder of another name is taken for new: nothing is deleted by mistake."""
+    """Return a run's start time. A directory with an unexpected name counts as new, so it is never deleted."""
     try:
         return datetime.strptime(run.time[:20], STAMP).replace(tzinfo=UTC)
     except ValueError:

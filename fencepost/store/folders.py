@@ -88,14 +88,14 @@ def _point(link: Path, target: Path) -> None:
 class _LogFile(logging.FileHandler):
     """A log file that reports a write error once, because on a full disk every record fails."""
 
-    _said = False
+    _reported = False
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
         problem = sys.exception()
         if not isinstance(problem, OSError):
             super().handleError(record)
-        elif not self._said:
-            self._said = True
+        elif not self._reported:
+            self._reported = True
             print(f"fencepost: {unwritable(Path(self.baseFilename), problem)}; the log has gaps", file=sys.stderr)
 
 

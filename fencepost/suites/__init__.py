@@ -1,1 +1,1 @@
-"""Many scenarios, what they amount to, and what servers and people are told of it."""
+"""Runs suites of scenarios, and summarizes them for the console, CI and monitoring."""

@@ -1,7 +1,7 @@
-"""Two versions of a system, or two stores, scenario by scenario: what got worse, what better, what nobody can say.
+"""Compares the violation rates of two versions or stores, scenario by scenario.
 
-A difference counts when chance alone would hardly make it (Fisher's exact test, 5%); but one violation where there was
-none is named at once, as no version may have any.
+A difference counts if it is significant by Fisher's exact test at 5%. A violation where there was none always counts,
+because no version should have any.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from typing import Any
 from fencepost.exits import Exit
 from fencepost.store.index import Run
 
-#: What chance may be the reason for.
+#: The significance level.
 LEVEL = 0.05
-#: Of the normal distribution, for intervals of 95%.
+#: The standard normal quantile for 95% intervals.
 _Z = 1.96
 
 
@@ -33,14 +33,14 @@ class Change(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """How many of so many runs broke a claim."""
+    """The number of violating runs out of all runs."""
 
     violated: int
     runs: int
 
     @property
     def interval(self) -> tuple[float, float]:
-        """Wilson's, of 95%: in which the true share of violated runs lies."""
+        """The 95% Wilson score interval for the true violation rate."""
         if not self.runs:
             return 0.0, 1.0
         share, square = self.violated / self.runs, _Z * _Z / self.runs
@@ -69,7 +69,7 @@ class Row:
             return Change.MISSING
         if after.violated and not before.violated:
             return Change.WORSE
-        if _by_chance(before, after) <= LEVEL:
+        if _p_value(before, after) <= LEVEL:
             return Change.WORSE if after.violated / after.runs > before.violated / before.runs else Change.BETTER
         if before.violated and not after.violated:
             return Change.TOO_FEW
@@ -80,7 +80,7 @@ class Row:
 
 
 def compare(before: Iterable[Run], after: Iterable[Run]) -> list[Row]:
-    """By scenario; what changed comes first."""
+    """Return a row per scenario, changed ones first."""
     both = [rates(before), rates(after)]
     rows = [Row(name, *(of.get(name, Rate(0, 0)) for of in both)) for name in sorted({*both[0], *both[1]})]
     order = list(Change)
@@ -104,7 +104,7 @@ def labels(runs: Iterable[Run]) -> list[str]:
 
 
 def rates(runs: Iterable[Run]) -> dict[str, Rate]:
-    """By scenario. Runs without a verdict say nothing."""
+    """Return the violation rate of each scenario, ignoring runs without a verdict."""
     counts: defaultdict[str, list[int]] = defaultdict(lambda: [0, 0])
     for run in runs:
         if run.verdict in ("valid", "invalid") and run.exit_code != Exit.COVERAGE:
@@ -113,8 +113,8 @@ def rates(runs: Iterable[Run]) -> dict[str, Rate]:
     return {name: Rate(*count) for name, count in counts.items()}
 
 
-def _by_chance(before: Rate, after: Rate) -> float:
-    """The probability of a difference like this or a larger one if both were the same (two-sided)."""
+def _p_value(before: Rate, after: Rate) -> float:
+    """Return the two-sided p-value of Fisher's exact test."""
     violated, runs = before.violated + after.violated, before.runs + after.runs
 
     def ways(count: int) -> int:

@@ -317,13 +317,13 @@ def test_a_reader_who_has_seen_enough_ends_a_command_that_says_so() -> None:
         result = subprocess.run(
             command, stdout=output, stderr=subprocess.PIPE, text=True, timeout=PATIENCE_S, check=False
         )
-    assert (result.returncode, result.stderr) == (255, "fencepost: stopped, since nobody reads what it prints\n")
+    assert (result.returncode, result.stderr) == (255, "fencepost: stopped because the output pipe was closed\n")
 
 
 @pytest.mark.parametrize(
     ("out", "says"),
     [
-        ("nowhere/x.yaml", "nowhere/x.yaml: there is no folder nowhere to write it into"),
+        ("nowhere/x.yaml", "nowhere/x.yaml: the folder nowhere does not exist"),
         (".", ".: found a folder; expected the path of a file"),
     ],
 )
@@ -397,7 +397,7 @@ def test_the_run_of_a_system_that_is_not_here_can_be_checked(good: Path, tmp_pat
     (tmp_path / "scenario.yaml").write_text(SCENARIO)
     result = fencepost("check", tmp_path)
     assert result.returncode == 0, result
-    assert "whether tokens of nowhere_at_all:Locks increase over all keys is not known here" in result.stdout
+    assert "it is unknown whether the tokens of nowhere_at_all:Locks increase across keys" in result.stdout
     assert "kills 1 (needs 1)" in result.stdout
     assert "warning" not in fencepost("check", tmp_path, "--tokens-span-keys").stdout
     (tmp_path / "versions.json").write_text('{"system": {"tokens_span_keys": true}}')

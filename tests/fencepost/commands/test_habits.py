@@ -140,7 +140,7 @@ def test_a_typo_in_the_project_file_is_told_and_another_commands_option_is_none(
     (folder / "fencepost.toml").write_text('plcae = "sim"\nseeds = "1..3"\n[runs]\n')
     result = ran("fencepost", "run", "s.yaml", "-q", "--place", "SIM", cwd=folder, path=[ROOT])
     assert result.returncode == 0
-    assert result.stderr == "fencepost: warning: fencepost.toml: nothing is called plcae; did you mean place?\n"
+    assert result.stderr == "fencepost: warning: fencepost.toml: unknown setting plcae; did you mean place?\n"
 
 
 def test_json_by_default_is_also_for_mistakes(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:

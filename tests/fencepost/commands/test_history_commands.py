@@ -196,7 +196,7 @@ def test_too_little_memory_is_said_in_one_line(
     monkeypatch.setattr("checker.check_file", read)
     checked = fencepost("check", recorded["good"])
     assert checked.returncode == 255
-    assert checked.stderr.startswith("fencepost: too little memory; ")
+    assert checked.stderr.startswith("fencepost: out of memory; ")
     assert checked.stderr.count("\n") == 1
 
 
@@ -349,7 +349,7 @@ def test_a_timeout_that_counts_as_a_failure_is_suspicious(fencepost: Fencepost, 
         (HAZELCAST, ["--model", "mutex", "--initial", "1"], "model 'mutex' takes no first value"),
         (HAZELCAST, ["--initial", "1"], "--initial and --nil-unknown are for --model register"),
         (HAZELCAST, ["--model", "register"], "line 1: 'acquire' is no operation of this model"),
-        (HAZELCAST, ["--model", "mutex", "--claims", "fencing"], "--model checks one thing"),
+        (HAZELCAST, ["--model", "mutex", "--claims", "fencing"], "--model cannot be combined with"),
         (HAZELCAST, ["--model", "mutex", "--seconds", "0"], "more than 0 seconds"),
         (HAZELCAST, ["--map", "seize"], "THEIRS=OURS is needed"),
         (HAZELCAST, ["--map", "seize=grab"], "'seize' can't stand for 'grab'"),
@@ -363,7 +363,7 @@ def test_a_timeout_that_counts_as_a_failure_is_suspicious(fencepost: Fencepost, 
         ("{:type :invoke :f :cas :process 1}", ["--model", "register"], "it knows read, write; --model cas-register"),
         ("{:type :invoke :f :txn :process 1 :value [[:r 1 nil]]}", [], "transactions over several objects"),
         (HAZELCAST, ["--engine", "steam"], "--engine: found 'steam'"),
-        (HAZELCAST, ["--certificate", "x.json"], "--certificate is for histories in our own format"),
+        (HAZELCAST, ["--certificate", "x.json"], "--certificate needs a history in Fencepost's format"),
     ],
 )
 def test_what_is_wrong_is_said_where_it_is(

@@ -93,7 +93,7 @@ def test_clean_spares_what_may_be_in_use(left: Left, tmp_path: Path) -> None:
         f"removed     dead of {tmp_path}",
         "lost        a log",
         f"kept        alive of {tmp_path.parent}: its harness is alive (--all removes it)",
-        f"kept        elsewhere of {tmp_path.parent}: its harness can't be judged from here (--all removes it)",
+        f"kept        elsewhere of {tmp_path.parent}: its harness cannot be checked from here (--all removes it)",
         "docker      no Docker",
     ]
     assert report.exit is Exit.VALID

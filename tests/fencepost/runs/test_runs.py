@@ -54,7 +54,7 @@ def long_run(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
 
 
 def check_again(folder: Path, why: str) -> None:
-    """The folder of a run that did not come to its end has no verdict either, however good its record is."""
+    """The folder of a run that did not finish has no verdict either, however good its record is."""
     code, stdout, _ = finish(start("check", folder / "store" / "latest", "--report", "r.html", "--json", cwd=folder))
     document = json.loads(stdout)
     assert document["claims"]["linearizable"]["verdict"] == "valid"
@@ -62,7 +62,7 @@ def check_again(folder: Path, why: str) -> None:
     assert why in (folder / "r.html").read_text()
     code, stdout, _ = finish(start("check", folder / "store" / "latest", cwd=folder))
     assert code == 2
-    assert "UNKNOWN: the run did not come to its end (what was recorded: " in stdout
+    assert "UNKNOWN: the run did not finish (what was recorded: " in stdout
     assert f"cut short   {why}" in stdout
 
 

@@ -159,5 +159,5 @@ def test_what_is_no_engine_is_refused(text: str) -> None:
 
 
 def test_a_number_of_processes_is_no_matter_of_a_scheduler() -> None:
-    with pytest.raises(executors.EngineError, match="leave out the number of processes"):
+    with pytest.raises(executors.EngineError, match="--jobs does not apply to a Dask cluster"):
         executors.named("dask://host:1", 3)
