@@ -77,7 +77,7 @@ def gc(
 ) -> None:
     """Delete old runs.
 
-    Findings and runs that violated a claim are always kept.
+    Findings and runs with an unexpected violation are always kept.
     """
     try:
         young = timedelta(microseconds=parse_duration_ns(age) / 1000)
