@@ -19,7 +19,7 @@ from pathlib import Path
 from cluster.libraries import adapter
 from fencepost.scenario import Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.search import libraries
+from fencepost.search import library_fuzz
 from fencepost.search.fuzz import Ran
 from fencepost.suites import latest_releases
 
@@ -61,7 +61,7 @@ def _say(line: str) -> None:
 def search() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.libraries", description=__doc__)
     parser.add_argument("adapters", nargs="*", metavar="ADAPTER", help="else all")
-    parser.add_argument("--seeds", type=int, default=len(libraries.WORKS), help="how many, from 0 on")
+    parser.add_argument("--seeds", type=int, default=len(library_fuzz.WORKS), help="how many, from 0 on")
     parser.add_argument("--jobs", type=int, default=16, help="runs side by side")
     parser.add_argument("--store", type=Path, default=Path("store"), help="the directory that stores runs")
     chosen = parser.parse_args()
@@ -76,7 +76,7 @@ def search() -> int:
     with tempfile.TemporaryDirectory() as folder:
         entries = [entry(name, Path(folder)) for name in chosen.adapters or names()]
         scenarios = [one.load() for one in latest_releases.with_newest(entries, _say)]
-        searched = libraries.Search(scenarios, range(chosen.seeds), keep_going=True, for_s=None)
+        searched = library_fuzz.Search(scenarios, range(chosen.seeds), keep_going=True, for_s=None)
         tally = searched.run(chosen.jobs, chosen.store, told)
     rows = {str(one.library): row(one, [ran for ran in runs if ran.scenario == one.name]) for one in scenarios}
     print(HEAD + "\n".join(rows.values()), searched.words(), sep="\n\n")

@@ -166,10 +166,12 @@ def fencepost_lock(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
         **workload: Any,
     ) -> Result:
         with own_packages():
-            from fencepost.libraries import chaos
+            from fencepost.libraries import fixture_scenario
 
         def describe() -> dict[str, Any]:
-            fields = chaos.scenario(adapter, faults, workload, request.node.name, server=server, time_limit=time_limit)
+            fields = fixture_scenario.scenario(
+                adapter, faults, workload, request.node.name, server=server, time_limit=time_limit
+            )
             return {**fields, "coverage": dict(coverage)} if coverage else fields
 
         return _run(request, tmp_path, describe, seed)
@@ -185,9 +187,11 @@ def fencepost_test(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
     """
 
     def check(adapter: Callable[..., Any] | str | Path, *, server: str | None = None, **settings: Any) -> Result:
-        from fencepost.libraries import chaos
+        from fencepost.libraries import fixture_scenario
 
-        return _run(request, tmp_path, lambda: {**chaos.header(adapter, request.node.name, server), "test": settings})
+        return _run(
+            request, tmp_path, lambda: {**fixture_scenario.header(adapter, request.node.name, server), "test": settings}
+        )
 
     return check
 
@@ -197,13 +201,13 @@ def _run(
 ) -> Result:
     from fencepost.api import called
     from fencepost.exits import UserError
-    from fencepost.libraries import chaos
+    from fencepost.libraries import fixture_scenario
 
     path = folder / "scenario.yaml"
     words = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]
     try:
-        chaos.write(path, describe())
-        result = called([*words, str(path)], chaos.module_path())
+        fixture_scenario.write(path, describe())
+        result = called([*words, str(path)], fixture_scenario.module_path())
     except UserError as problem:
         raise pytest.fail.Exception(str(problem), pytrace=False) from None
     _expect_passed(request.node, result)

@@ -35,9 +35,9 @@ from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
 from fencepost.search import corpus as corpora
 from fencepost.search import fuzz as fuzzing
-from fencepost.search import libraries, scenario_schedule, variants
+from fencepost.search import library_fuzz, scenario_schedule, variants
 from fencepost.search.fuzz import Ran, Tally
-from fencepost.search.libraries import Search
+from fencepost.search.library_fuzz import Search
 from fencepost.store import folders
 from fencepost.suites import workers
 
@@ -108,7 +108,7 @@ def fuzz(
             raise UserError(f"{', '.join(others)}: no library; search simulated scenarios separately")
         for_s = None if for_ is None else seconds("--for", for_)
         numbers = itertools.count() if chosen is None else chosen
-        search = libraries.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
+        search = library_fuzz.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
         raise Finished(_libraries(search, jobs, console, folder, as_json=as_json))
     guided = (seeds is None or corpus is not None) if guide is None else guide
     source = corpus or (corpora.shipped() if guided and for_ is not None and not scenarios else None)

@@ -63,9 +63,9 @@ def request(
     )
     if not path.is_dir():
         return found
-    from fencepost.histories import of_runs
+    from fencepost.histories import run_directory
 
-    return of_runs.as_run(found, claims, own_error=clock_error is not None, settle=settle)
+    return run_directory.as_run(found, claims, own_error=clock_error is not None, settle=settle)
 
 
 def of_recording(recorded: recordings.Recorded, claims: Sequence[str] | None) -> Request:

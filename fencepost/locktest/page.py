@@ -12,7 +12,7 @@ from fencepost import invocation, report
 from fencepost.files import document
 from fencepost.locktest.result import Failure, LockTestResult, State
 from fencepost.report import requests, story
-from fencepost.report.words import CLAIMS, VERDICTS
+from fencepost.report.glossary import CLAIMS, VERDICTS
 from fencepost.run_folder import RunFolder
 
 _CHIPS = {State.HELD: "valid", State.BROKEN: "invalid", State.UNKNOWN: "unknown", State.ERROR: "unknown"}

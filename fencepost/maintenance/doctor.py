@@ -37,7 +37,7 @@ from cluster.places.ssh.hosts import Host
 from cluster.systems.base import packages
 from cluster.systems.server import Server, missing
 from fencepost import scenario as scenarios
-from fencepost.maintenance import abilities
+from fencepost.maintenance import fault_support
 from fencepost.scenario import ScenarioError
 
 #: Each check normally answers at once. A hung engine or tool must not hang the doctor.
@@ -128,7 +128,7 @@ def examine(hosts: Sequence[Host] = (), *, accept_new_host_keys: bool = False) -
         if (why := _unable(path, checks)) is not None:
             unable[path.stem] = why
     failed = [check.name for check in checks if not check.ok]
-    return Report(checks, unable, len(files), abilities.impossible(failed), abilities.closed(failed))
+    return Report(checks, unable, len(files), fault_support.impossible(failed), fault_support.closed(failed))
 
 
 def _unable(path: Path, checks: Sequence[Check]) -> str | None:
@@ -136,7 +136,7 @@ def _unable(path: Path, checks: Sequence[Check]) -> str | None:
         scenario = scenarios.load(path)
     except ScenarioError as problem:
         return str(problem)
-    lacking = abilities.lacks(scenario, [check.name for check in checks if not check.ok])
+    lacking = fault_support.lacks(scenario, [check.name for check in checks if not check.ok])
     words = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
     server = missing(systems.create(scenario.system))
     return "; ".join([*words, *([] if server is None else [server])]) or None

@@ -1,8 +1,8 @@
-"""`report.html`: one run in one file, which needs nothing but a browser, from a disk or a web server.
+"""Renders `report.html`, a self-contained page that works from a disk or a web server.
 
-The tables are HTML, made here; the plots are drawn by `templates/report.js` from numbers that are embedded as JSON.
-Whatever a history or a scenario says is text: Jinja2 escapes it in the tables, and in the JSON every `<`, `>` and `&`
-is written as an escape, so that no key can end the script element.
+The tables are rendered here; `templates/report.js` draws the plots from embedded JSON. Text from histories and
+scenarios is never interpreted: Jinja escapes it in the tables, and the JSON escapes every `<`, `>` and `&` so that no
+key can close the script element.
 """
 
 from __future__ import annotations
@@ -22,28 +22,28 @@ from checker.options import Options
 from cluster.wire.log import Record
 from fencepost.report import clocks, picture, series, story
 from fencepost.report.calls import Call, Ending, pair
+from fencepost.report.glossary import CLAIMS, VERDICTS
 from fencepost.report.holds import grants_of
 from fencepost.report.lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
 from fencepost.report.template_cache import Compiled
-from fencepost.report.words import CLAIMS, VERDICTS
 from fencepost.terminal import harmless
 
-#: Findings of one claim that are written out, and operations of one finding.
+#: The most findings shown per claim, and operations per finding.
 FINDINGS_MAX = 50
 OPERATIONS_MAX = 40
-#: Faults that are listed before the reader asks for more.
+#: The number of faults listed before the list is expanded.
 FAULT_ROWS = 12
 
 
 @dataclass(frozen=True, slots=True)
 class About:
-    """What the history does not say about its run; all of it is optional."""
+    """Optional information about a run that is not in its history."""
 
     title: str = "history"
     facts: Mapping[str, str] = field(default_factory=dict)
     command: str | None = None
-    #: The text of the run's `repro.yaml`, for whoever has nothing but the page.
+    #: The text of the run's `repro.yaml`, for readers who have only the page.
     repro: str | None = None
     notices: Sequence[str] = ()
     expectation: str | None = None
@@ -72,7 +72,7 @@ def templates() -> jinja2.Environment:
 
 
 def render(events: Sequence[Event], results: Mapping[str, Any], about: About) -> str:
-    """The page. `results` has the shape of `results.json`; `events` may be damaged or empty."""
+    """Return the page. `results` has the shape of `results.json`; `events` may be damaged or empty."""
     calls = pair(events)
     end = max((event.time for event in events), default=0)
     drawn = lanes(grants_of(events, about.options or Options(about.clock_error)), _named(results))
@@ -124,7 +124,7 @@ def _plots(
     processes, nodes, endings = series.Names(), series.Names(), series.Names()
     return {
         "end": end / 1e6,
-        # What the page shows at first.
+        # The time range that the page initially shows.
         "focus": None if told is None else [told.start / 1e6, told.end / 1e6],
         "cited": [] if told is None else list(told.cited),
         "calls": len(calls),
@@ -160,12 +160,12 @@ def _plots(
 
 
 def _shown(value: Any) -> Any:
-    """Texts without what turns a line around; `jinja2` and the plots show them as they are."""
+    """Escape control characters, including bidirectional ones, in all nested strings."""
     if isinstance(value, str):
         return value if isinstance(value, Markup) else harmless(value)
     if isinstance(value, dict):
         return {name: _shown(item) for name, item in value.items()}
-    # Columns of numbers are long, and have no text.
+    # Skip columns of numbers, which are long and contain no text.
     return [_shown(item) for item in value] if isinstance(value, list) and not _numbers(value) else value
 
 
@@ -174,7 +174,7 @@ def _numbers(values: list[Any]) -> bool:
 
 
 def _embedded(data: Any) -> Markup:
-    """JSON that no HTML parser sees anything in."""
+    """Return JSON that is safe inside a script element."""
     text = json.dumps(_shown(data), separators=(",", ":"), ensure_ascii=True)
     for character in "<>&":
         text = text.replace(character, f"\\u{ord(character):04x}")
@@ -220,7 +220,7 @@ def _finding(finding: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[s
 
 
 def _operation(operation: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[str, Any]:
-    """A cited operation, with what it asked and was answered if the history is at hand."""
+    """Return a cited operation's row, with its arguments and result if the history has the call."""
     end = operation.get("end")
     call = by_index.get(operation.get("index", -1))
     invoke, completion = (None, None) if call is None else (call.invoke, call.completion)
@@ -238,7 +238,7 @@ def _number(value: float) -> str:
 
 
 def _named(results: Mapping[str, Any]) -> set[tuple[str, int]]:
-    """The (key, token) that the findings of violated claims name."""
+    """Return the (key, token) pairs that violations cite."""
     return {
         (operation["key"], operation["token"])
         for claim in (results.get("claims") or {}).values()

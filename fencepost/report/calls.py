@@ -1,4 +1,4 @@
-"""The calls of a history: invocations with their completions."""
+"""Pairs a history's invocations with their completions."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from checker.timeline import Timeline
 
 
 class Ending(IntEnum):
-    """How a call ended; the numbers are those of the page's data."""
+    """How a call ended. The page's data uses these numbers."""
 
     OK = 0
     FAIL = 1
@@ -35,19 +35,19 @@ class Call:
         return Ending.OPEN if self.completion is None else _ENDINGS[self.completion.type]
 
     def asked(self, name: str) -> int | None:
-        """A number that the invocation carries."""
+        """Return an integer field of the invocation, or None."""
         return _number(self.invoke, name)
 
     def answered(self, name: str) -> int | None:
-        """A number that the completion carries."""
+        """Return an integer field of the completion, or None."""
         return None if self.completion is None else _number(self.completion, name)
 
 
 def pair(events: Sequence[Event]) -> list[Call]:
-    """All calls in the order of their invocations.
+    """Return all calls in invocation order.
 
-    A picture is drawn of damaged histories too: a completion without its invocation is left out, and a process that
-    invokes twice leaves its first call open.
+    Damaged histories are tolerated: a completion without an invocation is dropped, and if a process invokes twice its
+    first call stays open.
     """
     timeline = Timeline.of(events)
     calls: list[Call] = []

@@ -1,7 +1,7 @@
-"""How far each node's clocks were off, as the run's monitor sampled them: the events `clocks` of the nemesis.
+"""Extracts each node's clock offsets from the `clocks` events that the run's monitor recorded.
 
-A sample is a node's clock less the testbed's, in milliseconds, counted from the first sample of that node. It has an
-error, which is what the node took to answer.
+A sample is the node's clock minus the harness's, in milliseconds, relative to that node's first sample. Its error is
+the node's response time.
 """
 
 from __future__ import annotations
@@ -14,12 +14,12 @@ from typing import Any, NamedTuple, TypeGuard
 from checker.history import Event
 from fencepost.report.series import marks
 
-#: The clocks, as an event and the page name them.
+#: Maps each event field to the clock's name on the page.
 CLOCKS = {"lease_ms": "lease", "wall_ms": "wall"}
 
-#: Samples of one clock that are drawn. A run of an hour has 3,600.
+#: The most samples drawn per clock. A one-hour run has 3,600.
 SAMPLES_MAX = 4_000
-#: Further off than a century is no clock.
+#: Larger offsets, of centuries, are treated as bad data.
 MS_MAX = 1e13
 
 
@@ -31,8 +31,7 @@ class _Sample(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Offsets:
-    """One clock of one node: when it was sampled (ms since the start), by how much it was off (ms), and by how much
-    either way that may be wrong (ms)."""
+    """The samples of one clock of one node: times since the start, offsets and error bounds, all in ms."""
 
     node: str
     clock: str
@@ -56,7 +55,7 @@ class Offsets:
 
 
 def offsets(events: Iterable[Event]) -> list[Offsets]:
-    """By node, then clock. What is no sample is left out: a history may be anybody's."""
+    """Return the offsets sorted by node and clock, skipping malformed samples."""
     found: dict[tuple[str, str], list[_Sample]] = {}
     for time_ns, value in marks(events, "clocks"):
         errors = value.get("error_ms")
@@ -83,7 +82,7 @@ def _is_ms(value: object) -> TypeGuard[float]:
 
 
 def _thinned(samples: list[_Sample]) -> list[_Sample]:
-    """Of each stretch the lowest and the highest, so that no excursion is lost."""
+    """Downsample to `SAMPLES_MAX`, keeping each interval's minimum and maximum so that no spike is lost."""
     if len(samples) <= SAMPLES_MAX:
         return samples
     stretch = math.ceil(2 * len(samples) / SAMPLES_MAX)

@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 
 from fencepost.report.holds import Grant
 
-#: Pictures stay legible and small; what is left out is said on the page.
+#: Limits that keep the plot legible and small. The page says what was omitted.
 LANES_MAX = 40
 GRANTS_MAX = 20_000
-#: Bars of one key that overlap are drawn above each other, in at most so many rows.
+#: Overlapping bars of one key are stacked in at most this many rows.
 ROWS_MAX = 4
 
 
@@ -42,7 +42,7 @@ def lanes(grants: Iterable[Grant], named: Collection[tuple[str, int]] = ()) -> L
         grant.red = grant.red or (grant.key, grant.token) in named
         by_key.setdefault(grant.key, []).append(grant)
     total = sum(map(len, by_key.values()))
-    # The keys with something to see come first when not all can be shown.
+    # If not all keys fit, prefer those with violations.
     chosen = sorted(by_key, key=lambda key: (-sum(grant.red for grant in by_key[key]), -len(by_key[key]), key))
     chosen = sorted(chosen[:LANES_MAX], key=_natural)
     budget = GRANTS_MAX // max(1, len(chosen))
@@ -51,7 +51,7 @@ def lanes(grants: Iterable[Grant], named: Collection[tuple[str, int]] = ()) -> L
 
 
 def _natural(key: str) -> list[tuple[int, str]]:
-    """k2 before k10."""
+    """Return a natural sort key, which puts k2 before k10."""
     return [(int(part), "") if part.isdecimal() else (-1, part) for part in re.split(r"([0-9]+)", key)]
 
 

@@ -1,4 +1,4 @@
-"""Who led when, as the nodes said themselves."""
+"""Derives the periods of leadership from the nodes' own reports."""
 
 from __future__ import annotations
 
@@ -11,8 +11,10 @@ from fencepost.report import series
 
 @dataclass(frozen=True, slots=True)
 class Reign:
-    """From when a node was seen to lead until a leader of another term was. Times in nanoseconds. Two that led at once
-    are in different rows."""
+    """The period, in ns, from when a node was seen as leader until a leader of another term was.
+
+    Simultaneous leaders are in different rows.
+    """
 
     time: int
     end: int
@@ -22,7 +24,7 @@ class Reign:
 
 
 def leaders(events: Iterable[Event], last: int) -> list[Reign]:
-    """All that were seen. Two leaders of one term are what must never be: neither ends the other."""
+    """Return all observed periods. Two leaders of one term are a bug, so neither ends the other's period."""
     seen = [(time, str(value.get("node")), value.get("term")) for time, value in series.marks(events, "leader")]
     ends: list[int] = []
     reigns = []

@@ -1,4 +1,4 @@
-"""The sentences of a story: what an operation asked and was answered, what a fault did, what a violation is."""
+"""Builds the sentences of an explanation: calls and their results, faults, and the headline."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from typing import Any
 from checker.operations import GAVE_UP
 from fencepost.report.calls import Call, Ending
 
-#: What a fault does to its targets, after their names.
+#: A sentence pattern for each kind of fault. `{}` stands for its targets.
 _FAULTS = {
     "partition": "{} cut off",
-    "flapping": "The link of {} comes and goes",
+    "flapping": "The link of {} is flapping",
     "kill": "{} killed",
     "stop": "{} stopped",
-    "pause": "{} standing still",
-    "crash-loop": "{} crashing again and again",
-    "clock": "The clock of {} is wrong",
-    "client-pause": "{} standing still",
+    "pause": "{} paused",
+    "crash-loop": "{} crashing repeatedly",
+    "clock": "The clock of {} is skewed",
+    "client-pause": "{} paused",
     "client-kill": "{} killed",
-    "client-clock": "The clock of {} is wrong",
+    "client-clock": "The clock of {} is skewed",
     "client-partition": "{} cut off",
     "lose-reply": "A reply of {} is lost",
     "client-disconnect": "{} disconnected",
@@ -32,7 +32,7 @@ _FAULTS = {
 
 
 def fault_words(kind: str, targets: str, shape: str = "") -> str:
-    """A fault as a short sentence: "n1 is cut off (isolated-leader)."."""
+    """Describe a fault in a short sentence, such as "n1 is cut off (isolated-leader)."."""
     several = "," in targets
     verb = "are" if several else "is"
     named = targets.replace(", ", " and ") if targets.count(",") == 1 else targets
@@ -44,43 +44,43 @@ def fault_words(kind: str, targets: str, shape: str = "") -> str:
 
 
 def asked_and_answered(call: Call) -> str:
-    """What a client did and was told, after its name: "asks for k1 and is refused: held"."""
+    """Describe a call and its result, to follow the client's name: "asks for k1 and is refused: held"."""
     key, f = call.invoke.key or "the resource", call.invoke.f
     error = call.completion.error if call.completion is not None else None
     token = call.asked("token")
     of_token = "" if token is None else f" (token {token})"
     asked = {
         "acquire": f"asks for {key}",
-        "release": f"gives {key} back{of_token}",
+        "release": f"releases {key}{of_token}",
         "inspect": f"asks who holds {key}",
         "renew": f"renews {key}{of_token}",
         "write": f"writes under {key}{of_token}",
-        "read": f"reads what is under {key}",
+        "read": f"reads the value under {key}",
     }.get(f, f"calls {f} on {key}{of_token}")
     if call.ending is Ending.OPEN:
-        return f"{asked} and never hears of it again"
+        return f"{asked} and never gets a reply"
     if call.completion is not None and error in GAVE_UP:
         return f"{asked} and gives up after {lasting(call.completion.time - call.invoke.time)}"
     if call.ending is Ending.INFO:
-        return f"{asked}; whether it worked nobody knows" + (f" ({error})" if error else "")
+        return f"{asked}; the outcome is unknown" + (f" ({error})" if error else "")
     if call.ending is Ending.FAIL:
         return f"{asked} and is refused" + (f": {error}" if error else "")
     if f == "inspect":
         seen = call.answered("token")
-        return f"{asked}: nobody" if seen is None else f"{asked}: token {seen}"
+        return f"{asked}: it is free" if seen is None else f"{asked}: token {seen}"
     answer = call.answered("token") if f == "acquire" else call.answered("value")
     return asked if answer is None else f"{asked} and gets {answer}"
 
 
 def lasting(ns: int) -> str:
-    """How long something took, never as nothing: "0.140 s", "80 µs"."""
+    """Format a duration in a unit that does not round it to zero, such as "0.140 s" or "80 µs"."""
     if ns < 1_000:
         return f"{ns} ns"
     return f"{ns / 1e3:.0f} µs" if ns < 1_000_000 else f"{ns / 1e9:.3f} s"
 
 
 def headline(claim: str, finding: Mapping[str, Any], both_ns: int | None) -> str:
-    """The violation in one sentence for somebody who knows no claim by name."""
+    """Describe the violation in one sentence that does not rely on the names of claims."""
     key = finding.get("key")
     lock = f"lock {key}" if key is not None else "a lock"
     kind = (finding.get("data") or {}).get("kind")
@@ -91,20 +91,20 @@ def headline(claim: str, finding: Mapping[str, Any], both_ns: int | None) -> str
         return f"{who} held {lock} at once, for {lasting(both_ns)}"
     early_s = (finding.get("data") or {}).get("early_s")
     if claim == "permits" and (beside := (finding.get("data") or {}).get("beside")):
-        return f"{len(beside) + 2} clients had {lock} at once, and {len(beside) + 1} may"
+        return f"{len(beside) + 2} clients held {lock} at once, but its limit is {len(beside) + 1}"
     if claim == "mutual-exclusion" and early_s is not None:
         return f"{lock[0].upper()}{lock[1:]} had a new holder {lasting(round(early_s * 1e9))} too early"
     if claim == "fencing" and kind == "duplicate" and tokens:
-        return f"Token {tokens[0]} was given out twice"
+        return f"Token {tokens[0]} was issued twice"
     if claim == "fencing" and len(tokens) == 2:
         return f"A later holder of {lock} got a smaller token: {tokens[1]} after {tokens[0]}"
     if claim == "resource" and len(tokens) == 2:
-        return f"The resource took a write with the old token {tokens[1]} after one with {tokens[0]}"
+        return f"The resource accepted a write with the old token {tokens[1]} after one with {tokens[0]}"
     if claim == "leases":
-        held_on = f"{lock[0].upper()}{lock[1:]} stayed taken long after its lease"
+        held_on = f"{lock[0].upper()}{lock[1:]} stayed held long after its lease"
         return held_on if kind == "late" else f"A client lost {lock} while its lease was running"
     if claim == "ghosts":
-        return f"Nobody holds {lock}, and nobody can get it"
+        return f"No client holds {lock}, but none can acquire it"
     if claim == "linearizable":
         return f"What clients saw of {lock} fits no order of events"
     first = str(finding.get("message", "")).partition("\n")[0]

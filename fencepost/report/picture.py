@@ -1,4 +1,4 @@
-"""Draws a story: clients, leaders and faults as bars over time, on a page (SVG) or in a terminal."""
+"""Draws a violation's timeline as SVG or terminal text, with bars for clients, leaders and faults."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ def escape(text: str) -> str:
     return escaped(harmless(text))
 
 
-#: The page's picture, in its own units; the page scales it.
+#: The picture's dimensions in SVG units; the page scales it.
 WIDTH, LABELS, RIGHT, TOP, AXIS = 930, 150, 20, 20, 30
 HEIGHTS = {Kind.FAULT: 42, Kind.LEADER: 42, Kind.HELD: 60, Kind.CALL: 46}
 BAR = {Kind.FAULT: 24, Kind.LEADER: 24, Kind.HELD: 28, Kind.CALL: 22}
-#: What a character takes at the picture's text size, at the most on average.
+#: A generous average character width at the picture's font size.
 CHARACTER = 7.6
-#: From the middle of a step's number to the words beside it.
+#: The distance from the centre of a step's marker to the text beside it.
 MARKER = 16
 TICKS = 6
 
-#: Colours of the page it stands on; on its own the picture has the light ones.
+#: Uses the page's colours, with light-theme defaults for a standalone file.
 _STYLE = """
 .story text { font: 14.5px system-ui, "Segoe UI", "Liberation Sans", "DejaVu Sans", sans-serif; }
 .story text { fill: var(--ink, #171b24); } .story .grid { stroke: var(--grid, #edf0f4); }
@@ -44,7 +44,7 @@ _STYLE = """
 .story .step { fill: var(--ink, #171b24); } .story .number { fill: var(--card, #fff); text-anchor: middle;
   font-weight: 700; font-size: 12px; }
 """
-#: For a picture on its own, where it is dark.
+#: The dark theme of a standalone file.
 _DARK = """
 @media (prefers-color-scheme: dark) { .story { --ink: #e8ebf1; --soft: #97a1b3; --grid: #212836; --card: #161b24;
   --red: #ff5a66; --invalid-back: #451a20; --invalid-ink: #ff9aa2; } }
@@ -52,7 +52,7 @@ _DARK = """
 
 
 def svg(story: Story, *, alone: bool = False) -> str:
-    """The picture as one element, which needs no other file; or `alone`, as a file that is on no page."""
+    """Return a self-contained SVG element. With `alone`, it is styled as a standalone file."""
     tops, height = _tops(story.rows)
     described = "; ".join(f"{_time(step.time)}: {step.what}{step.more}" for step in story.steps)
     parts = [
@@ -79,7 +79,7 @@ def svg(story: Story, *, alone: bool = False) -> str:
 
 
 def _middle_of_both(left: float, right: float, letters: int) -> float:
-    """Where the words stand: in the middle, or beside the second holder's number where both are close."""
+    """Return the x position of the overlap's label: centred, or beside the step marker if they would collide."""
     half = letters * CHARACTER / 2
     middle = (left + right) / 2
     if middle - half < left + MARKER:
@@ -91,11 +91,11 @@ def _middle_of_both(left: float, right: float, letters: int) -> float:
 
 def _both_words(story: Story) -> str:
     assert story.both is not None
-    return f"both had it for {lasting(story.both[1] - story.both[0])}"
+    return f"both held it for {lasting(story.both[1] - story.both[0])}"
 
 
 def _tops(rows: tuple[Row, ...]) -> tuple[list[int], int]:
-    """Where each row's bars begin, and where the last row ends."""
+    """Return the top of each row's bars, and the bottom of the last row."""
     tops, height = [], TOP + 8
     for row in rows:
         tops.append(height)
@@ -116,7 +116,7 @@ def _axis(story: Story, height: int) -> Iterator[str]:
 
 
 def _ticks(story: Story, count: int = TICKS) -> Iterator[tuple[int, str]]:
-    """Round times within the picture, with as many digits as tell them apart."""
+    """Yield round times within the picture, labelled with enough digits to tell them apart."""
     raw = max(1, (story.end - story.start) / count)
     power = 10 ** math.floor(math.log10(raw))
     step = next(int(factor * power) or 1 for factor in (1, 2, 5, 10) if factor * power >= raw)
@@ -148,7 +148,7 @@ def _next(row: Row, position: int, story: Story) -> int:
 
 
 def _label(bar: Bar, left: float, width: float, top: int, until: float) -> Iterator[str]:
-    """In the bar where it fits, behind it where there is room, else only under the mouse."""
+    """Yield a bar's label inside it or, failing that, after it. If neither fits, only the tooltip remains."""
     needed, y = len(bar.words) * CHARACTER, top + BAR[bar.kind] / 2 + 5
     if needed + 12 <= width:
         inside = ' class="inside"' if bar.kind is Kind.HELD else ""
@@ -166,7 +166,7 @@ def _time(ns: int) -> str:
     return f"{ns / 1e9:.3f} s"
 
 
-#: How bars look in a terminal: the sign that fills them, and the style.
+#: The fill character and style of each kind of bar in a terminal.
 _SIGNS = {
     Kind.FAULT: ("░", "magenta"),
     Kind.LEADER: ("─", "cyan"),
@@ -176,7 +176,7 @@ _SIGNS = {
 
 
 def lines(story: Story, width: int) -> Iterator[Text]:
-    """The same for a terminal of so many columns."""
+    """Yield the timeline as terminal lines of at most `width` columns."""
     names = max(cell_len(f"{row.name} {row.where}".strip()) for row in story.rows) + 2
     room = max(20, width - names)
 

@@ -1,4 +1,4 @@
-"""A violation's story as text, for terminals and the messages of tests."""
+"""Formats a violation's explanation as plain text, for terminals and test failure messages."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from fencepost.terminal import harmless
 
 
 def lines(story: Story, width: int) -> Iterator[str]:
-    """The headline, the drawing, what happened step by step, and what that means."""
+    """Yield the headline, the timeline, the steps, the recorded requests and the meaning."""
     yield harmless(story.headline)
     yield ""
     yield from (line.plain.rstrip()[:width] for line in picture.lines(story, width))

@@ -1,7 +1,6 @@
-"""What happened, as a message sequence: the operations of a finding, the faults around them, who led.
+"""Draws a finding as a sequence diagram of its operations, the surrounding faults and the leaders.
 
-`tell` picks what belongs to the story; `mermaid` and `svg` write it down. The picture needs nothing else: no script, no
-font, no other file.
+`tell` selects the lines, and `mermaid` and `svg` render them. The SVG needs no script, font or other file.
 """
 
 from __future__ import annotations
@@ -17,14 +16,13 @@ from checker.history import NEMESIS, Event
 from checker.timeline import Timeline
 from checker.verdict import Finding
 
-#: More lines than this don't make a story.
+#: A longer diagram would be unreadable.
 LINES_MAX = 60
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A message from one to another, or a note over one (`target` None). A message that is `lost` got no answer, or
-    nobody knows whether it had an effect."""
+    """A message, or a note over `source` if `target` is None. A `lost` message has no reply or an unknown outcome."""
 
     kind: Literal["call", "answer", "lost", "note"]
     source: str
@@ -33,8 +31,10 @@ class Line:
 
 
 def tell(events: Sequence[Event], finding: Finding) -> list[Line]:
-    """The finding's operations, where their tokens came from, and of the others those on its key between them, as far
-    as there is room."""
+    """Select the finding's operations, the acquires of their tokens, and the calls on its key in between.
+
+    Only the last `LINES_MAX` lines are kept.
+    """
     cited = {operation.index: operation.token for operation in finding.operations}
     tokens = set(cited.values()) - {None}
     first = min(cited, default=0)
@@ -63,7 +63,7 @@ def tell(events: Sequence[Event], finding: Finding) -> list[Line]:
 
 
 def mermaid(events: Sequence[Event], finding: Finding) -> str:
-    """As a Mermaid sequence diagram."""
+    """Return the diagram in Mermaid syntax."""
     arrows = {"call": "->>", "answer": "-->>", "lost": "--x"}
     lines = ["sequenceDiagram", f"  participant {NEMESIS}"]
     for line in tell(events, finding):
@@ -72,13 +72,13 @@ def mermaid(events: Sequence[Event], finding: Finding) -> str:
     return "\n".join(lines) + "\n"
 
 
-#: Of the picture: distance of columns and rows, the margin and the height of the heads (px).
+#: The column width, row height, margin and header height in pixels.
 COLUMN, ROW, MARGIN, HEAD = 190, 26, 20, 40
 CHARACTERS_MAX = 60
 
 
 def svg(events: Sequence[Event], finding: Finding) -> str:
-    """As a picture (SVG)."""
+    """Return the diagram as SVG."""
     lines = tell(events, finding)
     named = {name: None for line in lines for name in (line.source, line.target) if name is not None}
     clients = sorted((name for name in named if name.startswith(_CLIENT)), key=lambda name: int(name[len(_CLIENT) :]))
@@ -120,7 +120,7 @@ def _drawn(line: Line, y: float, at: dict[str, float]) -> list[str]:
 
 
 def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> list[Line]:
-    """`settled`: the token of a call that nobody answered, where the finding knows it."""
+    """Return the lines of one call. `settled` is the token of an unanswered call, if the finding knows it."""
     client, node = _client(invoke), _node(invoke)
     answer = end.type if end.error is None else f"{end.type} {end.error}"
     token = (end.value or {}).get("token")
@@ -166,5 +166,5 @@ def _time(event: Event) -> str:
 
 
 def _clean(text: str) -> str:
-    """Mermaid ends a message at these."""
+    """Replace the characters that would end a Mermaid message."""
     return text.replace(";", ",").replace("#", " ").replace("\n", " ")

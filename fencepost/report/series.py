@@ -1,4 +1,4 @@
-"""The numbers behind the report's plots, laid out in columns so that 100,000 calls stay a few megabytes."""
+"""Computes the data for the report's plots, in columns so that 100,000 calls take only a few megabytes."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ from fencepost.report.lanes import Lane
 
 US = 1_000
 
-#: Points of the latency plot. Above this, points are thinned out; the tables and rates always count every call.
+#: The latency plot is downsampled to this many points. Tables and rates always count every call.
 POINTS_MAX = 50_000
-#: Bars of the rate plot, about.
+#: The approximate number of bars in the rate plot.
 BINS = 160
-#: Lanes of the nemesis' events that are not faults.
+#: Nemesis events that are not faults.
 _NOT_FAULTS = frozenset({"leader", "phase", "ready", "counters", "clocks", "place"})
 
 
 class Names:
-    """Numbers strings and such, so that the page's data names each only once."""
+    """Assigns a number to each distinct value, so that the page's data stores it only once."""
 
     def __init__(self) -> None:
         self._numbers: dict[Hashable, int] = {}
@@ -43,7 +43,7 @@ class Points:
 
 
 def points(calls: Sequence[Call]) -> Points:
-    """Every completed call as one point: invocation time (us, differences) and latency (us)."""
+    """Return a point per completed call: its delta-encoded invocation time and its latency, in µs."""
     completed = [call for call in calls if call.completion is not None]
     kept = completed if len(completed) <= POINTS_MAX else _thinned(completed)
     names = {name: Names() for name in ("f", "process", "key", "node", "error")}
@@ -67,7 +67,7 @@ def points(calls: Sequence[Call]) -> Points:
 
 
 def _thinned(calls: list[Call]) -> list[Call]:
-    """Indeterminate calls and the slowest of each kind are kept, of the others every so many-th."""
+    """Downsample, keeping the calls of unknown outcome, the slowest calls and an even sample of the rest."""
     keep = [call for call in calls if call.ending is Ending.INFO][: POINTS_MAX // 2]
     rest = [call for call in calls if call.ending is not Ending.INFO]
     slowest = sorted(rest, key=_latency, reverse=True)[: POINTS_MAX // 10]
@@ -83,7 +83,7 @@ def _latency(call: Call) -> int:
 
 
 def rates(calls: Iterable[Call], end: int) -> dict[str, Any]:
-    """Completions per second, by outcome, in bins of a round width that begin at 0."""
+    """Count completions by outcome in bins of a round width, starting at time 0."""
     width_ms = _round_width(end / 1e6 / BINS)
     count = max(1, math.ceil(end / 1e6 / width_ms)) if end else 0
     bins = {ending: [0] * count for ending in (Ending.OK, Ending.FAIL, Ending.INFO)}
@@ -103,7 +103,7 @@ def _round_width(width_ms: float) -> float:
 
 @dataclass(slots=True)
 class Fault:
-    """One fault of the ledger; times in nanoseconds, `healed` None while it lasted to the end."""
+    """One fault of the history. Times are in ns; `healed` is None if it lasted until the end."""
 
     id: str
     kind: str
@@ -117,7 +117,7 @@ class Fault:
 
 
 def faults(events: Iterable[Event]) -> list[Fault]:
-    """Faults in the order of their beginnings."""
+    """Return the faults in order of their start."""
     found: dict[str, Fault] = {}
     for event in events:
         if event.process != NEMESIS or event.f in _NOT_FAULTS or not isinstance(event.value, dict):
@@ -157,12 +157,12 @@ def words(value: Any) -> str:
 
 
 def marks(events: Iterable[Event], name: str) -> list[tuple[int, dict[str, Any]]]:
-    """The nemesis' events of one kind: (time in nanoseconds, value)."""
+    """Return (time in ns, value) for each nemesis event of one kind."""
     return [(event.time, event.value or {}) for event in events if event.process == NEMESIS and event.f == name]
 
 
 def latencies(calls: Iterable[Call]) -> list[dict[str, Any]]:
-    """For each operation and outcome: how many, and percentiles of the latency in milliseconds."""
+    """Return the count and the latency percentiles in ms for each operation and outcome."""
     groups: dict[tuple[str, Ending], list[float]] = {}
     for call in calls:
         groups.setdefault((call.invoke.f, call.ending), []).append(_latency(call) / 1e6)
@@ -180,12 +180,12 @@ _PERCENTILES = (("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("max", 1.0))
 
 
 def _percentile(ordered: Sequence[float], share: float) -> float:
-    """The smallest value that at least `share` of all do not exceed."""
+    """Return the nearest-rank percentile of sorted values."""
     return ordered[max(0, math.ceil(share * len(ordered)) - 1)]
 
 
 def lane_columns(lane: Lane, processes: Names, nodes: Names, endings: Names) -> dict[str, Any]:
-    """One key's grants: starts as differences, the rest relative to the start, in us."""
+    """Encode one key's grants as columns in µs: starts as deltas, other times relative to the grant."""
     columns: dict[str, Any] = {"key": lane.key, "rows": lane.rows, "total": lane.total}
     names = ("start", "end", "believed", "invoked", "token", "process", "node", "index", "row", "red", "released")
     columns |= {name: [] for name in names}

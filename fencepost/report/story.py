@@ -1,7 +1,7 @@
-"""A violation told to somebody who has never seen one: a headline, numbered steps, and what to draw.
+"""Explains a violation to a newcomer: a headline, numbered steps and the data for a timeline.
 
-It is told from one finding and the events around it, and from nothing else, so a recorded history has a story as well
-as a run. `fencepost.report.picture` draws it, on a page or in a terminal.
+It needs only one finding and the history, so it works for recorded histories as well as runs.
+`fencepost.report.picture` draws the timeline.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from checker.promises import EVERYTHING, Promises
 from cluster.wire.log import Record
 from fencepost.report import causes, series
 from fencepost.report.calls import Call, Ending, pair
+from fencepost.report.glossary import MEANING_WITHOUT_LEASE, MEANINGS
 from fencepost.report.holds import Grant, grants_of
 from fencepost.report.leaders import Reign, leaders
 from fencepost.report.phrases import asked_and_answered, fault_words, headline, lasting
 from fencepost.report.requests import Diagram, diagram
-from fencepost.report.words import MEANING_WITHOUT_LEASE, MEANINGS
 
-#: The claims whose violations say most come first: what a client suffers, before what only a history shows.
+#: The order in which violations are explained: those that directly harm a client come first.
 TOLD_FIRST = (
     "alone",
     "mutual-exclusion",
@@ -41,12 +41,12 @@ TOLD_FIRST = (
     "recovery",
     "linearizable",
 )
-#: More steps, rows of faults or leaders than these are no story any more.
+#: Limits that keep an explanation short.
 STEPS_MAX = 8
 FAULTS_MAX = 3
 LEADER_ROWS_MAX = 3
 
-#: In place of an event's position: the step about the end of the first holder.
+#: Stands in for an event index in the step that ends the first hold.
 END_OF_FIRST = -2
 
 
@@ -59,7 +59,7 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """`time` in nanoseconds since the start of the run; `what` is the fact, `more` the rest of its sentence."""
+    """One step. `time` is in ns since the run began; `what` is the main fact and `more` the rest of the sentence."""
 
     time: int
     what: str
@@ -68,7 +68,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """Something that lasted. `step` and `ends` are the numbers of the steps that tell of its beginning and its end."""
+    """An interval on the timeline. `step` and `ends` are the numbers of the steps for its start and end."""
 
     kind: Kind
     start: int
@@ -87,7 +87,7 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Story:
-    """`both` is when two clients had the lock at once; `start` and `end` frame the picture."""
+    """A violation's explanation. `both` is the overlap of two holders; `start` and `end` bound the timeline."""
 
     claim: str
     headline: str
@@ -97,7 +97,7 @@ class Story:
     end: int
     both: tuple[int, int] | None = None
     meaning: Sequence[str] = ()
-    #: Positions of the operations in question.
+    #: The event indexes of the cited operations.
     cited: Sequence[int] = ()
     requests: Diagram | None = None
     #: Whether a step names a call that may have caused the violation.
@@ -106,30 +106,30 @@ class Story:
 
 @dataclass(slots=True)
 class _Scene:
-    """What the finding is about, as the history has it."""
+    """The calls and grants of a finding, and the steps collected so far."""
 
     key: str | None
     calls: list[Call]
     grants: dict[int, Grant]
     end: int
     clock_error: float
-    #: The history is one of programs that recorded their own locks: they are named, and no nodes.
-    own_words: bool = False
+    #: Whether the history was recorded by the programs themselves, so `node` names a program rather than a server.
+    self_recorded: bool = False
     cause: Call | None = None
     steps: list[tuple[Step, int]] = field(default_factory=list)
 
     def tell(self, time: int, what: str, more: str = "", about: int = -1) -> None:
-        """`about` is the position of the event that a bar begins with, by which it finds its step."""
+        """Add a step. `about` is the index of the event that starts its bar, which links the two."""
         self.steps.append((Step(time, what, more), about))
 
 
 def rank(claim: str) -> int:
-    """The lower, the sooner a violation of it is told."""
+    """Return a claim's position in the order of explanation; lower comes first."""
     return TOLD_FIRST.index(claim) if claim in TOLD_FIRST else len(TOLD_FIRST)
 
 
 def chosen(results: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]] | None:
-    """The violation to tell first, with its claim; None where nothing was violated."""
+    """Return the claim and finding of the violation to explain first, or None if there is none."""
     claims = results.get("claims") or {}
     for name in sorted(claims, key=rank):
         found = [finding for finding in claims[name].get("findings") or [] if finding.get("verdict") == "invalid"]
@@ -139,7 +139,7 @@ def chosen(results: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]] | None:
 
 
 def found(results: Mapping[str, Any], claim: str, number: int) -> tuple[str, Mapping[str, Any]] | None:
-    """The `number`-th violation of one claim, from 1 on; None if there are not so many."""
+    """Return the `number`-th violation of a claim, counting from 1, or None if there are fewer."""
     findings = ((results.get("claims") or {}).get(claim) or {}).get("findings") or []
     violations = [finding for finding in findings if finding.get("verdict") == "invalid"]
     return (claim, violations[number - 1]) if number <= len(violations) else None
@@ -152,7 +152,7 @@ def tell(
     clock_error: float = 0.0,
     wire: Sequence[Record] = (),
 ) -> Story:
-    """The story of a finding, in the shape of `results.json`."""
+    """Explain a finding, given in the form that it has in `results.json`."""
     calls = pair(events)
     cited = {operation["index"] for operation in finding.get("operations") or ()}
     cited |= _origins(finding, calls)
@@ -169,7 +169,7 @@ def tell(
         clock_error,
         claim == "alone",
     )
-    if scene.own_words:  # what counts is how long they went on
+    if scene.self_recorded:  # what matters is how long the programs kept working
         for grant in scene.grants.values():
             grant.in_force_until = grant.believed
     if {"operations", "in_force_until_s"} <= data.keys():
@@ -247,7 +247,7 @@ def _end_as_found(scene: _Scene, data: Mapping[str, Any]) -> None:
 
 
 def _origins(finding: Mapping[str, Any], calls: Sequence[Call]) -> set[int]:
-    """The acquires that got the tokens which the finding's operations name: who holds the lock is the story."""
+    """Return the indexes of the acquires that got the tokens which the finding's operations use."""
     operations = finding.get("operations") or ()
     named = {(operation.get("key"), operation.get("token")) for operation in operations}
     got = {
@@ -264,12 +264,12 @@ def _origins(finding: Mapping[str, Any], calls: Sequence[Call]) -> set[int]:
     }
 
 
-#: Claims whose violation is that two clients had one lock.
+#: Claims that are violated when two clients hold one lock.
 _AT_ONCE = frozenset({"alone", "mutual-exclusion", "read-write", "fencing", "linearizable"})
 
 
 def _both(grants: Sequence[Grant]) -> tuple[int, int] | None:
-    """When two of the grants were in force at once, if they are of one key and it was so."""
+    """Return the interval in which the first two grants overlap on one key, or None."""
     if len(grants) < 2 or len({grant.key for grant in grants[:2]}) > 1:
         return None
     one, other = sorted(grants[:2], key=lambda grant: grant.start)
@@ -286,20 +286,24 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         grant = scene.grants.get(call.invoke.index)
         client = f"Client {call.client}"
         if grant is None:
-            # Without an answer, all that is known of a call is when it began.
+            # Without a reply, only the call's start is known.
             time = call.invoke.time if call.completion is None or call.ending is Ending.INFO else call.completion.time
             what = f"{client} {asked_and_answered(call)}"
             scene.tell(time, what, _role(roles, call), call.invoke.index)
             continue
         lease = "" if grant.lease is None else f", for {_seconds(grant.lease)}"
-        where = f" {'(' if scene.own_words else 'from '}{grant.node}{')' * scene.own_words}" if grant.node else ""
+        where = ""
+        if grant.node:
+            where = f" ({grant.node})" if scene.self_recorded else f" from {grant.node}"
         again = both is not None and earlier is not None
         number = f" It is token {grant.token}." if grant.fenced else ""
         still = ""
         if both is not None and earlier is not None and grant.start == both[0]:
             # A recording does not say whether the lock was given too early or kept too long.
-            early = "" if scene.own_words else f", so this is {lasting(earlier.in_force_until - grant.start)} too early"
-            still = f" Client {earlier.client} still has it{early}."
+            early = (
+                "" if scene.self_recorded else f", so this is {lasting(earlier.in_force_until - grant.start)} too early"
+            )
+            still = f" Client {earlier.client} still holds it{early}."
         scene.tell(
             grant.start,
             f"{client} gets {grant.key}{' as well' if again else ''}",
@@ -310,13 +314,13 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
             earlier = grant
     if both is None or earlier is None or earlier.in_force_until > both[1]:
         return
-    if scene.own_words or earlier.lease is not None or (earlier.released and earlier.in_force_until < scene.end):
+    if scene.self_recorded or earlier.lease is not None or (earlier.released and earlier.in_force_until < scene.end):
         whole = None if earlier.lease is None else earlier.invoked + int(earlier.lease * (1 - scene.clock_error))
-        given_back = scene.own_words or whole is None or earlier.in_force_until < whole
+        released = scene.self_recorded or whole is None or earlier.in_force_until < whole
         client = f"Client {earlier.client}"
-        over = f"{client} gives {earlier.key} back" if given_back else f"{client}'s lease is over"
-        if given_back and not (scene.own_words or earlier.released):
-            over = f"{client} no longer counts on {earlier.key}"
+        over = f"{client} releases {earlier.key}" if released else f"{client}'s lease expires"
+        if released and not (scene.self_recorded or earlier.released):
+            over = f"{client} no longer relies on {earlier.key}"
         scene.tell(both[1], over, ".", END_OF_FIRST)
 
 
@@ -332,14 +336,14 @@ def _cause(
 
 
 def _tell_last_holder(scene: _Scene) -> None:
-    """Why the lock counts as free."""
+    """Add the step in which the last holder released the lock, which shows that it was free."""
     last = min(scene.grants.values(), key=lambda grant: grant.start, default=None)
     if last is not None and last.released == "ok":
-        scene.tell(last.believed, f"Client {last.client} gives {last.key} back", ".", END_OF_FIRST)
+        scene.tell(last.believed, f"Client {last.client} releases {last.key}", ".", END_OF_FIRST)
 
 
 def _role(roles: Mapping[int, str], call: Call) -> str:
-    """What the finding says of an operation, as the rest of its sentence."""
+    """Return the end of a step's sentence, with the operation's role in the finding if it has one."""
     role = roles.get(call.invoke.index, "")
     return f" ({role})." if role else "."
 
@@ -349,7 +353,7 @@ def _seconds(ns: int) -> str:
 
 
 def _frame(scene: _Scene, both: tuple[int, int] | None) -> tuple[int, int]:
-    """From the first to the last thing that the finding is about."""
+    """Return the time range of the finding's calls and overlap."""
     times = [call.invoke.time for call in scene.calls]
     times += [call.completion.time for call in scene.calls if call.completion is not None]
     times += [] if both is None else list(both)
@@ -357,7 +361,7 @@ def _frame(scene: _Scene, both: tuple[int, int] | None) -> tuple[int, int]:
 
 
 def _chosen_steps(steps: list[tuple[Step, int]]) -> list[tuple[Step, int]]:
-    """In order of time; where there are too many, what the finding doesn't cite goes first."""
+    """Return at most `STEPS_MAX` steps in time order, dropping fault and leader steps first."""
     ordered = sorted(steps, key=lambda told: told[0].time)
     spare = [told for told in ordered if told[1] <= -10]
     dropped = spare[len(spare) - max(0, len(ordered) - STEPS_MAX) :] if len(ordered) > STEPS_MAX else []
@@ -389,7 +393,7 @@ def _leader_rows(reigns: Sequence[Reign], numbers: Mapping[int, int]) -> list[Ro
 
 
 def _begins(scene: _Scene, call: Call) -> int:
-    """Where the bar of a call begins."""
+    """Return the start of a call's bar."""
     grant = scene.grants.get(call.invoke.index)
     return call.invoke.time if grant is None else grant.start
 
@@ -399,22 +403,22 @@ def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
     where: dict[int | str, str] = {}
     drawn: list[Grant] = []
     first = next(iter(scene.grants.values()), None)
-    # Who asked first may have got the lock last.
+    # The client that asked first may have got the lock last.
     for call in sorted(scene.calls, key=lambda call: _begins(scene, call)):
         invoke = call.invoke
         node = invoke.node or (call.completion.node if call.completion is not None else None)
-        where.setdefault(call.client, f"{'' if scene.own_words else 'at '}{node}" if node else "")
+        where.setdefault(call.client, f"{'' if scene.self_recorded else 'at '}{node}" if node else "")
         grant, step = scene.grants.get(invoke.index), numbers.get(invoke.index)
         if grant is not None:
             token = f", token {grant.token}" if grant.fenced else ""
             too = any(other.key == grant.key and other.start <= grant.start < other.in_force_until for other in drawn)
-            words = f"has {grant.key}{' too' * too}{token}"
+            words = f"holds {grant.key}{' too' * too}{token}"
             end = max(grant.in_force_until, grant.start)
             bar = Bar(Kind.HELD, grant.start, end, words, step, numbers.get(END_OF_FIRST) if grant is first else None)
             drawn.append(grant)
         else:
             end = scene.end if call.completion is None else call.completion.time
             bar = Bar(Kind.CALL, invoke.time, end, asked_and_answered(call), step)
-        # Who releases late often gets the lock at once: in one row, the words of one bar would hide the other's.
+        # A late releaser often reacquires at once. In one row, one bar's label would hide the other's.
         rows.setdefault((call.client, call is scene.cause), []).append(bar)
     return [Row(f"client {process}", tuple(bars), where[process]) for (process, _), bars in rows.items()]

@@ -1,4 +1,4 @@
-"""Templates stay compiled, as modules do: compiling them takes ten times as long as the report of a short run."""
+"""Caches compiled templates on disk, because compiling takes ten times as long as rendering a short report."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ BESIDE_THE_TEMPLATES = Path(__file__).parents[1] / "templates" / "__pycache__"
 
 
 class Compiled(jinja2.FileSystemBytecodeCache):
-    """Jinja notices when a template has changed. Where nothing can be kept, reports only take longer."""
+    """A bytecode cache that ignores I/O errors. Jinja recompiles a template when it changes."""
 
     def __init__(self, folder: Path = BESIDE_THE_TEMPLATES) -> None:
         super().__init__(str(folder), f"%s.jinja-{jinja2.__version__}")

@@ -29,7 +29,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs import node_evidence
 from fencepost.runs.budgets import PhaseError, stop_budget_s
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.recording import Record, Recording
+from fencepost.runs.recorded_phases import Record, Recording
 from fencepost.runs.service import Service
 from fencepost.scenario import Scenario
 from nemesis.ledger import Ledger

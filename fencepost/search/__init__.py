@@ -1,1 +1,1 @@
-"""Many runs in search of something: fuzz, shrink, mutants, explore."""
+"""Searches over many runs: fuzzing, shrinking, mutation testing and state exploration."""

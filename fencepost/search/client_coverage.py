@@ -1,5 +1,7 @@
-"""What the clients of a run have reached, read from its history: the nodes' edges tell nothing of a call that was given
-up, of a lease that ended under its holder, or of the values that were asked for."""
+"""Derives client-side coverage edges from a history.
+
+Node coverage cannot show an abandoned call, a lease that expired under its holder, or the requested values.
+"""
 
 from __future__ import annotations
 
@@ -12,12 +14,12 @@ from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario
 from workloads.key_names import ALIKE
 
-#: Refusals for the state of the lock, and not that of the service.
-_OF_THE_LOCK = ("held", "not-held")
+#: Errors that reflect the state of the lock rather than of the service.
+_LOCK_REFUSALS = ("held", "not-held")
 
 
 def call_edges(events: Iterable[Event], plan: Scenario) -> Iterator[int]:
-    """How calls ended, together with each of their circumstances in turn."""
+    """Yield an edge for each call outcome paired with each of its circumstances."""
     facts: list[Fact] = []
     served: Counter[Fact] = Counter()
     begun: dict[object, Event] = {}
@@ -32,11 +34,11 @@ def call_edges(events: Iterable[Event], plan: Scenario) -> Iterator[int]:
             on_key[key] += 1
         elif (call := begun.pop(event.process, None)) is not None:
             on_key[key] -= 1
-            # Behind a colon are names and numbers.
+            # The text after a colon has names and numbers, which vary.
             end = event.f, event.type, (event.error or "").partition(":")[0], _number(event, "token") > 0
             facts += [end, ("after", *end[:2], *last.get(key, ()))]
             last[key] = end[:2]
-            served[*end[:2], end[3], event.error in _OF_THE_LOCK] += 1
+            served[*end[:2], end[3], event.error in _LOCK_REFUSALS] += 1
             if lease_ms := _number(call, "lease_ms"):
                 outlasted = event.time - call.time >= lease_ms * NS_PER_MS
                 facts.append(("lease", event.type, end[3], magnitude(lease_ms), outlasted))
@@ -49,7 +51,7 @@ def call_edges(events: Iterable[Event], plan: Scenario) -> Iterator[int]:
 
 
 def _unusual(plan: Scenario) -> list[str]:
-    """What a history doesn't show, since a sound service does the same with it and without."""
+    """Return the enabled edge-case settings. A correct service's history does not reveal them."""
     spec, odd = plan.workload, plan.simulation
     settings = {
         "alike": spec.names == ALIKE, "left": spec.left, "shared": spec.shared > 1, "wait": spec.wait_ms,

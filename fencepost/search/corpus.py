@@ -1,14 +1,14 @@
-"""The corpus: a few runs that reach much of what thousands did, kept from one search for the next.
+"""The fuzzing corpus: a few runs that cover most of what thousands did, saved for the next search.
 
-Problem. Most bugs show within some dozen runs, before a search has learned anything. But a node with a new bug does
-what the sound one did until it meets the bug, so the run that took the sound node to a rare state takes it there too.
+Most bugs show within a few dozen runs, before a guided search has learned anything. But a node with a new bug behaves
+like the correct one until it hits the bug, so a run that reached a rare state before will reach it again.
 
-Runs are chosen one by one, each time the one that adds most for its effort (greedy set cover), and are tried in that
-order. An edge counts for less with every chosen run that has it, but not for nothing: to reach a bug is not yet to show
-it. Only valid runs of the true node are taken, so a corpus knows of no mutant.
+Runs are chosen by greedy set cover, by coverage added per effort, and are replayed in that order. An edge's value
+decays with each chosen run that has it, but never to zero, because reaching a bug does not always expose it. Only valid
+runs of the unmodified node are used, so the corpus is not tuned to any mutant.
 
-On disk it is a folder of scenarios. Where a change of the node gives them other histories they are still sound plans,
-though no longer picked ones.
+On disk the corpus is a directory of scenarios. If a change to the node alters their histories, they remain valid
+scenarios but are no longer an optimal selection.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from fencepost.files import write_text
 from fencepost.scenario import Scenario, dump
 from fencepost.search.fuzz import Ran
 
-#: So many runs are a corpus.
+#: The number of runs in a corpus.
 SIZE = 40
 
-#: When so many runs are at hand, all but the best tenth are forgotten.
+#: At this many candidates, all but the best tenth are dropped.
 CANDIDATES_MAX = 2_000
 
-#: What is left of an edge's worth when a run that has it is chosen.
-WEAR = 0.5
+#: The factor applied to an edge's value when a run that has it is chosen.
+DECAY = 0.5
 
 
 class Candidate(NamedTuple):
@@ -52,12 +52,12 @@ def file_in(folder: Path, number: int) -> Path:
 
 
 def files(folder: Path) -> list[Path]:
-    """The best first; none where there is no such folder."""
+    """Return the corpus files, best first; none if the directory does not exist."""
     return sorted(folder.glob("kept-[0-9][0-9].yaml"))
 
 
 def write(folder: Path, plans: Sequence[Scenario]) -> None:
-    """Instead of the corpus that is there; other files stay. Raises OSError."""
+    """Replace the corpus in `folder`, leaving other files alone. Raises OSError."""
     named = {file_in(folder, number): plan for number, plan in enumerate(plans, 1)}
     for file, plan in named.items():
         write_text(file, dump(plan))
@@ -66,7 +66,7 @@ def write(folder: Path, plans: Sequence[Scenario]) -> None:
 
 
 class CorpusMinimizer:
-    """Takes any number of runs, and tells the best."""
+    """Collects runs and selects the best of them as a corpus."""
 
     def __init__(self) -> None:
         self._candidates: list[Candidate] = []
@@ -81,7 +81,7 @@ class CorpusMinimizer:
             self._candidates = self._best(CANDIDATES_MAX // 10)
 
     def plans(self) -> list[Scenario]:
-        """The best first."""
+        """Return the selected scenarios, best first."""
         return [one.plan for one in self._best(SIZE)]
 
     def _best(self, count: int) -> list[Candidate]:
@@ -91,7 +91,7 @@ class CorpusMinimizer:
             one = self._candidates[number]
             return -math.fsum(map(worth.__getitem__, one.edges)) / one.effort, number
 
-        # Worth only falls, so a run that is still ahead when it is ranked anew is the best.
+        # Values only fall, so a run that still leads after being ranked again is the best.
         ranks = sorted(map(rank, range(len(self._candidates))))
         chosen: list[Candidate] = []
         while ranks and len(chosen) < count:
@@ -101,10 +101,10 @@ class CorpusMinimizer:
             elif (one := self._candidates[now[1]]) not in chosen:
                 chosen.append(one)
                 for edge in one.edges:
-                    worth[edge] *= WEAR
+                    worth[edge] *= DECAY
         return chosen
 
     def _worth(self) -> dict[int, float]:
-        """All families are worth the same."""
+        """Return each edge's initial value, such that every family of edges has the same total."""
         sizes = Counter(map(family_of, self._reached))
         return {edge: 1 / sizes[family_of(edge)] for edge in self._reached}

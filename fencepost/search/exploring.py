@@ -1,6 +1,6 @@
-"""`fencepost explore`: all states of a small cluster, and the bounds in which a mutant shows.
+"""`fencepost explore`: runs the model checker, with bounds suited to each mutant.
 
-The bounds of a mutant are as narrow as its fault allows; a depth costs two to four times the one before.
+A mutant's bounds are as tight as its bug allows, because each level of depth costs two to four times the previous one.
 """
 
 from __future__ import annotations
@@ -18,17 +18,20 @@ __all__ = ["PLAIN", "SHOWS", "InitialStateError", "Setting", "run", "setting_for
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """`led`: begin with a cluster that has a leader, whose first entry is applied everywhere; otherwise with nodes that
-    have just started."""
+    """The bounds and initial state of an exploration.
+
+    With `led`, it starts from an elected leader whose first entry is applied everywhere; otherwise from freshly started
+    nodes.
+    """
 
     bounds: Bounds
     led: bool = False
 
 
-#: What is explored without a word about bounds.
+#: The default setting.
 PLAIN = Setting(Bounds(timeouts=2, crashes=1, requests=2, leases=1, beats=3), led=True)
 
-#: For mutants whose fault shows in so small a cluster, and soon.
+#: The settings of the mutants whose bugs show quickly in a small cluster.
 SHOWS: Mapping[str, Setting] = MappingProxyType(
     {
         "answers-before-fsync": Setting(
@@ -88,8 +91,10 @@ def run(
     for_s: float | None,
     observe: Callable[[Explored], None] = lambda _: None,
 ) -> tuple[Space, list[Event], Explored]:
-    """Explore; gives the space, the events of the beginning, and what came of it. Raises Violation where the beginning
-    itself violates something."""
+    """Explore, and return the state space, the set-up events and the result.
+
+    Raises Violation if the set-up itself violates an invariant.
+    """
     space = Space(setting.bounds, Core if mutant is None else MUTANTS[mutant].core_type)
     begin = elect(space) if setting.led else []
     return space, begin, explore(space, begin=begin, depth=depth, for_s=for_s, observe=observe)

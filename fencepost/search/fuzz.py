@@ -1,10 +1,8 @@
-"""Seeds in, violations out: scenarios at the place `sim`, one run for each seed, on all cores.
+"""Fuzzes scenarios in the simulation: one run per seed, in parallel.
 
-The seam to more machines is `concurrent.futures.Executor` (`fencepost.executors`): whatever can call a function
-elsewhere will do. A run that is lost with its worker is run again; one that was counted is never counted twice.
-
-Every so many seeds one is run twice: a simulation that isn't the same twice is worth nothing, and is a failure of the
-harness.
+Any `concurrent.futures.Executor` can run the jobs (`fencepost.executors`). A run lost with its worker is repeated, and
+no run is counted twice. Some seeds run twice to verify that the simulation is deterministic; a mismatch is a harness
+failure.
 """
 
 from __future__ import annotations
@@ -30,21 +28,24 @@ from fencepost.search.gaps import Gaps, RunGaps
 from fencepost.search.simulation import simulate
 from fencepost.search.variants import changed, variant
 
-#: One seed in so many is run twice and compared.
+#: One seed in this many is run twice and compared.
 TWICE_EVERY = 50
 
 
-#: Of the runs that reached something new, so many are remembered; the best of so many that are drawn is changed.
+#: How many runs with new coverage are remembered, and how many of them compete for each mutation.
 KEPT_MAX, RIVALS = 200, 3
 
-#: What is added up over all runs, beside what is listed in a run's coverage.
+#: The coverage counts that are summed over all runs.
 COUNTED = ("operations", "leader_changes", "expiries", "ghosts", "faults")
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One seed of one scenario. `exact`: the scenario as it is, seed and all;
-    otherwise the variant that the seed stands for. `edges`: whether what it reaches is noted."""
+    """One seed of one scenario.
+
+    `exact` runs the scenario unchanged instead of the seed's variant. `twice` checks determinism. `edges` records
+    coverage.
+    """
 
     scenario: Scenario
     seed: int
@@ -61,7 +62,7 @@ class Job:
 
 @dataclass(frozen=True, slots=True)
 class Ran:
-    """What became of a job. `failure` says what the harness failed at."""
+    """The result of a job. `failure` describes a harness failure."""
 
     scenario: str
     seed: int
@@ -71,34 +72,35 @@ class Ran:
     coverage: dict[str, int]
     message: str = ""
     failure: str | None = None
-    #: Whether the run did what its scenario expects: a violation, or claims without a verdict.
+    #: Whether the run met its scenario's expectation, such as a violation or excused claims.
     expected: bool = False
-    #: What nodes and clients reached (`cluster.places.sim.coverage_ids`).
+    #: The coverage edges that nodes and clients reached (`cluster.places.sim.coverage_ids`).
     edges: frozenset[int] = frozenset()
-    #: What was run, where the simulation did it.
+    #: The scenario that ran, if it was simulated.
     plan: Scenario | None = None
-    #: What it cost, in steps of a core.
+    #: The run's cost, in steps of a node's core.
     effort: int = 1
     gaps: RunGaps | None = None
 
     @property
     def finding(self) -> bool:
-        """Whether somebody should look at it: a violation that nobody expects, or a failure of the harness."""
+        """Whether the run needs attention: an unexpected violation or a harness failure."""
         return self.failure is not None or (bool(self.violated) and not self.expected)
 
 
 class Guide:
-    """Where to look next: first the runs of a `corpus`, as they are.
+    """A coverage-guided source of jobs. It first replays the `corpus` unchanged.
 
-    Runs that reached an edge that none before them did are kept. After the corpus every second job is one of these,
-    changed (`variants.changed`), and more often one that reached rare edges at a low cost. So what comes next depends
-    on what came back first; what was run, a run itself says."""
+    Runs that reach a new edge are kept. After the corpus, every second job mutates one of them (`variants.changed`),
+    preferring cheap runs with rare edges. The order of jobs therefore depends on the order of results, so each result
+    carries its own scenario.
+    """
 
     def __init__(self, planned: Iterable[Job], corpus: Iterable[Scenario] = ()) -> None:
         self._corpus = iter(corpus)
         self._planned = iter(planned)
         self._kept: deque[tuple[Scenario, frozenset[int], int]] = deque(maxlen=KEPT_MAX)
-        #: By how many runs each edge was reached.
+        #: The number of runs that reached each edge.
         self._reached: Counter[int] = Counter()
         self._number = 0
 
@@ -116,7 +118,7 @@ class Guide:
         return Job(plan, plan.seed, twice=self._number % (2 * TWICE_EVERY) == 0, exact=True)
 
     def _worth(self, kept: tuple[Scenario, frozenset[int], int]) -> float:
-        """It wears off as changes of the run reach the same edges again."""
+        """Score a kept run by the rarity of its edges per effort. The score falls as other runs reach them."""
         _, edges, effort = kept
         return math.fsum(1 / self._reached[edge] for edge in edges) / effort
 
@@ -129,7 +131,7 @@ class Guide:
 
 @dataclass(slots=True)
 class Tally:
-    """What all runs together say."""
+    """The totals of a search."""
 
     runs: int = 0
     twice: int = 0
@@ -138,12 +140,12 @@ class Tally:
     coverage: Counter[str] = field(default_factory=Counter)
     verdicts: Counter[str] = field(default_factory=Counter)
     claims: Counter[str] = field(default_factory=Counter)
-    #: Runs that violated what they are expected to violate; and those of no verdict for no reason that excuses it.
+    #: Runs with an expected violation, and runs without a verdict that nothing excuses.
     as_expected: int = 0
     undecided: int = 0
-    #: The user wanted no more.
+    #: Whether the user interrupted the search.
     interrupted: bool = False
-    #: All edges that were reached; and after how many runs there were how many, whenever a tenth more were.
+    #: All edges reached, and (runs, edges) at each point where their number grew by 10%.
     edges: set[int] = field(default_factory=set)
     grown: list[tuple[int, int]] = field(default_factory=list)
     found: list[Ran] = field(default_factory=list)
@@ -193,7 +195,7 @@ class Tally:
         )
 
     def _edges(self) -> str:
-        """How many, and how long it is since they grew by a tenth."""
+        """Describe the number of edges, and how long ago it last grew by 10%."""
         since = f" (a tenth more {self.runs - self.grown[-1][0]:,} seeds ago)" if len(self.grown) > 1 else ""
         return f"{len(self.edges):,}{since}"
 
@@ -218,7 +220,7 @@ class Tally:
 
 
 def jobs(scenarios: Sequence[Scenario], seeds: Iterable[int]) -> Iterator[Job]:
-    """Every scenario with the first seed, then every one with the next."""
+    """Yield a job for every scenario with the first seed, then with the next, and so on."""
     return jobs_of((scenario, seed) for seed in seeds for scenario in scenarios)
 
 
@@ -228,7 +230,7 @@ def jobs_of(turns: Iterable[tuple[Scenario, int]]) -> Iterator[Job]:
 
 
 def work(job: Job) -> Ran:
-    """Run one job; in a worker."""
+    """Run one job. Called in a worker process."""
     scenario = job.variant()
     run = simulate(scenario, edges=job.edges)
     failure = run.failure
@@ -248,14 +250,13 @@ def work(job: Job) -> Ran:
 
 
 def first_message(results: Results) -> str:
-    """Of what violates a claim; empty where nothing does."""
+    """Return the message of the first violation, or "" if there is none."""
     findings = (finding for claim in results.violated for finding in results.claims[claim].findings)
     return next((finding.message for finding in findings if finding.verdict == "invalid"), "")
 
 
 def as_expected(scenario: Scenario, results: Results) -> bool:
-    """Whether a variant did what its scenario expects. One that is smaller need not violate all that is to be violated:
-    a part will do."""
+    """Return whether a variant met its scenario's expectation. One of the expected violations is enough."""
     if scenario.expect.invalid:
         return not set(scenario.expect.invalid).isdisjoint(results.violated)
     return scenario.expect.met_by(results)
@@ -275,9 +276,11 @@ def fuzz(
     observe: Callable[[Tally, Ran], None],
     clock: Callable[[], float] = time.monotonic,
 ) -> Tally:
-    """Run the jobs until they or the time (`for_s`, in seconds) are over, or the first finding is there unless
-    `keep_going`. `workers` says how many an executor has. `observe` hears of every run. An interrupt
-    (KeyboardInterrupt) ends it early, with what there is."""
+    """Run jobs until they run out, `for_s` seconds have passed or, unless `keep_going`, something is found.
+
+    `workers` returns an executor's width, and `observe` is called after each run. KeyboardInterrupt ends the search and
+    returns the totals so far.
+    """
     tally = Tally()
     started = clock()
     queue = iter(planned)

@@ -1,10 +1,10 @@
-"""The kill matrix: which mutants the testbed finds in the simulation, by which claim, and how soon.
+"""The kill matrix: which mutants the simulation detects, by which claim, and how quickly.
 
-A mutant is hunted with the scenarios that are meant for faults of its kind, seed after seed, until a claim is violated.
-Such a hunt is repeated from other seeds, and the medians are told. Where it shows in a small cluster, exploring tells
-the shortest way to a violation.
+A *hunt* runs a mutant in the scenarios aimed at its bug, seed after seed, until a claim is violated. Hunts are repeated
+from different seeds and medians are reported. For bugs that show in a small cluster, state exploration adds the
+shortest trace.
 
-That takes long, so every hunt is kept when it ends, and a matrix can go on where one was interrupted.
+This takes a long time, so each finished hunt is saved and an interrupted matrix can be resumed.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from fencepost.search.fuzz import Job, Ran, work
 from fencepost.search.trials import repeats_for
 from fencepost.search.variants import SHORT_FROM
 
-#: The scenarios that are meant for a mutant's kind of fault, by their files' names.
+#: The names of the scenarios aimed at each mutant's bug.
 SUITED: Mapping[str, tuple[str, ...]] = MappingProxyType(
     {
         "answers-before-fsync": ("power-loss",),
@@ -86,19 +86,19 @@ SUITED: Mapping[str, tuple[str, ...]] = MappingProxyType(
     }
 )
 
-#: A mutant that takes more seeds than these is hard to find.
+#: A mutant that needs more seeds than this counts as hard to detect.
 SOON = 100
 
-#: How long exploring looks for a mutant that should show.
+#: The time limit for exploring one mutant.
 EXPLORE_S = 600.0
 
-#: Repeated hunts begin so far from each other.
+#: The distance between the first seeds of repeated hunts.
 SEED_STRIDE = 10_000
 
 
 @dataclass(frozen=True, slots=True)
 class Hunt:
-    """`seeds` were tried, the last of which found it where `claims` is not empty."""
+    """One search for a mutant. If `claims` is not empty, the last of the `seeds` tried detected it."""
 
     mutant: str
     scenario: str
@@ -107,7 +107,7 @@ class Hunt:
     claims: tuple[str, ...]
     message: str = ""
     first_seed: int = 1
-    #: Simulations; 0 in a stored matrix that doesn't say how many.
+    #: The number of simulations; 0 in older stored matrices.
     runs: int = 0
 
     @property
@@ -135,7 +135,7 @@ def all_names() -> list[str]:
 
 
 def scenarios_for(mutant: str) -> list[Scenario]:
-    """Those that are meant for it; where none are, all that `fuzz` takes by itself. Raises ScenarioError."""
+    """Return the scenarios aimed at a mutant, or else the default ones of `fuzz`. Raises ScenarioError."""
     folder = Path(str(resources.files("workloads"))) / "scenarios"
     if mutant in SUITED:
         return [load(folder / f"{name}.yaml") for name in SUITED[mutant]]
@@ -143,12 +143,12 @@ def scenarios_for(mutant: str) -> list[Scenario]:
 
 
 def first_seed(mutant: str, number: int) -> int:
-    """Where no scenario is meant for a mutant, short variants find it soonest."""
+    """Return a hunt's first seed. Mutants without their own scenario use short variants, which are fastest."""
     return number if mutant in SUITED else SHORT_FROM + number
 
 
 def simulated(scenario: Scenario, seed: int) -> Ran:
-    """A variant of it, in the simulation."""
+    """Simulate the seed's variant of the scenario."""
     return work(Job(replace(scenario, place="sim"), seed, edges=False))
 
 
@@ -159,8 +159,7 @@ def hunt(
     first_seed: int,
     run: Callable[[Scenario, int], Ran] = simulated,
 ) -> Hunt:
-    """Try up to `seeds` seeds, from `first_seed` on, in each scenario. Seconds are the processor's in the simulation,
-    which waits for nothing else."""
+    """Try up to `seeds` seeds from `first_seed` in each scenario. Simulated hunts are timed in CPU seconds."""
     clock = time.process_time if run is simulated else time.monotonic
     started, runs = clock(), 0
     for number in range(seeds):
@@ -168,7 +167,7 @@ def hunt(
             ran = run(replace(scenario, mutant=mutant), first_seed + number)
             runs += 1
             if ran.failure is not None:
-                # The harness that gives up on a mutant (it never served) has seen that something is wrong.
+                # A harness failure, such as a mutant that never serves, counts as a detection.
                 took = clock() - started
                 said = _headline(ran.failure)
                 return Hunt(mutant, scenario.name, number + 1, took, ("harness",), said, first_seed, runs)
@@ -181,13 +180,13 @@ def hunt(
 
 
 def _headline(message: str) -> str:
-    """What a published table repeats of a message; the rest tells of one run on one machine."""
+    """Return a message's first line for the published table. The rest is specific to one run and machine."""
     return message.partition("\n")[0].removesuffix(":")
 
 
 @dataclass(frozen=True, slots=True)
 class Trace:
-    """What exploring found: an invariant that so many events violate, in so many states seen."""
+    """The result of exploring: the violated invariant, the trace's length and the number of states visited."""
 
     mutant: str
     claim: str
@@ -200,7 +199,7 @@ class Trace:
 
 
 def trace(mutant: str) -> Trace | None:
-    """The shortest way to a violation, in bounds in which the mutant shows; None where it did not show in time."""
+    """Find a mutant's shortest violating trace within its bounds, or return None on timeout."""
     _, begin, explored = exploring.run(exploring.SHOWS[mutant], mutant, depth=None, for_s=EXPLORE_S)
     if explored.violation is None:
         return None
@@ -210,7 +209,7 @@ def trace(mutant: str) -> Trace | None:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """All hunts of one mutant, and the trace if exploring finds it."""
+    """All hunts of one mutant, and its shortest trace if exploration found one."""
 
     mutant: str
     hunts: tuple[Hunt, ...]
@@ -234,7 +233,7 @@ class Row:
 
     @property
     def sure(self) -> int | None:
-        """How many runs find it with a probability of 95%; None where no hunt did."""
+        """The number of runs that detect the mutant with 95% probability; None if no hunt detected it."""
         return repeats_for(self.found, sum(hunt.runs or hunt.seeds for hunt in self.hunts)) if self.found else None
 
     @property
@@ -260,7 +259,7 @@ class Row:
 
     @classmethod
     def from_dict(cls, plain: Mapping[str, Any]) -> Row:
-        """Raises KeyError, TypeError."""
+        """Parse the output of `to_dict`. Raises KeyError, TypeError."""
         hunts = tuple(Hunt(**{**one, "claims": tuple(one["claims"])}) for one in plain["hunts"])
         return cls(plain["mutant"], hunts, Trace(**plain["trace"]) if plain["trace"] is not None else None)
 
@@ -271,7 +270,7 @@ class Row:
 
 
 def rows(known: Iterable[Row], seeds: int, repeats: int, engine: Engine) -> Generator[Row]:
-    """What the rows lack, as it comes: first each mutant once, then each once more. Every result gives its row anew."""
+    """Run the missing traces and hunts, one hunt per mutant per round. Yield a mutant's row after each result."""
     table = {row.mutant: row for row in known}
     jobs: list[Callable[[], Hunt | Trace | None]] = []
     for name, row in table.items():
@@ -293,8 +292,10 @@ def rows(known: Iterable[Row], seeds: int, repeats: int, engine: Engine) -> Gene
 
 
 def weights(found: Iterable[Row]) -> dict[str, int]:
-    """Of each scenario that found a mutant which it is meant for: how often it has to run to find the hardest of
-    them with a probability of 95%. The suite `nightly` repeats its scenarios in these proportions."""
+    """Return the runs that each scenario needs to detect its hardest mutant with 95% probability.
+
+    The suite `nightly` repeats its scenarios in these proportions.
+    """
     needed: dict[str, int] = {}
     for row in found:
         seeds = sum(hunt.seeds for hunt in row.hunts)
@@ -304,7 +305,7 @@ def weights(found: Iterable[Row]) -> dict[str, int]:
 
 
 def table(found: Sequence[Row], seeds: int) -> str:
-    """The matrix as a page, of as many hunts as there are."""
+    """Render the matrix as a Markdown page."""
     counts = sorted({len(row.hunts) for row in found})
     times = counted(counts[0], "time") if len(counts) == 1 else f"{counts[0]} to {counts[-1]} times"
     total = sum(row.found > 0 for row in found)

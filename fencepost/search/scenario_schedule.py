@@ -1,8 +1,8 @@
-"""Whose turn it is in a search without end: time is shared, not runs.
+"""Schedules the scenarios of an open-ended search by cost rather than by number of runs.
 
-One run of a soak costs as much as hundreds of short variants. So the scenarios' own variants have a share of the work
-together, and an equal part of that each; short variants have the rest. Work is estimated from what a scenario says and
-never measured, so the order is the same on every machine.
+One soak run costs as much as hundreds of short variants. So the scenarios' own variants get a fixed share of the work,
+divided equally, and short variants get the rest. Cost is estimated from the scenario and never measured, so the order
+is the same on every machine.
 """
 
 from __future__ import annotations
@@ -17,26 +17,26 @@ from fencepost.scenario import Scenario, load
 from fencepost.search import short_variants
 from fencepost.search.variants import SHORT_FROM, all_seeds, variant
 
-#: The share of the scenarios' own variants: where somebody has named them, and of all that are shipped.
+#: The share of the scenarios' own variants: if the user named them, and for the shipped default set.
 NAMED_SHARE, SHIPPED_SHARE = 0.7, 0.15
 
-#: Heartbeats cost as much as so many operations a second; and so many seconds come before and after the load.
+#: For the cost estimate: heartbeats as operations per second, and the seconds for set-up and recovery.
 IDLE_RATE, AROUND_S = 10, 2
 
 
 def shipped() -> list[Scenario]:
-    """All that can be simulated, and in which nothing is violated by design. Raises ScenarioError."""
+    """Return the shipped scenarios that can be simulated and expect no violation. Raises ScenarioError."""
     folder = Path(str(resources.files("workloads"))) / "scenarios"
     return [one for one in map(load, sorted(folder.glob("*.yaml"))) if one.library is None and not one.expect.invalid]
 
 
 def cost(plan: Scenario) -> float:
-    """About what simulating it takes, in operations on a node."""
+    """Estimate the cost of simulating a scenario, in operations times nodes."""
     return (plan.time_limit_ns / 1e9 + AROUND_S) * (plan.workload.rate + IDLE_RATE) * plan.nodes
 
 
 def turns(scenarios: Sequence[Scenario], share: float, first: int = 0) -> Iterator[tuple[Scenario, int]]:
-    """Scenarios and seeds without end, from the `first` seed of each kind on."""
+    """Yield (scenario, seed) pairs forever, starting from the `first` seed of each kind of variant."""
     suited = [one for one in scenarios if short_variants.suits(one)]
     shorts = zip(itertools.cycle(suited), itertools.count(SHORT_FROM + first))
     owed = 0.0
@@ -50,7 +50,7 @@ def turns(scenarios: Sequence[Scenario], share: float, first: int = 0) -> Iterat
 
 
 def _own(scenario: Scenario, first: int) -> Iterator[tuple[float, float, Scenario, int]]:
-    """Its seeds, each with what it costs together with all before it, and alone."""
+    """Yield (cumulative cost, cost, scenario, seed) for each of the scenario's own variants."""
     spent = 0.0
     for seed in all_seeds(first):
         own_cost = cost(variant(scenario, seed))

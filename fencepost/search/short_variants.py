@@ -1,12 +1,12 @@
-"""Short variants: a few seconds in which much is unusual and faults follow each other closely.
+"""Short variants: runs of a few seconds with many edge cases and closely spaced faults.
 
-Problem. What a run costs are its operations, and after the first few hundred they show little that is new. A bug that
-nobody wrote a scenario for needs two or three things to come together, and a claim that looks at what comes of it.
+A run's cost is its operations, and after the first few hundred they reveal little. A bug that no scenario targets needs
+two or three conditions to coincide, and a claim that checks the result.
 
-So a short variant keeps only the kind of its scenario's clients, and that not always. Its load, its faults and the
-settings of its nodes are three *parts*, each drawn without a look at the others, and within a part each thing is on or
-off by itself (swarm testing, as in `fencepost.search.variants`): any few of them meet within some dozen runs. Nothing
-that is drawn releases `lockd` from a promise, so all claims about it are checked, whichever the scenario names.
+So a short variant keeps at most its scenario's workload kind. Its workload, faults and node settings are three
+independently drawn *parts*, and each feature within a part is switched on independently (swarm testing, as in
+`fencepost.search.variants`). Any small combination then occurs within a few dozen runs. No draw weakens lockd's
+guarantees, so all applicable claims are checked, whichever the scenario lists.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ from workloads.abandoned_locks import FEW
 from workloads.key_names import ALIKE, PLAIN
 from workloads.spec import WorkloadSpec
 
-#: Time for some elections, and for some leases to end.
+#: Long enough for a few elections and lease expiries.
 TIME_LIMIT_NS = 3_000 * NS_PER_MS
 
 KINDS = ("mutex", "waiters", "retries", "late-ghost", "several-locks")
 CLAIMS = ("linearizable", "mutual-exclusion", "fencing", "leases", "recovery")
 
-#: Without faults no simulated request takes so long to the leader: 150 ms on a link, and a batch at either end.
+#: Longer than any fault-free simulated request takes to reach the leader: 150 ms per link plus two batches.
 OVERTAKING_NS = 300 * NS_PER_MS
 
 HOUR_MS = 3_600_000
 
 
 def suits(scenario: Scenario) -> bool:
-    """A story, or a violation by design, is nothing without the very things that it says."""
+    """Return whether short variants apply. Scripted steps and expected violations depend on their exact details."""
     return scenario.workload.steps is None and not scenario.expect.invalid
 
 
 def short(scenario: Scenario, seed: int, draws: random.Random) -> Scenario:
-    """With all parts drawn."""
+    """Return a short variant with all parts drawn."""
     plan = Scenario(
         scenario.name, scenario.workload, TIME_LIMIT_NS, scenario.system, mutant=scenario.mutant, place="sim", seed=seed
     )
@@ -52,12 +52,12 @@ def short(scenario: Scenario, seed: int, draws: random.Random) -> Scenario:
 
 
 def redrawn(plan: Scenario, draws: random.Random) -> Scenario:
-    """A short variant with one of its parts drawn anew."""
+    """Return the short variant with one part drawn again."""
     return _with_claims(draws.choice(_PARTS)(plan, draws))
 
 
 def _load(plan: Scenario, draws: random.Random) -> Scenario:
-    lease_ms = _spread(draws, 150, 1_490)
+    lease_ms = _log_uniform(draws, 150, 1_490)
     spec = WorkloadSpec(
         kind=plan.workload.kind if draws.random() < 0.5 else draws.choice(KINDS),
         clients=draws.choice((6, 12, 24)),
@@ -65,11 +65,11 @@ def _load(plan: Scenario, draws: random.Random) -> Scenario:
         rate=draws.choice((20.0, 40.0, 60.0)),
         lease_ms=lease_ms,
         hold_ms=(0, draws.choice((10, 100, lease_ms // 2))),
-        # Who waits just as long as a lease lasts gives up when the lock comes free.
+        # A client that waits exactly one lease times out just as the lock becomes free.
         wait_ms=draws.choice((0, 100, lease_ms, 2 * lease_ms)),
         overrun=draws.choice((0.0, 0.1, 0.5)),
         reads=draws.choice((0.0, 0.1, 0.4)),
-        timeout_ms=draws.choice((1_000, _spread(draws, 30, 400))),
+        timeout_ms=draws.choice((1_000, _log_uniform(draws, 30, 400))),
         names=draws.choice((PLAIN, ALIKE)),
         left=draws.choice((0, 0, 0, 4)),
         shared=draws.choice((1, 8)),
@@ -77,7 +77,7 @@ def _load(plan: Scenario, draws: random.Random) -> Scenario:
     (extreme,) = draws.choices((None, "lasting", "crowded", "vast"), (78, 20, 1, 1))
     match extreme:
         case "lasting":
-            # No expiry covers up a lock that was left behind, and few keys have a holder that would excuse it.
+            # No expiry hides a leaked lock, and few keys have a holder that would explain it.
             spec = replace(spec, lease_ms=HOUR_MS, overrun=0.0, clients=24, keys=24, left=0, wait_ms=0, hold_ms=(0, 10))
         case "crowded":
             spec = replace(spec, clients=200, keys=1, rate=200.0, wait_ms=2 * lease_ms)
@@ -102,19 +102,19 @@ def _settings(plan: Scenario, draws: random.Random) -> Scenario:
         election_ms=election_ms,
         chunk_bytes=draws.choice((None, 20, 100)),
         append_entries=draws.choice((None, None, 1, 3)),
-        # A vote takes several batches, and has to be there before the next election begins.
+        # A vote takes several batches, and must arrive before the next election starts.
         batch_ms=draws.choice((0, 0, 5, 10 if election_ms else 30)),
     )
     return replace(plan, simulation=simulation, snapshot_every=draws.choice((2, 5, 20, 300)))
 
 
 def _with_claims(plan: Scenario) -> Scenario:
-    """With all that can be demanded of it."""
+    """Return the scenario with every claim that applies to it."""
     claims = list(CLAIMS)
     if plan.workload.left <= FEW:
         claims.append("ghosts")
     else:
-        # Thousands of locks are not asked for one by one in the end, nor sent in time by twenty bytes at once.
+        # Thousands of locks cannot be probed one by one at the end, or sent in time in 20-byte chunks.
         plan = replace(plan, snapshot_every=300, simulation=SimulationOptions(election_ms=plan.simulation.election_ms))
     if kinds.uses_resource(plan.workload.kind):
         claims.append("resource")
@@ -123,8 +123,8 @@ def _with_claims(plan: Scenario) -> Scenario:
     return replace(plan, checks=tuple(claims), overtaking_ns=OVERTAKING_NS)
 
 
-def _spread(draws: random.Random, low: int, high: int) -> int:
-    """Each order of magnitude equally often, and hardly ever a round number."""
+def _log_uniform(draws: random.Random, low: int, high: int) -> int:
+    """Draw from a log-uniform distribution, which rarely gives round numbers."""
     return int(low * (high / low) ** draws.random())
 
 

@@ -1,20 +1,19 @@
-"""From a failing scenario to a small one that fails the same way: delta debugging in the simulation.
+"""Shrinks a failing scenario by delta debugging.
 
-A candidate is a simpler scenario: fewer or shorter faults, fewer nodes, clients, keys, operations, less time. It is
-taken when the same claim is violated in it. Each candidate is tried with the seed that failed last and with some
-others: what matters is the story, not the dice, and one seed in a handful is enough to tell it again. The simulation is
-exact, so what was taken fails for good.
+A candidate is a simpler scenario: fewer or shorter faults, fewer nodes, clients, keys or operations, or less time. It
+is accepted if it violates the same claim. Each candidate is tried with the last failing seed and a few others, since
+any seed that reproduces the bug will do. The simulation is deterministic, so an accepted candidate always fails.
 
-First the faults are made explicit (which node, when, for how long), and the run is cut where the finding is over. From
-then on a fault on whoever led is one on the leader, so that it still is where somebody else leads, and nodes take
-snapshots after a few entries, so that what takes one does not take thousands of operations. Then what clients do is
-made explicit too: a list of steps instead of what a kind of workload draws. Now faults and steps are both lists, and
-the passes go round until none helps: leave out parts of a list, in halves before one by one (Zeller, Hildebrandt:
-Simplifying and Isolating Failure-Inducing Input, 2002), boldly at first: only what the finding cites, only its key,
-only one step in so many. What a run costs is its operations, so whatever leaves out most of them comes first.
-`fencepost.search.shrink_candidates` has the candidates.
+1. The faults are made explicit (node, start, duration), and the run is cut where the finding ends.
+2. Faults on the node that was leader are retargeted at `leader`, so that they still apply if another node leads.
+   Snapshots are made frequent, so that a bug that needs one does not need thousands of operations.
+3. The workload is made explicit as a list of steps.
+4. The passes repeat until none helps. They remove parts of the lists of faults and steps, halves first and then single
+   items (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002). A run's cost is its
+   operations, so the boldest cuts come first: keep only what the finding cites, only its key, or only every n-th step.
 
-Candidates are tried side by side where there are several workers, in the same order of preference.
+`fencepost.search.shrink_candidates` generates the candidates. With several workers they are tried in parallel, in the
+same order of preference.
 """
 
 from __future__ import annotations
@@ -34,17 +33,16 @@ from fencepost.search.simulation import Simulated, simulate
 from nemesis.spec import FaultSpec
 from workloads.spec import Step as WorkloadStep
 
-#: What a candidate may cost, in operations, and with how many seeds it is tried at most. A simulated second in which no
-#: client does anything costs as much as a few operations.
+#: A candidate's budget in operations, which limits its number of seeds, and the cost of an idle simulated second.
 COST_MAX = 400
 COST_OF_A_SECOND = 4
-#: When nothing helps any more, all is tried again with more seeds: small runs cost next to nothing.
+#: The seeds per candidate in each round. When shrinking stalls it retries with more, since small runs are cheap.
 SEEDS = (5, 25, 125)
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A candidate that was taken."""
+    """An accepted candidate, the pass that produced it, and the number of runs so far."""
 
     scenario: Scenario
     what: str
@@ -52,12 +50,12 @@ class Step:
 
 
 class NothingToShrinkError(Exception):
-    """The scenario violates nothing, and why that may be."""
+    """The original scenario shows no violation. The message gives the details."""
 
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """A candidate, the claim that it should violate and the seeds with which it is tried, in this order."""
+    """A candidate, the claim that it should violate, and the seeds to try in order."""
 
     scenario: Scenario
     claim: str
@@ -65,7 +63,7 @@ class Attempt:
 
 
 def attempt(candidate: Attempt) -> tuple[Simulated | None, int]:
-    """The run of the first seed that violates the claim, and how many were tried; in a worker."""
+    """Return the first run that violates the claim, or None, and the number of seeds tried. Runs in a worker."""
     for tried, seed in enumerate(candidate.seeds, 1):
         run = simulate(replace(candidate.scenario, seed=seed))
         if candidate.claim in run.violated:
@@ -74,8 +72,11 @@ def attempt(candidate: Attempt) -> tuple[Simulated | None, int]:
 
 
 class Refused:
-    """The attempts that did not violate the claim. One with less of the same faults and steps is taken not to either:
-    so what was needed once is not left out again and again, each time that something else has gone."""
+    """Remembers attempts that did not violate the claim.
+
+    A candidate with a subset of a refused attempt's faults and steps is assumed to pass too. This avoids retrying the
+    removal of a needed item after every other removal.
+    """
 
     def __init__(self) -> None:
         self._known: dict[str, list[tuple[int, frozenset[FaultSpec], frozenset[WorkloadStep]]]] = {}
@@ -85,7 +86,7 @@ class Refused:
         self._known.setdefault(_frame(one), []).append((len(one.seeds), frozenset(one.scenario.nemesis), steps))
 
     def covers(self, one: Attempt) -> bool:
-        """Whether one with all that this one has was refused, after as many seeds."""
+        """Return whether a superset of this attempt's faults and steps was refused with at least as many seeds."""
         faults, steps = frozenset(one.scenario.nemesis), frozenset(one.scenario.workload.steps or ())
         return any(
             len(one.seeds) <= seeds and faults <= others and steps <= more
@@ -97,7 +98,7 @@ class Refused:
 
 
 def _frame(one: Attempt) -> str:
-    """The scenario without its faults and steps, whatever its seed."""
+    """Return a key for the scenario that ignores its faults, steps and seed."""
     workload = one.scenario.workload
     bare = replace(workload, steps=None if workload.steps is None else ())
     return repr(replace(one.scenario, seed=0, nemesis=(), workload=bare))
@@ -105,10 +106,12 @@ def _frame(one: Attempt) -> str:
 
 @dataclass(slots=True)
 class Shrinker:
-    """`shrink` once, in the simulation, or `reduce` a run that failed elsewhere; `best` is the smallest failing run so
-    far, also after an interrupt. `budget_s` in seconds, from now on. With `pool`, candidates are tried in it, `width`
-    at once. `enough` says when it need not get any smaller. `try_out` makes a candidate's runs: with `repeats` so many
-    of one seed, otherwise of some seeds."""
+    """Shrinks one scenario: call `shrink` to simulate it, or `reduce` with a failing run from another place.
+
+    `best` is the smallest failing run so far, even after an interrupt. `budget_s` counts from construction. With a
+    `pool`, `width` candidates run at once. `enough` stops shrinking early. `try_out` runs a candidate: `repeats` times
+    with one seed if that is set, otherwise with several seeds.
+    """
 
     claim: str | None
     observe: Callable[[Step], None]
@@ -119,12 +122,12 @@ class Shrinker:
     enough: Callable[[Simulated], bool] = lambda _: False
     try_out: Callable[[Attempt], tuple[Simulated | None, int]] = attempt
     repeats: int | None = None
-    #: Where no claim is named, the violated one with the lowest rank stays violated.
+    #: If no claim is given, the violated claim with the lowest rank is preserved.
     rank: Callable[[str], int] = lambda _: 0
-    #: The run that was begun with.
+    #: The original failing run.
     first: Simulated | None = None
     best: Simulated | None = None
-    #: Every run that was the best one, in order.
+    #: Every accepted run, in order.
     accepted: list[Simulated] = field(default_factory=list)
     tried: int = 0
     _deadline: float = field(init=False)
@@ -135,22 +138,22 @@ class Shrinker:
         self._deadline = self.clock() + self.budget_s
 
     def shrink(self, scenario: Scenario) -> Simulated:
-        """Raises NothingToShrinkError."""
+        """Simulate the scenario and return the smallest failing run. Raises NothingToShrinkError."""
         plan = replace(scenario, place="sim", coverage=scenario.waived_coverage())
-        # Where there are workers, this process only waits: so an interrupt ends it, and not the simulated run.
+        # With a pool this process only waits, so that an interrupt stops it rather than the simulated run.
         first = simulate(plan) if self.pool is None else self.pool.submit(simulate, plan).result()
         if first.failure is not None:
             raise NothingToShrinkError(f"the simulation failed: {first.failure}")
         return self.reduce(first)
 
     def reduce(self, first: Simulated) -> Simulated:
-        """Begin with a run that was made. Raises NothingToShrinkError."""
+        """Shrink starting from a finished run. Raises NothingToShrinkError."""
         wanted = [claim for claim in first.violated if self.claim in (None, claim)]
         if not wanted:
             scenario = first.scenario
             raise NothingToShrinkError(f"{unharmed(self.claim)} in {scenario.name}, seed {scenario.seed}")
         self.claim = min(wanted, key=self.rank)
-        self.first, self.best = first, self._told(first)
+        self.first, self.best = first, self._expecting(first)
         self.accepted = [self.best]
         self._take("faults made explicit", iter([replace(self.best.scenario, nemesis=first.resolved)]))
         rounds = SEEDS if self.repeats is None else SEEDS[:1]
@@ -161,7 +164,7 @@ class Shrinker:
         return self.best
 
     def _round(self) -> bool:
-        """All passes, each until it finds nothing more; whether any of them did."""
+        """Run each pass until it stops helping. Return whether any helped."""
         assert self.best is not None
         before = self.best
         for what, candidates, worth in PASSES:
@@ -173,8 +176,10 @@ class Shrinker:
         return self.clock() >= self._deadline or (self.best is not None and self.enough(self.best))
 
     def _take(self, what: str, candidates: Iterator[Scenario], worth: int = 1) -> bool:
-        """Take the first candidate in which the claim is violated, if there is one. Each is `worth` as many times the
-        usual number of seeds."""
+        """Accept the first candidate that violates the claim, and return whether there was one.
+
+        `worth` multiplies the number of seeds per candidate.
+        """
         assert self.best is not None
         attempts = (self._attempt(one, worth) for one in candidates if one != self.best.scenario)
         fresh = (one for one in attempts if not self._refused.covers(one) and sound(one.scenario))
@@ -183,7 +188,7 @@ class Shrinker:
             for candidate, (run, tried) in zip(batch, results, strict=True):
                 self.tried += tried
                 if run is not None:
-                    self.best = self._told(run)
+                    self.best = self._expecting(run)
                     self.accepted.append(self.best)
                     self.observe(Step(run.scenario, what, self.tried))
                     return True
@@ -202,15 +207,15 @@ class Shrinker:
         seeds = dict.fromkeys([self.best.scenario.seed, *range(most)])
         return Attempt(candidate, self.claim, tuple(seeds)[: max(1, int(tries))])
 
-    def _told(self, run: Simulated) -> Simulated:
-        """With a scenario that says what it shows."""
+    def _expecting(self, run: Simulated) -> Simulated:
+        """Return the run with a scenario that checks the claim and expects its violation."""
         assert self.claim is not None
         checks = tuple(dict.fromkeys([*run.scenario.checks, self.claim]))
         return replace(run, scenario=replace(run.scenario, checks=checks, expect=Expectation((self.claim,))))
 
 
 def unharmed(claim: str | None) -> str:
-    """That the claim, or none, is violated, in words."""
+    """Return the message that the claim, or any claim, is not violated."""
     return "no claim is violated" if claim is None else f"{claim} is not violated"
 
 
@@ -226,7 +231,7 @@ def operations(run: Simulated) -> int:
 
 
 def size(run: Simulated) -> str:
-    """How large it is, in words."""
+    """Describe a run's size."""
     scenario = run.scenario
     return (
         f"{counted(len(scenario.nemesis), 'fault')}, {counted(operations(run), 'operation')},"
@@ -236,7 +241,7 @@ def size(run: Simulated) -> str:
 
 
 def measures(run: Simulated) -> tuple[int, int, int]:
-    """Faults, operations and nodes."""
+    """Return the run's numbers of faults, operations and nodes."""
     return len(run.scenario.nemesis), operations(run), run.scenario.nodes
 
 

@@ -1,4 +1,4 @@
-"""Simpler scenarios than a failing run's: the candidates of `fencepost.search.shrink`, the boldest first."""
+"""Generates the candidates for `fencepost.search.shrink`: simpler versions of a failing run, boldest first."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ T = TypeVar("T")
 MS = 1_000_000
 SECOND = 1_000 * MS
 
-#: What a scenario's end may keep behind the last event of the finding.
+#: The time that a shortened run keeps after the finding's last event.
 MARGIN_NS = 300 * MS
 
-#: Lists of more steps than this are not searched one by one.
+#: Longer lists are not tried with single items removed.
 SINGLES_MAX = 60
 
-#: Of these, one in so many is left.
+#: Thinning keeps one step in this many.
 THINNED = (32, 8, 2)
 
 
@@ -36,7 +36,7 @@ THINNED = (32, 8, 2)
 
 
 def sooner_over(run: Simulated) -> Iterator[Scenario]:
-    """End the run behind what the finding is about, if that comes before the end."""
+    """End the run just after the finding's operations, or at a half or three quarters of its length."""
     scenario = run.scenario
     limits = [scenario.time_limit_ns // 2, scenario.time_limit_ns * 3 // 4]
     first = finding(run)
@@ -68,7 +68,7 @@ def _ending(scenario: Scenario, limit_ns: int) -> Scenario:
 
 
 def sooner_begun(run: Simulated) -> Iterator[Scenario]:
-    """Everything happens earlier."""
+    """Shift all faults and steps earlier, removing idle time at the start."""
     scenario = run.scenario
     steps = scenario.workload.steps
     starts = [fault.at_ns for fault in scenario.nemesis if fault.at_ns is not None]
@@ -94,12 +94,12 @@ def fewer_faults(run: Simulated) -> Iterator[Scenario]:
 
 
 def merged_faults(run: Simulated) -> Iterator[Scenario]:
-    """One fault in place of two of a kind."""
-    return _with_pairs_as_one(run, _lasting)
+    """Replace two faults of the same kind with one that spans both."""
+    return _with_pairs_as_one(run, _spanning)
 
 
 def repeated_faults(run: Simulated) -> Iterator[Scenario]:
-    """One that comes again in place of two of a kind."""
+    """Replace two faults of the same kind with one that repeats."""
     return _with_pairs_as_one(run, _repeated)
 
 
@@ -114,8 +114,8 @@ def _with_pairs_as_one(
             yield replace(run.scenario, nemesis=(*left[:second], *left[second + 1 :]))
 
 
-def _lasting(first: FaultSpec, second: FaultSpec) -> FaultSpec | None:
-    """From where the one begins to where the other ends."""
+def _spanning(first: FaultSpec, second: FaultSpec) -> FaultSpec | None:
+    """Return one fault from the earlier start to the later end, or None if they cannot be merged."""
     whom = _together(first, second)
     if whom is None or first.at_ns is None or second.at_ns is None or first.every_ns or second.every_ns:
         return None
@@ -125,7 +125,7 @@ def _lasting(first: FaultSpec, second: FaultSpec) -> FaultSpec | None:
 
 
 def _repeated(first: FaultSpec, second: FaultSpec) -> FaultSpec | None:
-    """Again and again, as long after each other as they are."""
+    """Return one fault that repeats at the interval between the two, or None if they cannot be merged."""
     whom = _together(first, second)
     if whom is None or first.at_ns is None or second.at_ns is None or first.every_ns or second.every_ns:
         return None
@@ -136,7 +136,7 @@ def _repeated(first: FaultSpec, second: FaultSpec) -> FaultSpec | None:
 
 
 def _together(first: FaultSpec, second: FaultSpec) -> FaultSpec | None:
-    """The first, on all that both hit; None where they are not of a kind."""
+    """Return the first fault with the targets of both, or None if their kinds or shapes are incompatible."""
     if first.fault != second.fault:
         return None
     if (first.shape, first.target, first.cuts) == (second.shape, second.target, second.cuts):
@@ -157,7 +157,7 @@ def shorter_faults(run: Simulated) -> Iterator[Scenario]:
 
 
 def named_faults(run: Simulated) -> Iterator[Scenario]:
-    """Say "leader" where a fault hit whoever led: so it still does where somebody else leads."""
+    """Retarget faults that hit the current leader at `leader`, so that they still apply if another node leads."""
     faults = []
     for fault in run.scenario.nemesis:
         leader = _leader_at(run.events, fault.at_ns)
@@ -195,7 +195,7 @@ def _replaced(faults: Sequence[FaultSpec], position: int, fault: FaultSpec) -> t
 
 
 def fewer_nodes(run: Simulated) -> Iterator[Scenario]:
-    """Faults keep the nodes that they name, under other names; one that needs more nodes is passed over as unsound."""
+    """Try smaller clusters, also with the faults' nodes renamed. Validation rejects those that are too small."""
     scenario = run.scenario
     for nodes in (1, 2, 3, 4):
         if nodes >= scenario.nodes:
@@ -231,12 +231,12 @@ def _renamed(scenario: Scenario, nodes: int) -> Scenario:
 
 # ---- snapshots
 
-#: A violation that takes a snapshot takes as many operations as come before one.
+#: A violation that needs a snapshot needs at least as many operations as the snapshot interval.
 SNAPSHOT_EVERY = (4, 10, 30)
 
 
 def sooner_snapshots(run: Simulated) -> Iterator[Scenario]:
-    """While clients still draw what they do; then a scenario says nothing of snapshots if it can do without."""
+    """Try frequent snapshots while the workload is random. Once it is scripted, try the default again."""
     scenario = run.scenario
     if scenario.workload.steps is not None:
         if scenario.snapshot_every is not None:
@@ -250,7 +250,7 @@ def sooner_snapshots(run: Simulated) -> Iterator[Scenario]:
 
 
 def made_explicit(run: Simulated) -> Iterator[Scenario]:
-    """The operations of the run as steps."""
+    """Replace the random workload with the run's operations as scripted steps."""
     scenario = run.scenario
     if scenario.workload.steps is None:
         for grain_ns in (MS, 1_000):
@@ -260,8 +260,10 @@ def made_explicit(run: Simulated) -> Iterator[Scenario]:
 
 
 def steps_as_taken(run: Simulated) -> Iterator[Scenario]:
-    """Steps that were held up, at the moments when they were taken: then what held them up can go. Only where that was
-    for long, as `plainer_steps` would undo it."""
+    """Move delayed steps to the times at which they actually ran, so that the cause of the delay can be removed.
+
+    This applies only to long delays, since `plainer_steps` would undo short ones.
+    """
     workload = run.scenario.workload
     if workload.steps is None:
         return
@@ -272,7 +274,7 @@ def steps_as_taken(run: Simulated) -> Iterator[Scenario]:
 
 
 def steps_of(events: Sequence[Event], clients: int, grain_ns: int) -> tuple[Step, ...]:
-    """What clients did until the end of the main phase, at moments rounded down to `grain_ns`."""
+    """Convert the clients' calls before the final phase to steps, with times rounded down to `grain_ns`."""
     grants: dict[int, str] = {}
     acquires: dict[int, Event] = {}
     names: dict[int, str] = {}
@@ -296,7 +298,7 @@ def steps_of(events: Sequence[Event], clients: int, grain_ns: int) -> tuple[Step
         value = dict(event.value or {})
         name = names.get(event.index)
         if name is not None:
-            value.pop("abandon_ms", None)  # it was answered before, and went on
+            value.pop("abandon_ms", None)  # the reply came first, so it was not abandoned
         if event.f != "acquire" and (token := value.get("token")) in grants:
             name = grants[token]
             del value["token"]
@@ -306,7 +308,7 @@ def steps_of(events: Sequence[Event], clients: int, grain_ns: int) -> tuple[Step
 
 
 def far_fewer_steps(run: Simulated) -> Iterator[Scenario]:
-    """Only what the finding cites, only its key, only some of a long list."""
+    """Keep only the steps that the finding cites, only those on its key, or a sample of a long list."""
     steps = run.scenario.workload.steps
     if steps is None:
         return
@@ -334,8 +336,10 @@ def fewer_steps(run: Simulated) -> Iterator[Scenario]:
 
 
 def _thinned(steps: Sequence[Step]) -> Iterator[list[Step]]:
-    """Of a long list, every so many-th step with all that is about its grant: as much happens as before, to fewer. Such
-    runs take a fraction of the time, so that many can be tried for one without a part."""
+    """Yield every n-th grant of a long list with all its steps.
+
+    Such runs behave alike but take a fraction of the time, so many more candidates can be tried.
+    """
     groups = dict.fromkeys(step.grant or index for index, step in enumerate(steps))
     for share in THINNED:
         if len(groups) >= SINGLES_MAX and len(groups) >= 2 * share:
@@ -345,7 +349,7 @@ def _thinned(steps: Sequence[Step]) -> Iterator[list[Step]]:
 
 
 def finding(run: Simulated) -> Finding | None:
-    """The violation that was over first. None where a claim is violated and nothing more is said."""
+    """Return the violation that ended first, or None if the violated claim has no findings."""
     assert run.results is not None
     found = [
         one
@@ -357,7 +361,7 @@ def finding(run: Simulated) -> Finding | None:
 
 
 def _over_s(finding: Finding) -> float:
-    """When the last of its operations was; the end of time for one that is about none."""
+    """Return when the finding's last operation ended, or infinity if it cites none."""
     return max((_end_s(one) for one in finding.operations), default=math.inf)
 
 
@@ -366,14 +370,14 @@ def _end_s(operation: CitedOperation) -> float:
 
 
 def _with_steps(scenario: Scenario, steps: Sequence[Step]) -> Scenario:
-    """With these of its steps; what is about a grant that nobody asks for any more goes too."""
+    """Return the scenario with only these steps, dropping those that refer to a removed acquire."""
     named = {step.grant for step in steps if step.do == "acquire"}
     left = tuple(step for step in steps if step.do == "acquire" or step.grant is None or step.grant in named)
     return replace(scenario, workload=replace(scenario.workload, steps=left))
 
 
 def fewer_clients(run: Simulated) -> Iterator[Scenario]:
-    """Clients without steps go, the others keep their nodes; then they may be anywhere."""
+    """Remove clients without steps, first keeping the others on their nodes and then on any node."""
     scenario = run.scenario
     if scenario.workload.steps is None:
         return
@@ -384,7 +388,7 @@ def fewer_clients(run: Simulated) -> Iterator[Scenario]:
 
 
 def fewer_keys(run: Simulated) -> Iterator[Scenario]:
-    """Keys without steps go; then all steps are about one key, or those about one key are about another."""
+    """Remove unused keys, then try merging all keys, then each pair."""
     steps = run.scenario.workload.steps
     if steps is None:
         return
@@ -396,7 +400,7 @@ def fewer_keys(run: Simulated) -> Iterator[Scenario]:
 
 
 def _with_keys(scenario: Scenario, instead: Mapping[str, str]) -> Scenario:
-    """Steps are about other keys, and keys are numbered anew."""
+    """Replace keys according to `instead`, and renumber the remaining ones."""
     workload = scenario.workload
     steps = [replace(step, key=instead.get(step.key, step.key)) for step in workload.steps or ()]
     names = sorted({step.key for step in steps})
@@ -406,7 +410,7 @@ def _with_keys(scenario: Scenario, instead: Mapping[str, str]) -> Scenario:
 
 
 def _with_clients(scenario: Scenario, where: dict[int, int], *, spread: bool = False) -> Scenario:
-    """Number the clients anew, as low as their nodes (by position) allow; `spread`: whatever node that is."""
+    """Give the clients the lowest numbers that map to their nodes in `where`. `spread` ignores the nodes."""
     numbers: dict[int, int] = {}
     for client, node in sorted(where.items()):
         number = len(numbers) if spread else node
@@ -419,7 +423,7 @@ def _with_clients(scenario: Scenario, where: dict[int, int], *, spread: bool = F
 
 
 def smaller_workload(run: Simulated) -> Iterator[Scenario]:
-    """While clients still draw what they do."""
+    """Reduce the rate, keys, clients and edge cases of a workload that is still random."""
     spec = run.scenario.workload
     if spec.steps is not None:
         return
@@ -438,7 +442,7 @@ def smaller_workload(run: Simulated) -> Iterator[Scenario]:
 
 
 def plainer_steps(run: Simulated) -> Iterator[Scenario]:
-    """Moments rounded to tenths of a second, acquires that don't wait, leases that are all alike."""
+    """Remove the waits of acquires, and round the steps' times."""
     steps = run.scenario.workload.steps
     if not steps:
         return
@@ -455,7 +459,7 @@ def plainer_steps(run: Simulated) -> Iterator[Scenario]:
 
 
 def _below(number: int) -> Iterator[int]:
-    """1, then from the half of `number` up to it."""
+    """Yield smaller numbers to try, from 1 up to `number` - 1."""
     tried = set()
     for smaller in (1, number // 4, number // 2, number * 3 // 4, number - 1):
         if 1 <= smaller < number and smaller not in tried:
@@ -464,8 +468,7 @@ def _below(number: int) -> Iterator[int]:
 
 
 def _parts(whole: Sequence[T]) -> Iterator[list[T]]:
-    """The list without a part of it: without all, halves, quarters, down to single ones; of a long list, only parts of
-    which there are few."""
+    """Yield the list with all, a half, a quarter and so on removed, stopping at `SINGLES_MAX` parts."""
     size = len(whole)
     while size >= 1 and len(whole) <= size * SINGLES_MAX:
         for start in range(len(whole) - size, -size, -size):
@@ -475,8 +478,9 @@ def _parts(whole: Sequence[T]) -> Iterator[list[T]]:
 
 Candidates = Callable[[Simulated], Iterator[Scenario]]
 
-#: What it is called, the candidates, and how many times as many seeds each is worth. With fewer nodes, or with steps, a
-#: story may need other dice, and much follows from it; with few faults left, fewer nodes may not do any more.
+#: Each pass: its name, its candidates and a multiplier for their seeds. With fewer nodes or scripted steps a bug may
+#: need another seed, and these passes enable many others. Nodes are reduced before faults, because with few faults left
+#: a smaller cluster may no longer fail.
 PASSES: Sequence[tuple[str, Candidates, int]] = (
     ("ends sooner", sooner_over, 1),
     ("faults by role", named_faults, 1),

@@ -1,4 +1,4 @@
-"""One scenario in virtual time, without a report or a word: what fuzzing and shrinking run by the thousand."""
+"""Runs and checks one scenario in simulated time, without output or a report, for fuzzing and shrinking."""
 
 from __future__ import annotations
 
@@ -23,25 +23,24 @@ from fencepost.scenario import Scenario
 from fencepost.search.client_coverage import call_edges
 from nemesis.spec import FaultSpec
 
-#: Of the folders in which runs are simulated, before the number of their process.
+#: The prefix of temporary directories; the process ID follows it.
 _PREFIX = "fencepost-sim-"
 
-#: A run by itself, and each event of its history, cost about as much as so many steps of a core.
+#: The approximate cost of a run's set-up and of each history event, in steps of a node's core.
 RUN_STEPS, EVENT_STEPS = 100, 12
 
 
 @dataclass(frozen=True, slots=True)
 class Simulated:
-    """`failure` says what the harness failed at; `results` are then None. `resolved` are the faults as they took
-    place."""
+    """The result of a run. After a harness `failure`, `results` is None. `resolved` are the faults that ran."""
 
     scenario: Scenario
     events: Sequence[Event]
     results: checker.Results | None
     resolved: tuple[FaultSpec, ...]
     failure: str | None = None
-    #: What nodes and clients have reached (`cluster.places.sim.coverage_ids`), where that was asked for; and what the
-    #: run cost, in steps of a core: counted, so the same on every machine.
+    #: The coverage edges reached, if requested (`cluster.places.sim.coverage_ids`), and the run's cost in core steps.
+    #: The cost is counted, not timed, so it is the same on every machine.
     edges: frozenset[int] = frozenset()
     effort: int = 1
 
@@ -55,14 +54,14 @@ class Simulated:
 
 
 def simulate(scenario: Scenario, *, edges: bool = False) -> Simulated:
-    """Run it at the place `sim`, whatever its place is, and check it. Never raises for what the run does."""
+    """Simulate and check a scenario whose place is `sim`. Errors in the run are returned as `failure`."""
     with paused_collector():
         return _simulate(scenario, edges)
 
 
 def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
     events: list[Event] = []
-    _remove_those_of_the_dead()
+    _remove_stale_directories()
     with tempfile.TemporaryDirectory(prefix=f"{_PREFIX}{os.getpid()}-") as folder:
         run = phases.Run(scenario, RunFolder(Path(folder)), Interrupts(), events.append, _ignore, keeps=False)
         place = run.service.place
@@ -85,8 +84,8 @@ def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
 
 
 @functools.cache
-def _remove_those_of_the_dead() -> None:
-    """A worker that is killed removes no folder; the next process that simulates does, once."""
+def _remove_stale_directories() -> None:
+    """Remove the temporary directories of killed workers, once per process."""
     for folder in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*"):
         pid = folder.name.removeprefix(_PREFIX).partition("-")[0]
         if pid.isdecimal() and not psutil.pid_exists(int(pid)):
@@ -94,4 +93,4 @@ def _remove_those_of_the_dead() -> None:
 
 
 def _ignore(phase: str) -> None:
-    """Nobody watches."""
+    """Ignore a phase change, since there is no progress display."""

@@ -1,8 +1,8 @@
-"""A failing scenario on real nodes, where no run is the same twice: how often it fails, and how often it has to run.
+"""Shrinking on real nodes, where runs are not deterministic: estimates failure rates and repeats candidates.
 
-For shrinking there (`fencepost.search.shrink`). A candidate runs until it fails, at most so often that one that fails
-as often as the scenario to begin with is overlooked with a probability of 5%. What a run finds is true, however rare: a
-result always has failed, and how often it does is told with a confidence.
+A candidate runs until it fails. The number of attempts is chosen so that a candidate which fails as often as the
+original is missed with a probability of 5%. Every result has really failed, and its rate is reported with a confidence
+bound.
 """
 
 from __future__ import annotations
@@ -24,19 +24,21 @@ from fencepost.scenario import Expectation, Scenario
 from fencepost.search.shrink import Attempt, NothingToShrinkError, Shrinker, unharmed
 from fencepost.search.simulation import Simulated
 
-#: How sure what is said of rates is.
+#: The confidence level for rates.
 CONFIDENCE = 0.95
 
-#: So many runs tell how often a scenario fails.
+#: The number of runs used to estimate a failure rate.
 SAMPLE = 5
 
-#: Of the time for shrinking, the part after which the result is measured.
+#: The fraction of the time budget for shrinking. The rest is for measuring the result.
 SHRINKING = 0.8
 
 
 def rate_at_least(failed: int, runs: int) -> float:
-    """The smallest share of failing runs with which so many fail in more than 5% of all samples (Clopper, Pearson: The
-    Use of Confidence or Fiducial Limits, 1934; one-sided)."""
+    """Return the one-sided 95% lower bound on the failure rate.
+
+    Source: Clopper and Pearson, The Use of Confidence or Fiducial Limits, 1934.
+    """
     low, high = 0.0, 1.0
     for _ in range(50):
         share = (low + high) / 2
@@ -46,16 +48,20 @@ def rate_at_least(failed: int, runs: int) -> float:
 
 
 def repeats_for(failed: int, runs: int) -> int:
-    """How often a scenario of that rate has to run to fail at least once, surely enough. The rate is taken as a little
-    nearer to a half than it was (Laplace's rule of succession): a few runs prove no certainty."""
+    """Return the number of runs needed to see at least one failure with 95% probability.
+
+    The rate is estimated by Laplace's rule of succession, so that a few runs never imply certainty.
+    """
     rate = (failed + 1) / (runs + 2)
     return math.ceil(math.log(1 - CONFIDENCE) / math.log(1 - rate))
 
 
 @dataclass(frozen=True, slots=True)
 class Trials:
-    """Runs at the scenarios' own place, each in a folder of the store as every run. What is found is told to `say`.
-    None begins after `until`, by the `clock`, but for the very first."""
+    """Runs scenarios at their own place, storing each run as usual and reporting progress to `say`.
+
+    Except for the first, no run starts after `clock` reaches `until`.
+    """
 
     store: Path
     say: Callable[[str], object]
@@ -63,7 +69,10 @@ class Trials:
     clock: Callable[[], float] = time.monotonic
 
     def shrink(self, shrinker: Shrinker, scenario: Scenario) -> Simulated:
-        """With `attempt` as the shrinker's `try_out`. Raises NothingToShrinkError, UserError, KeyboardInterrupt."""
+        """Measure the failure rate, then shrink. The shrinker's `try_out` must be `attempt`.
+
+        Raises NothingToShrinkError, UserError, KeyboardInterrupt.
+        """
         runs = self._sample(replace(scenario, coverage=scenario.waived_coverage()), least=1)
         violated = [claim for run in runs for claim in run.violated if shrinker.claim in (None, claim)]
         if not violated:

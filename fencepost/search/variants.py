@@ -1,14 +1,13 @@
-"""Variants of a scenario: the same idea with sizes and faults drawn from a seed.
+"""Variants of a scenario, with sizes and faults drawn from a seed.
 
-Swarm testing (Groce, Zhang, Eide, Chen, Regehr, ISSTA 2012): runs that differ in what they can do at all find more
-than runs that can all do everything. So a variant draws, once, how many nodes, clients and keys there are, how long
-leases last and how often clients overrun them, and which of the scenario's faults are on; some get the nemesis' own
-`random` faults on top, and some a fault that strikes at a node's transitions: when it begins an election, votes, or
-leads, which lasts for milliseconds and is hardly ever met by a fault at a time. A quarter of the seeds, and seed 0,
-run the scenario as it is written.
+This is swarm testing (Groce, Zhang, Eide, Chen, Regehr, ISSTA 2012): runs with different subsets of features find more
+than runs that all enable everything. A variant draws the numbers of nodes, clients and keys, the lease, the overrun
+rate and a subset of the scenario's faults. Some variants add `random` faults. Some add a fault triggered by a node's
+state transition (starting an election, voting or becoming leader), which lasts milliseconds and is rarely hit by a
+timed fault. Seed 0 and a quarter of the others run the scenario unchanged.
 
-What a seed stands for never changes, so what came later has seeds of its own: those from `UNUSUAL_FROM` on also get
-things that are unusual (`fencepost.search.edge_cases`), and those from `SHORT_FROM` on stand for short variants
+A seed's variant must never change, so later features have their own seed ranges: seeds from `UNUSUAL_FROM` add edge
+cases (`fencepost.search.edge_cases`), and seeds from `SHORT_FROM` give short variants
 (`fencepost.search.short_variants`).
 """
 
@@ -33,24 +32,26 @@ from workloads.spec import WorkloadSpec
 
 MS = 1_000_000
 
-#: Faults of these kinds are added; each leaves the promises of a lock service as they are.
+#: The kinds of fault that variants add. None weakens the guarantees of the lock service.
 ADDED_KINDS = (PARTITION, KILL, PAUSE, TRANSFER, MEMBERSHIP)
 
-#: What a node logs when it begins an election, when it takes on a later term to vote in it, and when it leads.
+#: Log patterns for a node starting an election, adopting a later term to vote, and becoming leader.
 TRANSITIONS = (r"role=candidate", r"role=follower term=\d+ leader=None", r"role=leader")
 
 PLAIN_SHARE = 0.25
 ADDED_SHARE = 0.5
 TRANSITION_SHARE = 0.15
 
-#: More seeds than anybody has tried.
+#: Far above any seed in ordinary use.
 UNUSUAL_FROM = 10**12
 SHORT_FROM = 2 * UNUSUAL_FROM
 
 
 def variant(scenario: Scenario, seed: int) -> Scenario:
-    """The scenario that `seed` stands for, at the place `sim`. Demands for coverage are gone: one run need not show
-    everything. The same for the same seed everywhere."""
+    """Return the seed's simulated variant of the scenario, which is the same on every machine.
+
+    Coverage minimums are dropped, because a single variant need not exercise everything.
+    """
     plain = replace(scenario, place="sim", seed=seed, coverage=scenario.waived_coverage())
     draws = random.Random(f"{seed}/variant/{scenario.name}")
     if is_short(plain):
@@ -59,7 +60,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         return plain
     drawn = replace(
         plain,
-        leader_changes_max=None,  # a bound for the scenario's own number of nodes
+        leader_changes_max=None,  # the limit assumes the scenario's own number of nodes
         nodes=draws.choice((3, 3, 5, scenario.nodes)),
         workload=_workload(scenario.workload, draws),
         nemesis=_faults(scenario, draws),
@@ -72,28 +73,30 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
 
 
 def is_short(plan: Scenario) -> bool:
-    """Whether a variant is a short one."""
+    """Return whether a variant is a short variant."""
     return SHORT_FROM <= plan.seed < SHORT_FROM + UNUSUAL_FROM and short_variants.suits(plan)
 
 
 def all_seeds(first: int = 0) -> Iterator[int]:
-    """Without end, those of ordinary and of unusual variants in turn."""
+    """Yield seeds forever, alternating between ordinary and edge-case variants."""
     for number in itertools.count(first):
         yield number
         yield UNUSUAL_FROM + number
 
 
 def _with_bounds_for(own: Sequence[FaultSpec], drawn: Scenario) -> Scenario:
-    """What a scenario bounds, changes of leaders and the time that a lock lives past its lease, it bounds for its own
-    faults. With others there is no bound: a lease can't end without a majority, and nodes that start count it anew."""
+    """Drop the limits on leader changes and late expiry if the variant has faults beyond the scenario's `own`.
+
+    Those limits hold only for the original faults: a lease cannot expire without a majority, and a restarted node
+    restarts its countdown.
+    """
     if set(drawn.nemesis) <= set(own):
         return drawn
     return replace(drawn, leader_changes_max=None, late_ns=None)
 
 
 def changed(scenario: Scenario, number: int) -> Scenario:
-    """A variant of a variant: the same with another seed, and mostly one thing about it drawn anew. The same for the
-    same number everywhere."""
+    """Mutate a variant: give it a new seed and usually redraw one aspect. `number` determines the mutation."""
     draws = random.Random(f"{number}/changed/{scenario.name}/{scenario.seed}")
     if is_short(scenario):
         return short_variants.redrawn(replace(scenario, seed=SHORT_FROM + draws.randrange(UNUSUAL_FROM)), draws)
@@ -116,7 +119,7 @@ def changed(scenario: Scenario, number: int) -> Scenario:
 
 
 def _workload(spec: WorkloadSpec, draws: random.Random) -> WorkloadSpec:
-    """Kinds differ in what they rest on, so what they do stays; only how many do it, and how fast, is drawn."""
+    """Draw the workload's size, rate and timing. Its kind stays, because kinds have different assumptions."""
     factor = draws.choice((0.3, 0.5, 1.0, 1.0, 2.0))
     shortest_ms = max(200, 2 * spec.hold_ms[1])
     return replace(
@@ -166,7 +169,7 @@ def _sound(scenario: Scenario) -> bool:
 
 
 def seeds_of(text: str) -> Sequence[int]:
-    """ "A..B" or one number, both ends included. Raises ValueError with what would do."""
+    """Parse an inclusive range A..B or one number. Raises ValueError with the expected form."""
     try:
         seeds = parse_numbers(text)
     except ValueError:

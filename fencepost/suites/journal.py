@@ -1,7 +1,7 @@
-"""What a suite has done so far, on disk after each run: so one that was killed can go on.
+"""Records a suite's progress after each run, so that a killed suite can be resumed.
 
-`store/suites/<name>/<time>/journal.jsonl` has a line about the suite, then one for each run. What a run found stays in
-its own folder, from where it is read again.
+`store/suites/<name>/<time>/journal.jsonl` has a header line and then one line per run. A run's results stay in its own
+directory and are read from there.
 """
 
 from __future__ import annotations
@@ -29,8 +29,7 @@ FOLDER = "suites"
 
 @dataclass(frozen=True, slots=True)
 class Done:
-    """A run that came to its end: its number, the place of its entry in the suite, and when it ended, in seconds of the
-    suite."""
+    """A finished run: its number, the index of its suite entry, and its end in seconds since the suite began."""
 
     number: int
     place: int
@@ -39,8 +38,11 @@ class Done:
 
 
 class Journal:
-    """One suite's. `done` are the runs from before it was cut off, `budget_s` what it was to take (None: each scenario
-    once)."""
+    """The journal of one suite run.
+
+    `done` lists the runs that finished before an interruption. `budget_s` is the time budget; None runs each scenario
+    once.
+    """
 
     def __init__(
         self, path: Path | None, seed: int, budget_s: float | None = None, done: tuple[Done, ...] = ()
@@ -55,18 +57,18 @@ class Journal:
 
     @staticmethod
     def begin(folder: Path, name: str, seed: int, budget_s: float | None = None) -> Journal:
-        """Where the store can't be written there is no journal; each run says why it was none."""
+        """Start a journal. If the store is not writable, return one that writes nothing; each run reports the error."""
         try:
             journal = Journal(folders.create(folder / FOLDER, name, link=False).path / "journal.jsonl", seed, budget_s)
         except folders.StoreError as problem:
-            logger.warning("the suite is not written down: %s", problem)
+            logger.warning("the suite's journal cannot be written: %s", problem)
             return Journal(None, seed, budget_s)
         journal._write({"suite": name, "seed": seed, "budget_s": budget_s})
         return journal
 
     @staticmethod
     def resume(folder: Path, name: str) -> Journal:
-        """The last one of that name, unless it came to its end. Raises UserError."""
+        """Reopen the suite's latest journal. Raises UserError if there is none or it is complete."""
         found = sorted((folder / FOLDER / folders.folder_name(name)).glob("*/journal.jsonl"))
         lines = _lines(found[-1]) if found else []
         if not lines or "seed" not in lines[0] or "end" in lines[-1]:
@@ -106,14 +108,14 @@ class Journal:
         try:
             with self.path.open("a", encoding="utf-8", errors="backslashreplace") as file:
                 file.write(json.dumps(line, ensure_ascii=False) + "\n")
-        except OSError as problem:  # what was found still counts
-            logger.warning("the suite is not written down: %s: %s", self.path, problem)
+        except OSError as problem:  # the results so far still count
+            logger.warning("the suite's journal cannot be written: %s: %s", self.path, problem)
             self.path = None
 
 
 @dataclass(frozen=True, slots=True)
 class Past:
-    """A suite, as its journal tells of it: how many of its runs ended as their scenarios expect."""
+    """A past suite run, with the number of its runs that passed."""
 
     name: str
     time: str
@@ -122,7 +124,7 @@ class Past:
 
 
 def last(folder: Path) -> Past | None:
-    """The suite of a store that began last."""
+    """Return the most recently started suite run in a store, if any."""
     found = max((folder / FOLDER).glob("*/*/journal.jsonl"), key=lambda path: path.parent.name, default=None)
     lines = [] if found is None else _lines(found)
     if found is None or not lines or "suite" not in lines[0]:
@@ -132,7 +134,7 @@ def last(folder: Path) -> Past | None:
 
 
 def _lines(path: Path) -> list[dict[str, Any]]:
-    """Those that are whole: one may have been cut off with the suite."""
+    """Parse a journal, skipping a line that was cut off when the suite was killed."""
     found: list[dict[str, Any]] = []
     for line in path.read_text(encoding="utf-8", errors="replace").splitlines():
         with contextlib.suppress(ValueError):
@@ -141,7 +143,7 @@ def _lines(path: Path) -> list[dict[str, Any]]:
 
 
 def _entry(line: Mapping[str, Any], store: Path) -> Entry:
-    """With its run in this store, which may have been moved since, or lie elsewhere from here."""
+    """Rebuild an entry from a journal line. Its run is looked up in `store`, which may have been moved."""
     entry = Entry(
         Path(line["file"]),
         line["scenario"],

@@ -36,14 +36,14 @@ _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
 
 
 def write(path: Path, summary: Summary) -> None:
-    """Raises OSError."""
+    """Write the summary to `path`. Raises OSError."""
     write_suite(path, summary.name, [_case(summary.name, entry) for entry in summary.entries])
 
 
 def _case(suite: str, entry: Entry) -> TestCase:
     seed = entry.run.get("seed")
     name = entry.name if seed is None else f"{entry.name} (seed {seed})"
-    # Jenkins takes what is before the last dot for a package.
+    # Jenkins treats the text before the last dot as a package.
     classname = f"{_word(suite)}.{_word(entry.file.stem if entry.file.stem != 'repro' else entry.file.parent.name)}"
     case = TestCase(plain(name), classname=plain(classname), time=round(entry.seconds, 3))
     # A known violation is reported the way pytest reports an expected failure.

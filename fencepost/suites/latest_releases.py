@@ -1,4 +1,4 @@
-"""The newest release of each library, in place of the one that its scenario names."""
+"""`suite --newest`: replaces each scenario's library version with the newest release."""
 
 from __future__ import annotations
 
@@ -14,8 +14,10 @@ from fencepost.scenario.suite_file import SuiteEntry
 
 
 def with_newest(entries: Sequence[SuiteEntry], say: Callable[[str], object]) -> list[SuiteEntry]:
-    """The entries, with a `version` where there is a newer one. What else a library is installed with stays as it is.
-    Raises UserError where nobody can tell."""
+    """Return the entries with `version` set where a newer release exists. Other packages keep their versions.
+
+    Raises UserError if the newest release cannot be determined.
+    """
     known: dict[str, str] = {}
     return [_newest(one, known, say) for one in entries]
 
@@ -25,7 +27,7 @@ def _newest(one: SuiteEntry, known: dict[str, str], say: Callable[[str], object]
         scenario = one.load()
         library, packages = adapters.of(scenario), adapters.packages(scenario)
     except (ScenarioError, UnknownNameError):
-        return one  # its run says what is wrong
+        return one  # its run reports the error
     if library is None or not packages or requirements.is_folder(library.packages[0]):
         return one
     name = requirements.project(library.packages[0])

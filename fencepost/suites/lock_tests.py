@@ -15,7 +15,7 @@ from fencepost.store import folders
 
 
 def split(entry: Entry, store: Path) -> list[Entry]:
-    """Return any other entry unchanged."""
+    """Return an entry per failure of a lock test. Any other entry is returned unchanged."""
     if entry.status is not Status.VIOLATION or entry.folder is None or (test := result.read(entry.folder)) is None:
         return [entry]
     rest = Entry(entry.file, entry.name, Status.VIOLATION)

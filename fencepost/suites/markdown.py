@@ -1,4 +1,4 @@
-"""A suite's summary as Markdown, for the page that a CI server shows of a job."""
+"""Formats a suite's summary as Markdown for a CI job page."""
 
 from __future__ import annotations
 

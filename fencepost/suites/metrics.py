@@ -1,4 +1,4 @@
-"""A suite's numbers in OpenMetrics' text form, for Prometheus' textfile collector and whatever draws from there."""
+"""Formats a suite's counts as OpenMetrics text, for the Prometheus textfile collector."""
 
 from __future__ import annotations
 
@@ -22,9 +22,11 @@ def page(summary: Summary, found: Found) -> str:
     findings = Gauge("fencepost_findings", "Findings by state.", ["suite", "state"], registry=registry)
     for state in State:
         findings.labels(summary.name, str(state)).set(states[state])
-    seconds = Gauge("fencepost_suite_seconds", "What the runs took.", ["suite"], registry=registry)
+    seconds = Gauge("fencepost_suite_seconds", "Total duration of the runs.", ["suite"], registry=registry)
     seconds.labels(summary.name).set(summary.seconds)
-    trusted = Gauge("fencepost_suite_trustworthy", "0 when its green means nothing.", ["suite"], registry=registry)
+    trusted = Gauge(
+        "fencepost_suite_trustworthy", "0 if the suite failed its sanity checks.", ["suite"], registry=registry
+    )
     trusted.labels(summary.name).set(not summary.distrust)
     text: bytes = generate_latest(registry)  # type: ignore[no-untyped-call]
     return text.decode()

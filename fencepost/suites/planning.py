@@ -1,8 +1,8 @@
-"""Which run comes next, and when a suite is over.
+"""Decides which run of a suite comes next, and when the suite ends.
 
-Without a budget each entry runs once, in order. With one, time is spent by weight: every entry once, those first that
-were red lately; then again and again, each with a fresh seed, as long as the next one still fits into what is left.
-Every choice is drawn from the suite's seed.
+Without a time budget, each entry runs once, in order. With one, each entry runs once, recently failing ones first.
+Entries then repeat with fresh seeds in proportion to their weights, while the next run still fits. All choices are
+drawn from the suite's seed.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.values import SEED_MAX
 
-#: What a run takes beyond its time limit, until runs of this suite have shown it: start, end and check.
+#: The initial estimate of a run's time beyond its time limit, for starting, stopping and checking.
 OVERHEAD_S = 6.0
-#: How much more often than others a scenario runs again that was red lately.
+#: The weight multiplier for recently failing scenarios.
 RED_WEIGHT = 4
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """The `number`-th run of a suite; `place` is where its entry stands in the suite, from 0 on."""
+    """The `number`-th run of a suite. `place` is the zero-based index of its entry."""
 
     number: int
     place: int
@@ -33,8 +33,11 @@ class Job:
 
 
 class Plan:
-    """Hands out jobs until there are none or the time is over. `red` are names of files that were red lately; `shard`
-    (i, n) takes each n-th entry, from the i-th on, i from 1 to n."""
+    """Hands out jobs until none is left or the budget is spent.
+
+    `red` has the names of recently failing scenarios. `shard` (i, n) selects every n-th entry starting with the i-th,
+    counting from 1.
+    """
 
     def __init__(
         self,
@@ -50,7 +53,7 @@ class Plan:
         self._budget_s = budget_s
         self._red = frozenset(red)
         self._seed = f"{seed}/{number}"
-        limit_s = cache(_time_limit_s)  # a file is read once, however many seeds it has
+        limit_s = cache(_time_limit_s)  # read each file once, however many seeds it has
         self._expected_s = {place: limit_s(replace(one, seed=None)) for place, one in self._entries.items()}
         self._overhead_s = OVERHEAD_S
         self._runs: Counter[int] = Counter()
@@ -61,23 +64,23 @@ class Plan:
 
     @property
     def size(self) -> int:
-        """How many entries are to run at least once."""
+        """The number of entries in this shard."""
         return len(self._entries)
 
     @property
     def left(self) -> Sequence[SuiteEntry]:
-        """What has not run once."""
+        """The entries that have not run yet."""
         return tuple(self._entries[place] for place in self._first)
 
     def skip(self, number: int, place: int) -> None:
-        """That run, of the entry at that place, has been made already, or is about to be."""
+        """Count run `number` of the entry at index `place` as done or started."""
         if place in self._first:
             self._first.remove(place)
         self._runs[place] += 1
         self._count = max(self._count, number)
 
     def next(self, spent_s: float) -> Job | None:
-        """The next run when so many seconds are over; None when there is none, or none that still fits."""
+        """Return the next job after `spent_s` seconds, or None if none is left or none fits."""
         left_s = float("inf") if self._budget_s is None else self._budget_s - spent_s
         fitting = next((place for place in self._first if self._needs_s(place) <= left_s), None)
         if fitting is not None:
@@ -87,13 +90,13 @@ class Plan:
         again = [place for place in self._entries if self._needs_s(place) <= left_s and self._expected_s[place]]
         if not again:
             return None
-        # A stream for each run: a suite that is resumed draws what it would have drawn.
+        # Seed each draw separately, so that a resumed suite makes the same choices.
         draws = random.Random(f"{self._seed}/{self._count}")
         place = min(again, key=lambda one: (self._runs[one] / self._weight(one), draws.random()))
         return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)))
 
     def took(self, job: Job, seconds: float) -> None:
-        """What a run took says how much time others need beside their own, unless its time was virtual."""
+        """Update the overhead estimate from a finished run, unless it ran in simulated time."""
         if self._expected_s[job.place] and job.entry.place != "sim":
             self._overhead_s = 0.7 * self._overhead_s + 0.3 * max(0.0, seconds - self._expected_s[job.place])
 
@@ -110,7 +113,7 @@ class Plan:
 
 
 def _time_limit_s(one: SuiteEntry) -> float:
-    """0 for a file that can't be used: it takes no time to say so."""
+    """Return the entry's time limit, or 0 for an invalid file, which fails immediately."""
     try:
         return one.load().time_limit_ns / 1e9
     except ScenarioError:

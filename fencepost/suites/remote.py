@@ -1,7 +1,7 @@
-"""Runs of a suite on the workers of a Dask cluster.
+"""Runs a suite on the workers of a Dask cluster.
 
-Signals need a main thread, and workers have their tasks in others: so each run is a process of its own there, which
-ends with its worker. Its folder comes back with what became of it, and goes into the store here.
+Signal handlers need the main thread, but Dask runs tasks in other threads. So each run is a subprocess that exits with
+its worker. The run directory is sent back with the result and added to the local store.
 """
 
 from __future__ import annotations
@@ -36,18 +36,20 @@ from fencepost.suites.planning import Job, Plan
 from fencepost.suites.suite import run_entry
 from fencepost.terminal import quoted
 
-#: What became of a run, and the files of its folder.
+#: A run's entry and the files of its directory.
 Ran = tuple[Entry, Mapping[str, bytes]]
 
-#: In the folder of a worker's run, beside the store.
+#: The file in the worker's temporary directory that receives the entry.
 _ENTRY = "entry.pickle"
 
 
 def run(
     plan: Plan, engine: Engine, store: Path, spent_s: Callable[[], float], ended: Callable[[Job, Entry], None]
 ) -> bool:
-    """As many runs at a time as there are workers, until the plan has none; whether an interrupt ended that early: then
-    nobody waits for those that are on their way. Raises EngineError."""
+    """Run the plan's jobs, one per worker thread. Raises EngineError.
+
+    Return whether an interrupt or the loss of the cluster ended the suite early, abandoning the running jobs.
+    """
     dispatcher = Dispatcher(engine.open, engine.width, _submit)
     try:
         for job, future in dispatcher.results(lambda: plan.next(spent_s())):
@@ -73,12 +75,12 @@ def _submit(pool: Executor, job: Job) -> Future[Ran]:
 
 
 def _receive(job: Job, future: Future[Ran], store: Path) -> Entry:
-    """Its entry, with a folder in this store."""
+    """Return a finished job's entry, after copying its run directory into the local store."""
     file = job.entry.file
     try:
         entry, files = future.result()
         return entry if entry.folder is None else _store(entry, entry.folder, files, store)
-    except Exception as problem:  # whatever became of worker, cluster or disk says nothing of the service
+    except Exception as problem:  # a worker, cluster or disk failure says nothing about the service
         return Entry(file, file.stem, Status.HARNESS, f"the run was lost: {type(problem).__name__}: {problem}")
 
 
@@ -89,7 +91,7 @@ def _store(entry: Entry, there: Path, files: Mapping[str, bytes], store: Path) -
         path = folder.path / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content)
-    if folder.report.exists():  # it has commands with the folder's name
+    if folder.report.exists():  # the report's commands contain the directory's path
         page = folder.report.read_text("utf-8").replace(str(there), str(escape(quoted(str(folder.path)))))
         folder.report.write_text(page, "utf-8")
     results = {**(entry.results or {}), "run": {**entry.run, "folder": str(folder.path)}}
@@ -98,7 +100,7 @@ def _store(entry: Entry, there: Path, files: Mapping[str, bytes], store: Path) -
 
 
 def _run_on_worker(one: SuiteEntry, scenario: Scenario) -> Ran:
-    """On a worker."""
+    """Run the scenario in a subprocess of a Dask worker. Return its entry and output files."""
     with tempfile.TemporaryDirectory(prefix="fencepost-", ignore_cleanup_errors=True) as name:
         folder = Path(name)
         with subprocess.Popen(
@@ -113,7 +115,7 @@ def _run_on_worker(one: SuiteEntry, scenario: Scenario) -> Ran:
             process.stdin.flush()
             process.wait()
         if not (folder / _ENTRY).exists():
-            raise RuntimeError(f"its process ended by itself, with exit code {process.returncode}")
+            raise RuntimeError(f"its process exited unexpectedly with exit code {process.returncode}")
         entry: Entry = pickle.loads((folder / _ENTRY).read_bytes())
         return entry, {} if entry.folder is None else _files(RunFolder(entry.folder))
 
@@ -124,7 +126,7 @@ def _files(folder: RunFolder) -> Mapping[str, bytes]:
 
 
 def _main(folder: Path) -> None:
-    """In the process of a run, which says nothing by itself: its log has it all."""
+    """Run the scenario sent on stdin and write its entry. Output goes only to the run's log."""
     one, scenario = pickle.load(sys.stdin.buffer)
     threading.Thread(target=_end_with_worker, daemon=True).start()
     entry, _ = run_entry(one, lambda _: launch.run(scenario, folder / "store", Console(quiet=True)))

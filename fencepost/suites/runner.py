@@ -1,4 +1,4 @@
-"""One suite from its plan to its summary: runs one after another or side by side, each written down when it ends."""
+"""Runs a suite's plan sequentially, in parallel or on Dask, and records each run in the journal."""
 
 from __future__ import annotations
 
@@ -29,8 +29,10 @@ def run(
     *,
     split_tests: bool = True,
 ) -> list[Entry]:
-    """All runs of the plan, those that the journal has from before included; what an interrupt left out is named.
-    `jobs` run side by side here, or as many as the engine has workers. Raises EngineError."""
+    """Return an entry for every run of the plan, including resumed ones and those that did not run.
+
+    `jobs` runs execute in parallel locally; with an `engine`, one runs per worker. Raises EngineError.
+    """
     entries = [done.entry for done in journal.done]
     for done in journal.done:
         plan.skip(done.number, done.place)
@@ -45,30 +47,30 @@ def run(
         parts = lock_tests.split(entry, store) if split_tests else [entry]
         entries.extend(parts)
         cut_short = entry.run.get("interrupted") and entry.status in (Status.UNKNOWN, Status.HARNESS)
-        if entry.status is not Status.NOT_RUN and not cut_short:  # --resume makes the others again
+        if entry.status is not Status.NOT_RUN and not cut_short:  # --resume repeats the others
             for part in parts:
                 journal.add(job, spent_s(), part)
 
-    def told(job: Job, entry: Entry) -> None:
+    def report(job: Job, entry: Entry) -> None:
         ended(job, entry)
         words = f"{job.number:>4}  {entry.status:<10} {entry.seconds:6.1f} s  {entry.name}"
         console.print(words, markup=False, highlight=False)
 
     if engine is not None:
-        interrupted = remote.run(plan, engine, store, spent_s, told)
+        interrupted = remote.run(plan, engine, store, spent_s, report)
     elif jobs > 1:
-        interrupted = workers.run(plan, jobs, store, spent_s, told)
+        interrupted = workers.run(plan, jobs, store, spent_s, report)
     else:
-        interrupted = _one_after_another(plan, store, console, spent_s, ended)
+        interrupted = _run_sequentially(plan, store, console, spent_s, ended)
     journal.interrupted = interrupted
-    why = "the suite was interrupted before it" if interrupted else "the time was over before it"
+    why = "the suite was interrupted before it" if interrupted else "the time budget ran out before it"
     return [*entries, *(Entry(one.file, one.file.stem, Status.NOT_RUN, why) for one in plan.left)]
 
 
-def _one_after_another(
+def _run_sequentially(
     plan: Plan, store: Path, console: Console, spent_s: Callable[[], float], ended: Callable[[Job, Entry], None]
 ) -> bool:
-    """With all that a run shows; whether an interrupt ended it early."""
+    """Run the jobs one at a time with their full output. Return whether an interrupt ended the suite early."""
     while (job := plan.next(spent_s())) is not None:
         rest = (
             f", {_minutes(spent_s() / (job.number - 1) * len(plan.left))} to go" if job.number > 1 and plan.left else ""

@@ -1,8 +1,8 @@
-"""What a suite is made of, and what becomes of it.
+"""Collects a suite's entries, runs a single entry, and summarizes the results.
 
-A suite is made of scenario files: named on the command line, all those of a folder (sorted by name), or those that a
-suite file lists. A file that cannot be used, or is not there, is an entry of its own, and the others still run. An
-entry passes when its run ended as its scenario expects, so a scenario that expects a violation passes by showing it.
+Entries come from files on the command line, from directories (sorted by name) and from suite files. A missing or
+invalid file becomes a failed entry, and the others still run. An entry passes if its run meets the scenario's
+expectation, which may be a violation.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _SUFFIXES = (".yaml", ".yml")
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """`distrust` says why its green would mean nothing (see `fencepost.suites.sanity_checks`)."""
+    """The results of a suite. `distrust` lists its failed sanity checks (`fencepost.suites.sanity_checks`)."""
 
     name: str
     entries: tuple[Entry, ...] = field(default=())
@@ -40,7 +40,7 @@ class Summary:
 
     @property
     def exit(self) -> Exit:
-        """A violation dominates; then a failed harness, a bad file, a missing verdict, too little coverage."""
+        """The worst exit code: a violation, then a harness failure, a bad file, no verdict, too little coverage."""
         return worst([*(entry.exit for entry in self.entries), *([Exit.UNKNOWN] if self.distrust else [])])
 
     @property
@@ -68,14 +68,16 @@ class Summary:
 
 
 def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None) -> list[SuiteEntry]:
-    """What files, suite files and folders stand for, in that order; of the bugs that a suite plants one is drawn from
-    the seed. `network`: for all of them, whatever they say. Raises UserError, and ScenarioError for a suite file that
-    is none."""
+    """Expand scenario files, suite files and directories into entries, in order.
+
+    One of each suite's planted bugs is drawn from the seed. `network` overrides that of every entry. Raises UserError,
+    and ScenarioError for an invalid suite file.
+    """
     entries: list[SuiteEntry] = []
     for path in map(shipped.find, paths):
         if path.is_dir():
             found = sorted(file for file in path.iterdir() if file.suffix in _SUFFIXES and file.is_file())
-            # A folder of findings has one folder for each.
+            # A findings directory has a subdirectory per finding.
             found += sorted(path.glob("*/repro.yaml"))
             if not found:
                 raise UserError(f"{path}: no scenarios in this folder; files that end in .yaml or .yml are needed")
@@ -90,7 +92,7 @@ def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None)
 
 
 def title(paths: Sequence[Path]) -> str:
-    """What to call a suite of these files and folders."""
+    """Return the name of the suite formed by these files and directories."""
     if len(paths) != 1:
         return "scenarios"
     (path,) = map(shipped.resolve, paths)
@@ -98,7 +100,7 @@ def title(paths: Sequence[Path]) -> str:
 
 
 def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tuple[Entry, bool]:
-    """Run one, and say whether the user wants no more. Never raises for what the run does."""
+    """Run one entry, and return its result and whether the user interrupted. Errors become the entry's status."""
     file, began = one.file, time.monotonic()
 
     def ended(status: Status, message: str) -> Entry:
@@ -116,10 +118,10 @@ def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tupl
     except KeyboardInterrupt:
         return ended(Status.NOT_RUN, "interrupted"), True
     except UserError as problem:
-        # Such as a store that has no room for this run; those that were made before it still count.
+        # For example a full store. The earlier runs still count.
         return ended(Status.HARNESS, str(problem)), False
     except Exception as problem:
-        # One run's harness must not take the results of the others with it.
+        # A harness failure in one run must not lose the results of the others.
         logger.exception("the harness failed at %s", file)
         return ended(Status.HARNESS, f"{type(problem).__name__}: {problem}"), False
     entry = entry_of(file, outcome, time.monotonic() - began)
@@ -152,14 +154,14 @@ def entry_of(file: Path, outcome: Outcome, seconds: float) -> Entry:
 
 
 def of_newer(version: str, entry: Entry) -> Entry:
-    """The run of a newer release than the scenario is about: a violation that is gone is good news."""
+    """Adjust an entry for a newer release than its scenario targets: a vanished violation counts as fixed."""
     if entry.status is Status.UNMET and (entry.results or {}).get("verdict") == Verdict.VALID:
-        return replace(entry, status=Status.PASSED, planted=False, message=f"mended in {version}: every claim held")
+        return replace(entry, status=Status.PASSED, planted=False, message=f"fixed in {version}: every claim held")
     return replace(entry, message=f"with {version}: {entry.message}")
 
 
 def describe(outcome: Outcome) -> str:
-    """Why a run has the status that it has, in a line or two."""
+    """Explain a run's status in a line or two."""
     results = outcome.results
     if outcome.failure is not None:
         return outcome.failure

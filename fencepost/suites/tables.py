@@ -1,4 +1,4 @@
-"""What the command line prints of a suite."""
+"""Console tables for a suite's summary and findings."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _STATUS_STYLES = {
     Status.BAD_FILE: "bold magenta",
     Status.NOT_RUN: "dim",
 }
-#: Lines of one entry in a suite's summary.
+#: The most message lines, and caveats, shown per entry.
 LINES_MAX = 4
 CAVEATS_MAX = 6
 
@@ -62,7 +62,7 @@ def entry_status(entry: Entry) -> Text:
 
 
 def findings_table(found: Found) -> RenderableType:
-    """What is news, what is known, what was not seen again."""
+    """Render the findings by state: new, ongoing, not seen, resolved, accepted."""
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     for column in ("finding", "state", "seen in", "what"):
         table.add_column(column, overflow="fold")

@@ -1,8 +1,8 @@
-"""Runs of a suite side by side, each in a process of its own.
+"""Runs a suite's jobs in parallel, each in its own process.
 
-The processes are forked from a server that has loaded everything, so a run begins at once. Each is a session of its
-own: a signal reaches the suite alone, which passes it on, so every run gets it once, heals and is analysed. What
-kills the suite ends them all; their nodes are then ended as after any harness that was killed.
+The processes are forked from a server that has already imported everything, so runs start quickly. Each has its own
+session: a terminal signal reaches only the suite, which forwards it once, so that every run heals and is checked. If
+the suite is killed its runs die too, and their nodes are cleaned up as for any killed run.
 """
 
 from __future__ import annotations
@@ -32,19 +32,21 @@ from fencepost.suites.suite import run_entry
 
 Ended = Callable[[Job, Entry], None]
 
-#: So many runs of libraries at a time for each core: they mostly wait.
+#: Library runs mostly wait, so several can share a core.
 WAITING_PER_CORE = 4
 
 
 class Supply(Protocol):
-    """Where jobs come from, such as a suite's `Plan`."""
+    """A source of jobs, such as a suite's `Plan`."""
 
     def next(self, spent_s: float) -> Job | None: ...
 
 
 def usual(entries: Sequence[SuiteEntry]) -> int:
-    """How many of these run side by side if nobody says. Nodes of a cluster that miss their time-outs are no news, so
-    one; unless all are about libraries."""
+    """Return the default number of parallel runs.
+
+    It is 1 unless all entries are plain library scenarios, because overloaded cluster nodes would miss their timeouts.
+    """
     for one in {one.file: one for one in entries}.values():
         with contextlib.suppress(ScenarioError):
             if (scenario := one.load()).library is None or scenario.test is not None:
@@ -53,7 +55,7 @@ def usual(entries: Sequence[SuiteEntry]) -> int:
 
 
 def run(plan: Supply, width: int, store: Path, spent_s: Callable[[], float], ended: Ended) -> bool:
-    """Up to `width` runs at a time until the plan has none; whether an interrupt ended that early."""
+    """Run the plan's jobs, up to `width` at a time. Return whether an interrupt ended the suite early."""
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(["cluster.places.local", "fencepost.runs.runner", "fencepost.suites.workers"])
     processes: dict[int, tuple[BaseProcess, float]] = {}
@@ -93,14 +95,14 @@ def _receive(pipe: Connection) -> Entry | None:
 
 
 def _crashed(job: Job, process: BaseProcess, seconds: float) -> Entry:
-    message = f"the process of this run ended by itself, with exit code {process.exitcode}"
+    message = f"the process of this run exited unexpectedly with exit code {process.exitcode}"
     return Entry(job.entry.file, job.entry.file.stem, Status.HARNESS, message, seconds=seconds)
 
 
 def _work(pipe: Connection, job: Job, store: Path) -> None:
-    """In the process of a run, which says nothing by itself: its log has it all."""
-    # Linux shares the processors out by sessions, and each node and client has its own. In one session all runs
-    # together would get as much as a single client, and be late for their steps.
+    """Run one job in its own process and send back the entry. Output goes only to the run's log."""
+    # Linux divides CPU time by session, and each node and client has its own. If all runs shared one session, together
+    # they would get one client's share and miss their steps.
     os.setsid()
     end_with_parent()
     nowhere = os.open(os.devnull, os.O_RDWR)

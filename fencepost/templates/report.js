@@ -1,6 +1,6 @@
 "use strict";
-// Draws the plots from the embedded numbers. All of them share one window of time [view.from, view.to], in ms; what is
-// drawn depends on that window alone. Text reaches the page through textContent and canvas, never as HTML.
+// Draws the plots from the embedded data. They share one time window, [view.from, view.to] in ms, which alone
+// determines what is drawn. Text reaches the page only through textContent and canvas, never as HTML.
 (() => {
   const data = JSON.parse(document.getElementById("data").textContent);
   const LEFT = 132, RIGHT = 12, AXIS = 22;
@@ -44,7 +44,7 @@
   const x = (time, width) => LEFT + ((time - view.from) / (view.to - view.from)) * (width - LEFT - RIGHT);
   const timeAt = (px, width) => view.from + ((px - LEFT) / (width - LEFT - RIGHT)) * (view.to - view.from);
   const clamp = (value, low, high) => Math.min(high, Math.max(low, value));
-  // Hues near red are left to violations.
+  // Hues near red are reserved for violations.
   const hueOf = (number) => 32 + ((number * 137.508 + 170) % 296);
   const hueOfKind = (kind) => HUES[(KINDS.includes(kind) ? KINDS.indexOf(kind) : KINDS.length + faultKinds.indexOf(kind)) % HUES.length];
   const kindColour = (kind, alpha) => `hsl(${hueOfKind(kind)} ${theme.dark ? 60 : 58}% ${theme.dark ? 66 : 50}% / ${alpha})`;
@@ -67,7 +67,7 @@
   const precise = (ms) => (ms / 1000).toFixed(3) + " s";
   const duration = (ms) => (ms >= 1000 ? (ms / 1000).toPrecision(3) + " s" : ms >= 0.01 ? ms.toPrecision(3) + " ms" : (ms * 1000).toFixed(0) + " µs");
   const number = (value) => value.toLocaleString("en");
-  // The longest of some wordings that fits as a whole.
+  // Returns the first of the alternative labels that fits without truncation.
   const fits = (context, wordings, width) => wordings.find((text) => context.measureText(text).width <= width);
   function fit(context, text, width) {
     if (context.measureText(text).width <= width) return text;
@@ -137,7 +137,7 @@
     context.fillStyle = ink; context.textAlign = "left"; context.fillText(text, shownFrom + 5, top + height / 2 + 0.5);
   }
 
-  // Panels: each knows its height, draws itself, and says what is under the mouse ---------------------------------
+  // Panels: each has height(), draw(), and at(), which returns a position's tooltip -------------------------------
 
   const LANE = 24;
   const faultPanel = {
@@ -182,8 +182,8 @@
     return [`${[fault.shape, fault.kind].filter(Boolean).join(" ")} ${fault.id} (${fault.state})`, `${precise(fault.start)} to ${fault.healed ? precise(fault.end) : "the end: never healed"}`, fault.targets && `targets: ${fault.targets}`, fault.detail, fault.evidence && `${fault.state === "skipped" ? "reason" : "evidence"}: ${fault.evidence}`].filter(Boolean).join("\n");
   }
 
-  // Offsets reach from milliseconds to hours, both ways: the axis is linear around 0 and logarithmic beyond 10 ms, which
-  // is what a reading may be off by on a busy machine.
+  // Offsets range from milliseconds to hours in both directions. The axis is linear around 0 and logarithmic beyond 10
+  // ms, the typical reading error on a busy machine.
   const decadesOf = (ms) => Math.log10(1 + Math.abs(ms) / 10);
   const clockNodes = [...new Set(data.clocks.map((series) => series.node))];
   const hiddenNodes = new Set(), hiddenClocks = new Set();
@@ -214,12 +214,12 @@
           if (!this.shown(series)) continue;
           const first = Math.max(0, lowerBound(series.times, view.from) - 1), last = Math.min(series.times.length, lowerBound(series.times, view.to) + 1);
           context.strokeStyle = context.fillStyle = clockColour(series.node);
-          // By how much a sample may be wrong: what the node took to answer.
+          // Error bars: the node's response time.
           context.globalAlpha = 0.4;
           for (let i = first; i < last; i++) if (series.errors[i]) context.fillRect(x(series.times[i], width) - 1, this.y(series.offsets[i] + series.errors[i]), 2, this.y(series.offsets[i] - series.errors[i]) - this.y(series.offsets[i] + series.errors[i]));
           context.globalAlpha = 1; context.setLineDash(DASHES[series.clock]);
           context.beginPath();
-          // Where a node said nothing for a while there is no line.
+          // Break the line where a node did not respond for a while.
           for (let i = first; i < last; i++) context[i > first && series.times[i] - series.times[i - 1] < SILENCE ? "lineTo" : "moveTo"](x(series.times[i], width), this.y(series.offsets[i]));
           context.stroke();
           if (last - first < 200) for (let i = first; i < last; i++) { context.beginPath(); context.arc(x(series.times[i], width), this.y(series.offsets[i]), 1.8, 0, 7); context.fill(); }
@@ -239,8 +239,8 @@
     },
   };
 
-  // A whole run has thousands of bars too thin for corners or words. They are drawn on whole pixels, and with few
-  // colours, each of which the browser parses once.
+  // A whole run has thousands of bars that are too thin for rounded corners or labels. For speed they are drawn on
+  // whole pixels and with few colours, each of which the browser parses once.
   function clientColour(process) {
     const hue = Math.round(hueOf(process) / 4) * 4;
     return theme.clients[hue] ??= `hsl(${hue} ${theme["bar-saturation"]} ${theme["bar-light"]})`;
@@ -275,7 +275,7 @@
       const row = Math.floor((py - tops[i]) / (this.laneHeight(lane) / lane.rows));
       const grant = lane.grants.filter((one) => one.row === row && one.start - slack <= time && time <= one.believed + slack).sort((a, b) => b.red - a.red || Math.abs(a.start - time) - Math.abs(b.start - time))[0];
       if (!grant) return null;
-      return [`key ${lane.key} · token ${grant.token}${grant.red ? " · part of a violation" : ""}`, `client ${data.processes[grant.process]}${grant.node ? " at " + grant.node : ""} · event ${grant.index}`, `asked ${precise(grant.invoked)}, granted ${precise(grant.start)}`, `held ${duration(grant.end - grant.start)}, until ${precise(grant.end)}`, grant.believed > grant.end && `and believed in it for ${duration(grant.believed - grant.end)} more`, grant.released ? `release: ${grant.released}` : "never released by its client"].filter(Boolean).join("\n");
+      return [`key ${lane.key} · token ${grant.token}${grant.red ? " · part of a violation" : ""}`, `client ${data.processes[grant.process]}${grant.node ? " at " + grant.node : ""} · event ${grant.index}`, `asked ${precise(grant.invoked)}, granted ${precise(grant.start)}`, `held ${duration(grant.end - grant.start)}, until ${precise(grant.end)}`, grant.believed > grant.end && `and possibly relied on for ${duration(grant.believed - grant.end)} more`, grant.released ? `release: ${grant.released}` : "never released by its client"].filter(Boolean).join("\n");
     },
   };
 
@@ -301,7 +301,7 @@
     }
     return sprites.get(name);
   }
-  // Among more points than these nobody tells shapes apart.
+  // With more points than this, shapes are indistinguishable.
   const SHAPES_MAX = 4000;
   function dot(pixels, width, px, py, red, green, blue) {
     for (let row = py - 1; row <= py + 1; row++) for (let at = 4 * (row * width + px - 1), end = at + 12; at < end; at += 4) {
@@ -325,7 +325,7 @@
       }
       const first = lowerBound(points.time, view.from), last = lowerBound(points.time, view.to);
       clipped(context, width, height - AXIS, () => {
-        // The operations that the finding is about have a ring.
+        // Circle the operations that the finding cites.
         context.strokeStyle = theme.red; context.lineWidth = 2;
         if (cited.size) for (let i = first; i < last; i++) if (cited.has(points.index[i])) { context.beginPath(); context.arc(x(points.time[i], width), this.y(points.latency[i]), 8, 0, 7); context.stroke(); }
         context.lineWidth = 1; context.globalAlpha = 0.8;
@@ -334,7 +334,7 @@
           if (points.ending[i] === ending && !hiddenOps.has(points.f[i])) context.drawImage(sprite(points.f[i], ending), x(points.time[i], width) - 3.5, this.y(points.latency[i]) - 3.5, 7, 7);
       });
     },
-    // Dots of 3 by 3 pixels, darker where they heap up, in one picture: a call of the canvas for each takes far longer.
+    // Draws 3x3 dots, darker where they overlap, into one image. A canvas call per dot would be far slower.
     cloud(first, last, width, height) {
       const canvas = Object.assign(document.createElement("canvas"), { width, height });
       const context = canvas.getContext("2d", { willReadFrequently: true }), image = context.createImageData(width, height), pixels = image.data;

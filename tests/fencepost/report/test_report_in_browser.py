@@ -54,7 +54,7 @@ def test_a_long_report_is_small_and_tells_the_violation_first(browser, tmp_path,
 def tells_the_violation(page, width):
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     assert page.locator("h1").inner_text() == "Two clients held lock k1 at once, for 0.836 s"
-    for words in ("n1 is cut off", "has k1, token 41", "has k1 too, token 42"):
+    for words in ("n1 is cut off", "holds k1, token 41", "holds k1 too, token 42"):
         box = page.locator(".story text", has_text=words).first.bounding_box()
         assert box["y"] + box["height"] < 900, words
     page.context.close()

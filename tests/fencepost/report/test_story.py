@@ -34,10 +34,11 @@ def test_two_holders_are_told_as_what_a_client_suffers():
         "n1 is cut off (isolated-leader)",
         "n2 leads",
         "Client 8 gets k1 as well",
-        "Client 3's lease is over",
+        "Client 3's lease expires",
     ]
     assert (
-        tale.steps[3].more == " from n2, for 1 s. It is token 42. Client 3 still has it, so this is 0.836 s too early."
+        tale.steps[3].more
+        == " from n2, for 1 s. It is token 42. Client 3 still holds it, so this is 0.836 s too early."
     )
     assert [row.name for row in tale.rows] == ["fault", "leader", "client 3", "client 8"]
     assert tale.both == (9_126_000_000, 9_962_000_000)
@@ -61,8 +62,8 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     assert tale.headline == f"Two clients held lock k1 at once, for {lasts}"
     assert [step.what + step.more for step in tale.steps] == [
         "Client 0 gets k1 from n1.",
-        f"Client 1 gets k1 as well from n1. Client 0 still has it, so this is {lasts} too early.",
-        *["Client 0 gives k1 back."] * released,
+        f"Client 1 gets k1 as well from n1. Client 0 still holds it, so this is {lasts} too early.",
+        *["Client 0 releases k1."] * released,
     ]
 
 
@@ -83,7 +84,7 @@ def test_a_late_release_between_two_holders_is_a_step(lease_ms, asked, ending, i
         script.call(200 * process, 5, process, "acquire", {"lease_ms": lease}, "ok", {"token": process + 1}, key="k")
     script.call(asked, 150, 0, "release", {"token": 1}, ending, key="k", error=None if ending == "ok" else "no")
     tale = told(script, "mutual-exclusion")
-    late = ["Client 0 gives k back too late"] * is_told
+    late = ["Client 0 releases k too late"] * is_told
     assert [step.what for step in tale.steps][:-1] == ["Client 1 gets k", *late, "Client 2 gets k as well"]
     assert [row.bars[0].step for row in tale.rows if row.name == "client 0"] == [2] * is_told
 
@@ -103,7 +104,7 @@ def test_a_release_that_may_have_been_sent_twice_is_a_step(name, takes_ms, is_to
         script.call(at, takes, process, "acquire", {"lease_ms": 30_000}, "ok", {name: process + 1}, key="k")
     script.call(1_000, takes_ms, 0, "release", {name: 1}, "ok", key="k")
     first = told(script, "mutual-exclusion").steps[0]
-    assert first.what == ("Client 0 gives k back" if is_told else "Client 1 gets k")
+    assert first.what == ("Client 0 releases k" if is_told else "Client 1 gets k")
     assert ("which takes" in first.more) == is_told
 
 
@@ -120,8 +121,8 @@ def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up(takes
     steps = told(script, "available").steps
     assert [(step.time // 1_000_000, step.what) for step in steps] == [
         (5, "Client 0 gets k"),
-        (200, "Client 0 gives k back"),
-        (2_000, "n1 is standing still"),
+        (200, "Client 0 releases k"),
+        (2_000, "n1 is paused"),
         *[(3_000, "Client 0 asks for k and gives up after 6.000 s")] * is_told,
         (12_000, "Client 1 asks for k and gives up after 6.000 s"),
     ]
@@ -131,11 +132,11 @@ def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up(takes
 @pytest.mark.parametrize(
     ("f", "ending", "error", "last"),
     [
-        ("release", "ok", None, "Client 3 gives k1 back"),
-        ("release", "info", "timeout", "Client 3 gives k1 back"),
-        ("release", "fail", "not-held", "Client 3 gives k1 back"),
-        ("release", "fail", "unavailable", "Client 3's lease is over"),
-        ("renew", "fail", "not-held", "Client 3 no longer counts on k1"),
+        ("release", "ok", None, "Client 3 releases k1"),
+        ("release", "info", "timeout", "Client 3 releases k1"),
+        ("release", "fail", "not-held", "Client 3 releases k1"),
+        ("release", "fail", "unavailable", "Client 3's lease expires"),
+        ("renew", "fail", "not-held", "Client 3 no longer relies on k1"),
     ],
 )
 def test_story_and_finding_agree_however_the_first_grant_ends(f, ending, error, last):
@@ -167,7 +168,14 @@ def test_the_first_screen_has_the_headline_both_holders_and_the_fault():
     page = render(events, results, About(title="night", command="fencepost repro x", repro="name: night\n"))
     first = page[: page.index('<section class="tiles"')]
     assert re.search("<h1>Two clients held lock k1 at once, for 0.836 s</h1>", first)
-    for words in ("client 3", "client 8", "has k1, token 41", "has k1 too, token 42", "n1 is cut off", "name: night"):
+    for words in (
+        "client 3",
+        "client 8",
+        "holds k1, token 41",
+        "holds k1 too, token 42",
+        "n1 is cut off",
+        "name: night",
+    ):
         assert words in first
     data = Page(page).data
     assert data["focus"][0] < 9_001 < data["focus"][1] < 12_000
@@ -211,7 +219,7 @@ def test_names_of_users_stay_text_in_the_picture():
 def test_the_drawing_fits_a_terminal(columns):
     lines = list(picture.lines(told(two_holders()), columns))
     assert max(line.cell_len for line in lines) <= max(columns, 40)
-    assert any("has k1" in line.plain for line in lines) or columns == 40
+    assert any("holds k1" in line.plain for line in lines) or columns == 40
 
 
 def test_explain_tells_of_a_history_and_of_none(tmp_path):
@@ -231,7 +239,7 @@ def test_grants_that_never_met_are_not_drawn_as_if_they_had(tmp_path):
         script.at(turn * 2000, turn, "invoke", "acquire", {"lease_ms": 1000}, key="k1", node="n1")
         script.at(turn * 2000 + 5, turn, "ok", "acquire", {"token": 100 - turn}, key="k1", node="n1")
     assert " too" not in repr(told(script, "fencing").rows)
-    assert "has k1 too" in repr(told(two_holders()).rows)
+    assert "holds k1 too" in repr(told(two_holders()).rows)
     checked = fencepost("check", written(tmp_path / "history.jsonl", script.events()), "--claims", "fencing")
     assert "and 26 more" in checked.stdout, "all 29 count, not only those that are findings"
 

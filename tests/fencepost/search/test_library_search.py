@@ -13,7 +13,7 @@ from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import load
 from fencepost.scenario.rules import complaints
-from fencepost.search import libraries
+from fencepost.search import library_fuzz
 from fencepost.search.fuzz import Ran
 from fencepost.suites.planning import Job
 from nemesis.kinds import MESSAGE_FAULTS
@@ -26,8 +26,8 @@ def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fau
     scenario = load(FIELD / f"{name}.yaml")
     kinds, leases = set(), set()
     for seed in range(6):
-        found = libraries.variant(scenario, seed)
-        assert found == libraries.variant(scenario, seed)
+        found = library_fuzz.variant(scenario, seed)
+        assert found == library_fuzz.variant(scenario, seed)
         assert not list(complaints(found))
         longest = max(found.nemesis, key=lambda fault: fault.for_ns if fault.fault == "pause" else 0)
         assert longest.for_ns >= 6_000_000_000
@@ -37,13 +37,15 @@ def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fau
         leases.add(found.workload.lease_ms)
     kills = {"client-kill"} if name != "redis-acquire-retry" else set()  # such a lock stays when its client is killed
     assert kinds == {"pause", "kill", "client-pause", "lose-reply", *MESSAGE_FAULTS} | kills
-    assert leases == {work.lease_ms for work in libraries.WORKS}
+    assert leases == {work.lease_ms for work in library_fuzz.WORKS}
 
 
 def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = load(FIELD / "sherlock-half-second-control.yaml")
 
-    def run(plan: libraries.Search, _: int, __: Path, spent_s: Callable[[], float], ended: Callable[..., None]) -> bool:
+    def run(
+        plan: library_fuzz.Search, _: int, __: Path, spent_s: Callable[[], float], ended: Callable[..., None]
+    ) -> bool:
         while (job := plan.next(spent_s())) is not None:
             ended(job, entry(job))
         return False
@@ -53,11 +55,11 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
         results = {"claims": {"fencing": {"verdict": verdict}, "told": {"verdict": "unknown"}}}
         return Entry(job.entry.file, scenario.name, Status.PASSED, results=results)
 
-    monkeypatch.setattr(libraries.workers, "run", run)
+    monkeypatch.setattr(library_fuzz.workers, "run", run)
 
     def searched(*, keep_going: bool, for_s: float | None = None) -> list[tuple[int, tuple[str, ...]]]:
         found = []
-        search = libraries.Search([scenario], range(4), keep_going=keep_going, for_s=for_s)
+        search = library_fuzz.Search([scenario], range(4), keep_going=keep_going, for_s=for_s)
         search.run(2, Path(), lambda ran, _: found.append((ran.seed, ran.violated)))
         assert search.tally.exit == (1 if found else 2)
         assert search.words().endswith(f": {int(bool(found))} with a violation")
@@ -69,7 +71,7 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
 
 
 def test_every_adapter_can_be_searched_and_readers_come_where_it_has_some(tmp_path: Path) -> None:
-    drawn = {name: libraries.variant(bench.entry(name, tmp_path).load(), 1) for name in bench.names()}
+    drawn = {name: library_fuzz.variant(bench.entry(name, tmp_path).load(), 1) for name in bench.names()}
     assert not [complaint for one in drawn.values() for complaint in complaints(one)]
     assert (drawn["kazoo"].workload.kind, drawn["kazoo-read-write"].workload.kind) == ("worker", "read-write")
 

@@ -65,7 +65,7 @@ BAD_FILE = ScenarioError([Problem("1.yaml", 3, "seed", "'x'", "a number")])
 def test_a_violation_that_is_gone_in_a_newer_release_is_good_news() -> None:
     newer = SuiteEntry(Path("a.yaml"), version="sherlock==0.5.0")
     gone, _ = suite.run_entry(newer, lambda _: UNMET)
-    assert (gone.status, gone.message) == (Status.PASSED, "mended in sherlock==0.5.0: every claim held")
+    assert (gone.status, gone.message) == (Status.PASSED, "fixed in sherlock==0.5.0: every claim held")
     assert not list(sanity_checks.doubts([gone]))
     broken, _ = suite.run_entry(newer, lambda _: VIOLATED)
     assert broken.status is Status.VIOLATION

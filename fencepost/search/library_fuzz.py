@@ -1,15 +1,15 @@
-"""Looking for broken promises of client libraries: ordinary work and ordinary faults, without being told a sequence.
+"""Fuzzes client libraries with random workloads and faults instead of scripted steps.
 
-Libraries run in real time and mostly wait. So runs are short, many go on side by side, and what a seed stands for has
-to meet much in a minute:
+Libraries run in real time and mostly wait. So runs are short and parallel, and each seed must cover a lot in about a
+minute:
 
-- In each run the server stands still for longer than clients wait for it, which shows most: they give up, ask again,
-  and a server that goes on does both. Other faults are dealt out like cards, so that a few seeds meet each kind. Drawn
-  one by one, half of the runs would have met nothing.
-- Between faults is quiet, and after the last one more of it: what a fault leaves behind is judged then.
-- Kinds of work are dealt out as well, as each hides what another shows. A few holders that outlast a long lease keep
-  all keys for the whole run, and no fault meets an acquire or a release; under a short lease, whatever a long fault
-  leaves behind has expired before it is judged.
+- Every run pauses the server for longer than the clients' timeout, which exposes the most bugs: clients time out and
+  retry, and the resumed server executes both requests. The other faults rotate with the seed, so that a few seeds cover
+  every kind. With independent draws, half of the runs would expose nothing.
+- Quiet periods follow each fault, and a longer one the last, so that a fault's after-effects can be judged.
+- Workloads rotate too, because each masks some bugs. With long leases, a few overrunning holders keep all keys for the
+  whole run and no fault hits an acquire or release. With short leases, whatever a long fault leaves behind expires
+  before it is judged.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from nemesis.spec import FaultSpec
 
 MS = 1_000_000
 
-#: Kinds, and how long they last, in ms. Clients of Redis give up after 5 s.
+#: Fault kinds and their duration ranges in ms. Redis clients time out after 5 s.
 LONG_PAUSE = (PAUSE, (6_000, 7_000))
 CARDS = (
     (LOSE_REPLY, (1_000, 2_000)),
@@ -46,17 +46,20 @@ CARDS = (
     (CLIENT_KILL, (500, 4_000)),
     (KILL, (3_000, 8_000)),
 )
-#: How many of these a run has.
+#: The number of rotating faults per run.
 HAND = 2
 QUIET_MS = (3_000, 5_000)
-#: After the last fault.
+#: The quiet time after the last fault.
 CALM_MS = 12_000
 
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """What the clients of a run do. `overrun`: how many holders work on when their lease is over. `calm_ms`: how much
-    later the faults begin, since no wait is judged that one of them has touched."""
+    """A workload profile.
+
+    `overrun` is the fraction of holders that keep working after their lease expires. `calm_ms` delays the first fault,
+    because waits that overlap a fault are not judged.
+    """
 
     lease_ms: int
     keys: int
@@ -66,26 +69,28 @@ class Work:
     calm_ms: int = 0
 
 
-#: Faults meet free keys, and acquires and releases under way; what blocks a key then is seen by all others.
+#: Faults hit free keys and in-flight acquires and releases, and all clients notice a blocked key.
 BRISK = Work(30_000, 4, (50, 600), 4_000)
-#: Locks are renewed, or lost under their holders. Many a library has its own idea of half a second.
+#: Locks are renewed, or lost while held. The half second exposes libraries that round leases.
 LINGERING = Work(4_500, 2, (10, 4_000), 10_000, overrun=0.4, calm_ms=15_000)
-#: Waiters wait for longer than their connections do, and are overtaken.
+#: Waits outlast the connection timeouts, and waiters get overtaken.
 CROWDED = Work(20_000, 1, (1_000, 6_000), 10_000, calm_ms=20_000)
 WORKS = (BRISK, LINGERING, BRISK, CROWDED, BRISK)
 
 
 def variant(scenario: Scenario, seed: int) -> Scenario:
-    """What a seed stands for: the scenario's library and server, with work and faults that are drawn. The same for the
-    same seed everywhere."""
+    """Return the seed's variant: the scenario's library and server with a random workload and faults.
+
+    The same seed gives the same variant on every machine.
+    """
     draws = random.Random(f"{seed}/libraries/{scenario.library}")
     promises = adapters.promises(scenario)
     lease = "ends" if promises is None else promises.lease
-    # A lock that never ends stays when its client is killed.
+    # A lock that never expires would stay held after its client is killed.
     cards = [card for card in CARDS if lease != "never" or card[0] != CLIENT_KILL]
     hand = [cards[(HAND * seed + place) % len(cards)] for place in range(HAND)]
     work = WORKS[seed % len(WORKS)]
-    # These come first: after a call of unknown outcome, as a kill makes them, less can be said of a key.
+    # Pauses come first: a kill leaves calls of unknown outcome, after which less can be judged about a key.
     beyond_lease = (CLIENT_PAUSE, (work.lease_ms + 1_000, work.lease_ms + 2_000))
     hand = [LONG_PAUSE, beyond_lease if work.overrun else LONG_PAUSE, *hand]
     faults, at_ms = [], work.calm_ms
@@ -95,7 +100,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         target = "holder" if kind == CLIENT_PAUSE and work.overrun else "one"
         faults.append(FaultSpec(kind, target=target, at_ns=at_ms * MS, for_ns=lasts_ms * MS))
         at_ms += lasts_ms
-    if scenario.system != "files":  # whose clients send no requests
+    if scenario.system != "files":  # file locks send no requests
         for place in range(HAND):
             at_ms += draws.randint(*QUIET_MS)
             kind = MESSAGE_FAULTS[(seed + 2 * place) % len(MESSAGE_FAULTS)]
@@ -123,7 +128,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         time_limit_ns=(at_ms + CALM_MS) * MS,
         workload=workload,
         nemesis=tuple(faults),
-        checks=tuple(claim for claim in usual if claim != resource.CLAIM),  # to which workers don't write
+        checks=tuple(claim for claim in usual if claim != resource.CLAIM),  # workers do not write to the resource
         coverage=scenario.waived_coverage(),
         expect=Expectation(),
         test=None,
@@ -132,7 +137,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
 
 @dataclass(frozen=True, slots=True)
 class Drawn(SuiteEntry):
-    """What a seed stands for, as an entry of a suite."""
+    """A suite entry that holds a generated scenario instead of a file."""
 
     plan: Scenario | None = None
 
@@ -142,8 +147,7 @@ class Drawn(SuiteEntry):
 
 
 class Search:
-    """Every scenario with the first seed, then every one with the next, until a violation, or the time is over. What is
-    under way then comes to its end."""
+    """Runs every scenario with each seed in turn, until a violation or the time limit. Started runs finish."""
 
     def __init__(
         self, scenarios: Sequence[Scenario], seeds: Iterable[int], *, keep_going: bool, for_s: float | None
@@ -165,21 +169,21 @@ class Search:
         self._number += 1
         return Job(self._number, seed, Drawn(scenario.path or Path(scenario.name), plan=plan))
 
-    def run(self, jobs: int, store: Path, told: Callable[[Ran, Path | None], object]) -> Tally:
-        """So many runs side by side. `told` hears of each, with its folder."""
+    def run(self, jobs: int, store: Path, on_result: Callable[[Ran, Path | None], object]) -> Tally:
+        """Run `jobs` scenarios in parallel, passing each result and its run directory to `on_result`."""
         began = time.monotonic()
 
         def ended(job: Job, entry: Entry) -> None:
             ran = _ran(job, entry)
             self.tally.add(ran, twice=False)
-            told(ran, entry.folder)
+            on_result(ran, entry.folder)
 
         self.tally.interrupted = workers.run(self, jobs, store, lambda: time.monotonic() - began, ended)
         self.tally.seconds = time.monotonic() - began
         return self.tally
 
     def words(self) -> str:
-        """What came of it, in a line."""
+        """Summarize the search in one line."""
         tally = self.tally
         failed = f", {len(tally.failed)} failed" if tally.failed else ""
         failed += f", {tally.undecided} without a verdict" if tally.undecided else ""
