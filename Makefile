@@ -6,7 +6,7 @@ PYTHON ?= python3
 BIN := .venv/bin
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
 
-# Each node and each command is a process, and takes twice as long to start where Python may not keep what it compiles.
+# Let Python cache bytecode: each node and command is a process, and takes twice as long to start without it.
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: demo test test-all needs lint bench lock lowest clean
@@ -14,7 +14,7 @@ unexport PYTHONDONTWRITEBYTECODE
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
 
-# Tests mostly wait, and do so side by side (tests/conftest.py says which stay together).
+# Tests mostly wait, so many run in parallel (tests/conftest.py groups those that must share a worker).
 test: needs
 	$(BIN)/python -m pytest -rs -m "not slow" --numprocesses 6 --dist loadgroup
 
@@ -33,21 +33,21 @@ lint: .venv/development
 bench: .venv/development
 	$(BIN)/python -m bench
 
-# Compiles the lock files anew from pyproject.toml's lower bounds.
+# Regenerates the lock files from pyproject.toml's lower bounds.
 lock: .venv/development
 	$(BIN)/uv pip compile --quiet --upgrade pyproject.toml --group build --universal --python-version 3.11 \
 	  --generate-hashes --no-annotate --custom-compile-command "make lock" --output-file requirements.lock
 	$(BIN)/uv pip compile --quiet --upgrade pyproject.toml --group build --group dev --universal --python-version 3.11 \
 	  --generate-hashes --no-annotate --custom-compile-command "make lock" --output-file requirements-dev.lock
 
-# The lowest versions that pyproject.toml states, on the oldest and the newest Python that are here.
+# Tests the lowest versions that pyproject.toml allows, on the oldest and the newest Python that are installed.
 lowest: .venv/development
 	tests/lowest-versions $(PYTHONS)
 
 clean:
 	rm -rf .venv build store *.egg-info .mypy_cache .ruff_cache .pytest_cache .hypothesis
 
-# Debian keeps the venv module in a package of its own; as root it is installed, else named.
+# Debian ships the venv module as a separate package. Install it as root; otherwise tell the user its name.
 .venv/bin/python:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || \
 	  { echo "Fencepost needs Python 3.11 or newer; 'make PYTHON=/path/to/python3.11 ...' names another one" >&2; exit 1; }
@@ -56,7 +56,7 @@ clean:
 	  { echo "This Python cannot make virtual environments; on Debian: apt-get install python3-venv" >&2; exit 1; }
 	$(PYTHON) -m venv .venv
 
-# The locks are installed as they are, and the project itself without a second resolution.
+# Install the lock files exactly, then the project itself without resolving its dependencies again.
 .venv/runtime: .venv/bin/python requirements.lock pyproject.toml
 	@echo "installing into .venv: $$(grep -c '^[a-z].*==' requirements.lock) packages, which takes a minute"
 	$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements.lock
@@ -64,6 +64,6 @@ clean:
 	@touch $@
 
 .venv/development: .venv/runtime requirements-dev.lock
-	@echo "installing what development needs into .venv"
+	@echo "installing the development tools into .venv"
 	$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes -r requirements-dev.lock
 	@touch $@

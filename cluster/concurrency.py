@@ -47,7 +47,7 @@ async def within(work: Awaitable[T], limit_s: float) -> T:
     caller's own cancellation also always takes effect.
     """
     task = asyncio.ensure_future(work)
-    task.add_done_callback(_look)
+    task.add_done_callback(_retrieve_exception)
     try:
         await asyncio.wait({task}, timeout=limit_s)
     except asyncio.CancelledError:
@@ -66,7 +66,7 @@ async def _end(task: asyncio.Future[T]) -> None:
     await asyncio.wait({task}, timeout=CANCEL_S_MAX)
 
 
-def _look(task: asyncio.Future[T]) -> None:
+def _retrieve_exception(task: asyncio.Future[T]) -> None:
     """Retrieve the task's exception, so that asyncio does not log it."""
     if not task.cancelled():
         task.exception()

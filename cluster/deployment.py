@@ -14,7 +14,7 @@ class Deployment:
     #: The services that become n1, n2, ..., each as NAME or NAME:PORT.
     services: tuple[str, ...] = ()
     image: str | None = None
-    #: Of an image. `{node}` stands for the node's host name, and Compose expands `$VARIABLE`.
+    #: The command for an image. `{node}` stands for the node's host name, and Compose expands `$VARIABLE`.
     command: tuple[str, ...] = ()
     environment: tuple[tuple[str, str], ...] = ()
     #: The container port that clients connect to; None: it is inferred.

@@ -60,7 +60,7 @@ def resolve(what: str, builtin: Mapping[str, str], name: str) -> Any:
     module_name, colon, attribute = path.partition(":")
     if not (module_name and colon and attribute):
         choice = ", ".join(builtin)
-        raise UnknownNameError(f"no {what} {name!r}: there are {choice}; one of your own is named package.module:Class")
+        raise UnknownNameError(f"no {what} {name!r}: there are {choice}; name your own as package.module:Class")
     try:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as problem:

@@ -58,7 +58,7 @@ def intruder() -> str | None:
 
 
 def lockd() -> NoReturn:
-    """The console script `lockd`."""
+    """Run the console script `lockd`."""
     ours_first()
     write_anything()
     try:

@@ -25,7 +25,7 @@ Not covered: anything beyond the bounds, clock errors that break the lease assum
 tests the log format), and liveness. A result holds only for its `Bounds` and the completed depth.
 """
 
-from cluster.explore.invariants import Violation
+from cluster.explore.invariants import InvariantError
 from cluster.explore.search import Explored, InitialStateError, elect, explore
 from cluster.explore.space import Bounds, Event, Space
 from cluster.explore.trace_format import Line, lines, mermaid
@@ -35,9 +35,9 @@ __all__ = [
     "Event",
     "Explored",
     "InitialStateError",
+    "InvariantError",
     "Line",
     "Space",
-    "Violation",
     "elect",
     "explore",
     "lines",

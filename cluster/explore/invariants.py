@@ -27,7 +27,7 @@ from cluster.node.locks import LockTable
 from cluster.node.raftlog import Entry
 
 
-class Violation(Exception):
+class InvariantError(Exception):
     """A violated invariant, named by `claim`."""
 
     def __init__(self, claim: str, message: str) -> None:
@@ -83,7 +83,7 @@ class Ledger:
     def holders(self, number: int) -> tuple[int | None, ...]:
         return self._holders[self._all[number].committed][0]
 
-    # ---- node events; all may raise Violation
+    # ---- node events; all may raise InvariantError
 
     def applied(self, number: int, node: str, term: int, log: tuple[int, Sequence[Entry]], one: Applied) -> int:
         promises = self._all[number]
@@ -91,14 +91,14 @@ class Ledger:
         if at < len(promises.committed):
             known = promises.committed[at]
             if (known.command, known.result) != (one.command, one.result):
-                raise Violation(
+                raise InvariantError(
                     "state machine safety",
                     f"{node} applied {one.command} with {one.result} at {one.index}, where {known.command} with"
                     f" {known.result} was applied",
                 )
             return number
         if at > len(promises.committed):
-            raise Violation(
+            raise InvariantError(
                 "state machine safety", f"{node} applied entry {one.index} before any node applied the previous one"
             )
         return self._new(promises, node, term, log, one)
@@ -108,11 +108,11 @@ class Ledger:
         held, after = holders[-1], table.copy()
         expected = after.apply(one.command)
         if one.result != expected:
-            raise Violation("state machine safety", f"{node} got {one.result} for {one.command}, not {expected}")
+            raise InvariantError("state machine safety", f"{node} got {one.result} for {one.command}, not {expected}")
         if isinstance(one.result, Released) and held in promises.confirmed and held not in promises.asked_back:
-            raise Violation("causes", f"token {held} was released without a request from its client")
+            raise InvariantError("causes", f"token {held} was released without a request from its client")
         if isinstance(one.command, Expire) and one.result == Expired(True) and held not in promises.over:
-            raise Violation("causes", f"token {held} expired before its lease was over")
+            raise InvariantError("causes", f"token {held} expired before its lease was over")
         base, entries = log
         behind = one.index - base - 1
         entry_term = entries[behind].term if 0 <= behind < len(entries) else None
@@ -124,7 +124,7 @@ class Ledger:
         promises = self._all[number]
         for other_term, other in promises.leaders:
             if other_term == term and other != node:
-                raise Violation("election safety", f"{other} and {node} both lead term {term}")
+                raise InvariantError("election safety", f"{other} and {node} both lead term {term}")
         base, entries = log
         for index, known in enumerate(promises.committed, 1):
             if known.in_term >= term or index <= base or known.entry_term is None:
@@ -132,7 +132,7 @@ class Ledger:
             at = index - base - 1
             if at >= len(entries) or (entries[at].term, entries[at].command) != (known.entry_term, known.command):
                 has = f"{entries[at].command} of term {entries[at].term}" if at < len(entries) else "nothing"
-                raise Violation(
+                raise InvariantError(
                     "leader completeness",
                     f"{node} leads term {term} and has {has} at {index}, where {known.command} of term"
                     f" {known.entry_term} was committed in term {known.in_term}",
@@ -149,11 +149,11 @@ class Ledger:
         promises = self._all[number]
         if token not in promises.over:
             if not any(one.result == Granted(token) for one in promises.committed):
-                raise Violation(
+                raise InvariantError(
                     "acknowledged grants", f"token {token} was confirmed, but no node has applied its grant"
                 )
             if self.holders(number)[-1] != token and token not in promises.asked_back:
-                raise Violation("acknowledged grants", f"token {token} was confirmed, but no longer holds the key")
+                raise InvariantError("acknowledged grants", f"token {token} was confirmed, but no longer holds the key")
         return self.number(promises._replace(confirmed=promises.confirmed | {token}))
 
     def asked_back(self, number: int, token: int) -> int:
@@ -168,7 +168,7 @@ class Ledger:
         """Check a release that was reported as successful."""
         holders = self.holders(number)
         if holders[-1] == token or token not in holders:
-            raise Violation(
+            raise InvariantError(
                 "acknowledged grants",
                 f"the release of token {token} was reported as successful but did not take effect",
             )
@@ -188,7 +188,7 @@ class Ledger:
                 "held": "the key is held",
                 "not": f"token {holder} does not hold the key",
             }
-            raise Violation(
+            raise InvariantError(
                 "reads", f"a reply says that {words[says]}, but during the read the key was {_listed(possible)}"
             )
 

@@ -7,7 +7,7 @@ from array import array
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from cluster.explore.invariants import Violation
+from cluster.explore.invariants import InvariantError
 from cluster.explore.space import Event, Space, State
 from cluster.plurals import counted
 
@@ -31,7 +31,7 @@ class Explored:
     seconds: float = 0.0
     complete: bool = False
     interrupted: bool = False
-    violation: Violation | None = None
+    violation: InvariantError | None = None
     trace: Sequence[Event] = field(default_factory=tuple)
 
     def words(self) -> str:
@@ -99,7 +99,7 @@ def explore(
                     explored.steps += 1
                     try:
                         after = space.step(state, event)
-                    except Violation as violation:
+                    except InvariantError as violation:
                         explored.violation = violation
                         explored.trace = (*begin, *_back(parents, events, number), event)
                         explored.states, explored.seconds = len(seen), clock() - started
@@ -131,7 +131,7 @@ def _back(parents: Sequence[int], events: Sequence[Event], number: int) -> list[
 
 def elect(space: Space, node: int = 0) -> list[Event]:
     """Return the events that make `node` the leader of a new cluster, with its first entry applied everywhere and no
-    message in flight. Raises InitialStateError, Violation."""
+    message in flight. Raises InitialStateError, InvariantError."""
     if not (space.bounds.timeouts and space.bounds.beats):
         raise InitialStateError("electing a leader takes at least one timeout and one heartbeat")
     events: list[Event] = [("timeout", node, 0)]

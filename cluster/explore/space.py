@@ -17,7 +17,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from cluster.explore.invariants import Ledger, Violation, logs_match
+from cluster.explore.invariants import InvariantError, Ledger, logs_match
 from cluster.explore.nodes import Nodes, Step
 from cluster.node.core import Core
 from cluster.node.messages import VoteRequest
@@ -131,7 +131,7 @@ class Table(Generic[Thing]):
         return number
 
 
-class _LinkFull(Exception):
+class _LinkFullError(Exception):
     """A link has more messages in flight than the bounds allow."""
 
 
@@ -255,18 +255,18 @@ class Space:
     # ---- transitions
 
     def step(self, state: State, event: Event) -> State | None:
-        """Return the next state, or None if it exceeds `in_flight`. Raises Violation."""
+        """Return the next state, or None if it exceeds `in_flight`. Raises InvariantError."""
         after = list(state)
         name, a, b = event
         try:
             self._acts[name](after, a, b)
-        except _LinkFull:
+        except _LinkFullError:
             return None
         self._nothing_orphaned(after)
         return tuple(after)
 
     def _nothing_orphaned(self, state: Sequence[int]) -> None:
-        """Check that a quiescent cluster holds no lock that no client knows about. Raises Violation.
+        """Check that a quiescent cluster holds no lock that no client knows about. Raises InvariantError.
 
         Grants to clients of a node that has since died are exempt, unless that node was the granting leader: only that
         leader knows whether they were acknowledged, and it may have died too.
@@ -282,7 +282,7 @@ class Space:
         told = self.ledger[state[self._ledger_at]].told
         for token, node, life, direct in leader.held:
             if token not in told and (direct or looks[self._index[node]].life == life):
-                raise Violation("no orphans", f"token {token} holds the key, but no client was ever told of it")
+                raise InvariantError("no orphans", f"token {token} holds the key, but no client was ever told of it")
 
     def _use(self, state: list[int], what: int) -> None:
         used = list(self.used.values[state[self._used_at]])
@@ -290,10 +290,10 @@ class Space:
         state[self._used_at] = self.used.number(tuple(used))
 
     def _take(self, state: list[int], node: int, step: Step) -> None:
-        """Apply one node's step to the cluster state. Raises Violation."""
+        """Apply one node's step to the cluster state. Raises InvariantError."""
         name = self.names[node]
         if step.failure is not None:
-            raise Violation("no failure", f"{name} crashed: {step.failure}")
+            raise InvariantError("no failure", f"{name} crashed: {step.failure}")
         log_before = self.nodes.looks[state[node]].log
         state[node] = step.after
         look = self.nodes.looks[step.after]
@@ -310,7 +310,7 @@ class Space:
                 link = self._link[node, other]
                 waiting = self.queues.values[state[link]]
                 if len(waiting) == self.bounds.in_flight:
-                    raise _LinkFull
+                    raise _LinkFullError
                 state[link] = self.queues.number((*waiting, message))
         for number, answer in step.answers:
             self._answer(state, number, answer)
@@ -322,7 +322,7 @@ class Space:
                 continue
             trouble = logs_match(self.nodes.logs[log], self.nodes.logs[other_log])
             if trouble is not None:
-                raise Violation("log matching", f"{self.names[node]} and {self.names[other]}: {trouble}")
+                raise InvariantError("log matching", f"{self.names[node]} and {self.names[other]}: {trouble}")
             self._log_pairs |= {(log, other_log), (other_log, log)}
 
     # ---- the network
@@ -443,7 +443,7 @@ class Space:
         self._put(state, number, anew)
 
     def _answer(self, state: list[int], session: int, answer: Answer) -> None:
-        """Deliver a reply to its client. Raises Violation."""
+        """Deliver a reply to its client. Raises InvariantError."""
         number, which = divmod(session, SESSIONS_MAX)
         client = self._client(state, number)
         if client.session != which or answer.id != client.last or client.phase in ("idle", "holds", "retrying"):
@@ -480,4 +480,4 @@ class Space:
         holding = [n for n in range(self.bounds.clients) if self._client(state, n).phase == "holds"]
         if len(holding) > 1:
             tokens = ", ".join(f"client {n} with token {self._client(state, n).token}" for n in holding)
-            raise Violation("one holder", f"both believe that they hold the key: {tokens}")
+            raise InvariantError("one holder", f"both believe that they hold the key: {tokens}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from cluster.explore.invariants import Violation
+from cluster.explore.invariants import InvariantError
 from cluster.explore.space import Event, Space, State
 from cluster.node.message import Message
 from cluster.node.messages import Append, AppendReply, TimeoutNow, VoteReply, VoteRequest
@@ -47,7 +47,7 @@ def lines(space: Space, trace: Sequence[Event]) -> Iterator[Line]:
         yield line
         try:
             state = space.step(state, event)
-        except Violation as violation:
+        except InvariantError as violation:
             yield Line(line.target or line.source, "", f"VIOLATION: {violation}")
             return
 

@@ -1,6 +1,6 @@
-# A node of the testbed: Python, what the packet filter needs, and lockd with its libraries.
-# Built by `fencepost image build`, which lays out the folders "libraries" and "sources", and says on what it is based:
-# an official Python image, or one that was made from Debian packages and has the tools already.
+# The node image: Python, the packet filter tools, and lockd with its libraries.
+# `fencepost image build` provides the directories "libraries" and "sources" and chooses the base: an official Python
+# image, or one built from Debian packages that already has the tools.
 ARG BASE=python:3.11-slim-bookworm
 FROM ${BASE}
 
@@ -11,7 +11,7 @@ RUN { command -v ip && command -v nft && command -v iptables; } >/dev/null || { 
 
 ENV PYTHONPATH=/opt/fencepost PYTHONUNBUFFERED=1
 
-# Nodes don't run as root and could not keep what they compile. Libraries first: they seldom change.
+# Compile now, because nodes do not run as root and cannot write bytecode. Libraries come first: they seldom change.
 COPY libraries /opt/fencepost
 RUN python3 -m compileall -q /opt/fencepost
 COPY sources /opt/fencepost

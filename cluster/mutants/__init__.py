@@ -11,10 +11,10 @@ from typing import NamedTuple
 from cluster.mutants import (
     clients,
     countdowns,
+    delayed_requests,
     elections,
     grants,
     keys,
-    latecomers,
     logs,
     membership,
     orphans,
@@ -123,10 +123,11 @@ MUTANTS = {
     "votes-twice": Mutant("a node votes for several candidates in one term", elections.VotesTwice),
     # delayed messages
     "forgets-request-numbers": Mutant(
-        "after any node restarts, a late duplicate of another node's request is served again", latecomers.ForgetsNumbers
+        "after any node restarts, a late duplicate of another node's request is served again",
+        delayed_requests.ForgetsNumbers,
     ),
     "serves-earlier-terms": Mutant(
-        "a request from an earlier term is served after it was reported as failed", latecomers.ServesEarlierTerms
+        "a request from an earlier term is served after it was reported as failed", delayed_requests.ServesEarlierTerms
     ),
     # membership
     "changes-too-early": Mutant(

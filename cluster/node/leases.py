@@ -56,7 +56,7 @@ class Leases:
         self._heap = sorted(self._running.values())
 
     def deadline(self) -> int | None:
-        """When the next countdown ends; None when none runs."""
+        """Return when the next countdown ends, or None if none is running."""
         while self._heap and self._running.get(self._heap[0].token) != self._heap[0]:
             heapq.heappop(self._heap)
         return self._heap[0].deadline if self._heap else None

@@ -364,7 +364,7 @@ class Raft:
         )
 
     def _may_vote_for(self, sender: str, request: VoteRequest) -> bool:
-        """One vote a term, and only for a log that is at least as up to date (3.6.1)."""
+        """Allow one vote per term, and only for a log that is at least as up to date (3.6.1)."""
         if request.pre:
             free = request.term > self.term
         else:

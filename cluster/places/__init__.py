@@ -49,7 +49,7 @@ class PreparesSystem(Protocol):
     """The factory of a place that needs preparation for each system, such as its node image."""
 
     def prepare_system(self, system: System, say: Callable[[str], object]) -> None:
-        """As `Preparable.prepare`."""
+        """Prepare the place for this system, reporting each slow step to `say`. Raises PlaceError."""
 
 
 @runtime_checkable

@@ -272,7 +272,7 @@ class CutsPorts(Protocol):
         """Replace the per-port cuts, leaving whole-link cuts in place. Raises PlaceError."""
 
     async def probe_port(self, cut: PortCut, timeout: float) -> bool:
-        """As `Place.probe_link`, to that port."""
+        """Probe one port of the link's target; see `Place.probe_link`."""
 
 
 @runtime_checkable
@@ -313,7 +313,7 @@ class SupportsHealthChecks(Protocol):
 @runtime_checkable
 class SupportsClockSkew(Protocol):
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
-        """Raises PlaceError, also when the node isn't running."""
+        """Apply a step and a rate to one of the node's clocks. Raises PlaceError, also if the node is not running."""
 
     async def reset_clock(self, node: str, clock: Clock) -> None:
         """Undo all steps and rates. A lease clock is monotonic, so it keeps any time gained. Idempotent, and a no-op if
@@ -377,7 +377,7 @@ class SupportsResourceLimits(Protocol):
         """Replace the node's limits. `Limits()` restores the place's defaults. Raises PlaceError."""
 
     async def usage(self, node: str) -> Usage:
-        """Raises PlaceError, also when the node isn't running."""
+        """Return the node's CPU usage and limits. Raises PlaceError, also if the node is not running."""
 
 
 @runtime_checkable

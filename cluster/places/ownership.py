@@ -16,7 +16,7 @@ import psutil
 
 from cluster.places.processes.identity import identify, is_start, start_of
 
-#: In the environment of every process that a place starts on this machine: the run's folder, and its harness.
+#: Environment variables that mark each local process of a place with its run directory and its harness.
 FOLDER_VARIABLE = "FENCEPOST_FOLDER"
 HARNESS_VARIABLE = "FENCEPOST_HARNESS"
 

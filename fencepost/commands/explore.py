@@ -9,7 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
-from cluster.explore import Bounds, Explored, Violation, lines, mermaid
+from cluster.explore import Bounds, Explored, InvariantError, lines, mermaid
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
@@ -76,7 +76,7 @@ def explore(
             )
     except exploring.InitialStateError as problem:
         raise UserError(f"--led: {problem}") from None
-    except Violation as violation:
+    except InvariantError as violation:
         raise UserError(f"the initial state already violates an invariant ({violation}); use --cold") from None
     if explored.interrupted:
         console.print("interrupted before all states were visited")

@@ -1,4 +1,4 @@
-"""`fencepost field`: the page about locks that people run."""
+"""`fencepost field`: generates the page of findings about third-party locks."""
 
 from __future__ import annotations
 
@@ -22,17 +22,17 @@ app = typer.Typer()
 def field(
     folder: StoreOption = Path("store"),
     out: Annotated[
-        Path, typer.Option("--out", metavar="FILE", help="The page; what runs say goes beside it as JSON.")
+        Path, typer.Option("--out", metavar="FILE", help="The Markdown page. Its data is written beside it as JSON.")
     ] = Path("docs/findings.md"),
 ) -> None:
-    """Write what runs have shown of locks that people run.
+    """Write the page of findings about third-party locks.
 
-    A story that has runs in the store is told by these, any other as it was told before.
+    Scenarios that have runs in the store are updated from them; the others keep their earlier results.
     """
     expect_writable(out)
     data = out.with_suffix(".json")
     if out == data:
-        raise UserError(f"--out: found {out}, where the data go; expected a page's name, such as findings.md")
+        raise UserError(f"--out: found {out}, which is the data file; expected a Markdown file, such as findings.md")
     stories = facts.read()
     runs = index.runs(folder, keep=False) if folder.is_dir() else []
     known = told(data)
@@ -51,10 +51,10 @@ def field(
 
 
 def told(data: Path) -> dict[str, Seen]:
-    """What the page was made of before. Raises UserError."""
+    """Read the results that the page was last generated from. Raises UserError."""
     if not data.exists():
         return {}
     try:
         return {name: Seen(**one) for name, one in json.loads(data.read_text(encoding="utf-8")).items()}
     except (OSError, ValueError, TypeError, AttributeError) as problem:
-        raise UserError(f"{data} is no page's data ({type(problem).__name__}: {problem})") from None
+        raise UserError(f"{data} is not findings data ({type(problem).__name__}: {problem})") from None

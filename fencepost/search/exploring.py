@@ -93,7 +93,7 @@ def run(
 ) -> tuple[Space, list[Event], Explored]:
     """Explore, and return the state space, the set-up events and the result.
 
-    Raises Violation if the set-up itself violates an invariant.
+    Raises InvariantError if the set-up itself violates an invariant.
     """
     space = Space(setting.bounds, Core if mutant is None else MUTANTS[mutant].core_type)
     begin = elect(space) if setting.led else []

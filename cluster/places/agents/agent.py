@@ -267,7 +267,7 @@ def _shaping(fields: dict[str, Any]) -> Shaping:
 
 
 async def run_steps(steps: Sequence[Step]) -> None:
-    """Raises AgentError at the first step that fails and is not optional."""
+    """Run the steps in order. Raises AgentError at the first one that fails and is not optional."""
     for step in steps:
         await run_step(step)
 

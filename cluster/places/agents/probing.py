@@ -34,7 +34,7 @@ class ProbePorts:
         self._ports = itertools.cycle(ports)
 
     async def dial(self, host: str, port: int) -> Streams:
-        """Raises OSError."""
+        """Connect from a free probe port. Raises OSError."""
         async with asyncio.timeout(CONNECT_BUDGET_S):
             return await asyncio.open_connection(sock=await self._connected(host, port))
 

@@ -44,10 +44,10 @@ _PAYLOAD = bytes.fromhex(
     "488b0e4869c900ca9a3b48034e084889c8482b05a300000048f72da4000000480facd0144801c84803059d000000"
     # sec, nsec = divmod(rax, 10^9); return 0
     "4899b900ca9a3b48f7f94889064889560831c0c390"
-    # gettimeofday(rdi, rsi), by way of the above; a time zone is answered with zeros
+    # gettimeofday(rdi, rsi), using the code above; the time zone is returned as zeros
     "574883ec104889f24885d2740748c7020000000031ff4889e6e882ffffff488b0c24488b4424084883c4105f4885ff741148890f31d2"
     "b9e803000048f7f14889470831c0c30f1f00"
-    # time(rdi), by way of the above
+    # time(rdi), using the code above
     "574883ec1031ff4889e6e849ffffff488b04244883c4105f4885ff7403488907c30f1f8000000000"
 )
 #: Where each function's replacement begins in the payload.
@@ -145,7 +145,7 @@ class VdsoClock:
         self._base, image = _image(pid)
         room, functions = _room(image), _functions(image)
         self._payload = self._base + room
-        #: By the address of each function, the jump that replaces its start.
+        #: The jump that replaces the start of each function, by the function's address.
         self._jumps = {
             self._base + at: _JUMP.pack(_JUMP_OPCODE, room + _ENTRIES[name] - at - _JUMP.size)
             for name, at in functions.items()

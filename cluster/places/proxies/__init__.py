@@ -1,1 +1,1 @@
-"""Links that can be cut, delayed and shaped."""
+"""TCP proxies that cut, delay and shape links without a packet filter."""

@@ -1,4 +1,4 @@
-"""Ways of clients to nodes through proxies, for what a packet filter can't do: it knows packets, not answers."""
+"""Proxies between clients and nodes, which can drop a single reply where a packet filter sees only packets."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from cluster.systems.base import Address
 
 
 class ClientProxies:
-    """One for each node, in front of where it is found at `targets`."""
+    """One client-facing TCP proxy per node in `targets`, able to block traffic or drop a reply."""
 
     def __init__(self, targets: Mapping[str, Address]) -> None:
         self._links = Links(targets, doors=True)
@@ -19,11 +19,11 @@ class ClientProxies:
         try:
             await self._links.open(sources=())
         except OSError as problem:
-            raise PlaceError(f"there can be no proxies between clients and nodes: {problem}") from problem
+            raise PlaceError(f"cannot start the proxies between clients and nodes: {problem}") from problem
 
     def address(self, node: str) -> Address:
         found = self._links.door(node)
-        assert found is not None, "opened before it is asked for"
+        assert found is not None, "open() must be called first"
         return found
 
     def shut(self, nodes: Collection[str]) -> None:
@@ -31,7 +31,7 @@ class ClientProxies:
         self._links.shut_doors(nodes)
 
     def lose_reply(self, node: str, lose: bool = True) -> None:
-        """Lose the node's next answer to a client, with the connection that it comes by; or lose none any more."""
+        """Set whether to drop the node's next reply to a client and reset that connection."""
         self._links.lose_reply(node, lose)
 
     def replies_lost(self, node: str) -> int:

@@ -1,8 +1,10 @@
-"""Links between local nodes that can be cut and shaped in either direction: one TCP proxy per directed link, and one
-for the clients of each node. What a cut does to a connection, `cluster.places.proxies.streams` says.
+"""Proxied links between local nodes, which can be cut and shaped in each direction.
 
-Probes (`Links.probe_address`) enter a link by a listener of their own, on which only the way there obeys the link and
-the way back is always whole: so an answer, or none, tells about one direction.
+There is one TCP proxy per directed link, and optionally one for each node's clients. `cluster.places.proxies.streams`
+describes the effect of a cut on a connection.
+
+A probe (`Links.probe_address`) gets its own listener, on which only the forward direction is subject to the link. A
+reply, or its absence, is therefore evidence about that one direction.
 """
 
 from __future__ import annotations
@@ -20,9 +22,11 @@ from cluster.systems.base import Address
 
 
 class Links:
-    """All directed links between the nodes that listen at `targets`, and where wanted (`doors`) a proxied way in for
-    the clients of each. `framed`: nodes send each other frames. `sockets` makes those of a node's proxies, if they
-    aren't to be of this thread's network."""
+    """The directed links between the nodes that listen at `targets`.
+
+    `doors` adds a client proxy for each node. `framed` means that nodes exchange length-prefixed frames. `sockets`
+    creates the sockets for a node's proxies, if they belong in another network namespace.
+    """
 
     def __init__(
         self,
@@ -41,7 +45,7 @@ class Links:
             if doors
         }
         self._door_addresses: dict[str, Address] = {}
-        self._entrances = {
+        self._listeners = {
             link: ProxyListener(
                 targets[link.target],
                 self._gates[link],
@@ -53,53 +57,53 @@ class Links:
         self._addresses: dict[Link, Address] = {}
 
     async def open(self, sources: Collection[str] | None = None) -> None:
-        """Start to listen; for these sources alone, where each has proxies of its own. Raises OSError."""
-        for link, entrance in self._entrances.items():
+        """Start listening. With `sources`, open only the links from those nodes. Raises OSError."""
+        for link, listener in self._listeners.items():
             if sources is None or link.source in sources:
-                self._addresses[link] = await entrance.open()
+                self._addresses[link] = await listener.open()
         for node, door in self._doors.items():
             self._door_addresses[node] = await door.open()
 
     def make_transparent(self) -> None:
         """Forward each connection between nodes to the port that it was redirected from."""
-        for listener in self._entrances.values():
+        for listener in self._listeners.values():
             listener.transparent = True
 
     async def add_source(self, name: str) -> None:
-        """Links between the nodes and somebody who only opens connections. Raises OSError."""
+        """Add links between the nodes and a host that only opens connections, such as a client. Raises OSError."""
         for node, target in self._targets.items():
             there = Link(name, node)
             self._gates[there], self._gates[there.reverse] = Gate(_draws(there)), Gate(_draws(there.reverse))
-            self._entrances[there] = ProxyListener(target, self._gates[there], self._gates[there.reverse])
-            self._addresses[there] = await self._entrances[there].open()
+            self._listeners[there] = ProxyListener(target, self._gates[there], self._gates[there.reverse])
+            self._addresses[there] = await self._listeners[there].open()
 
     def door(self, node: str) -> Address | None:
-        """Where clients of the node come in, if they have a way of their own."""
+        """Return the address of the node's client proxy, or None if it has none."""
         return self._door_addresses.get(node)
 
     def shut_doors(self, nodes: Collection[str]) -> None:
-        """Cut clients off from exactly these nodes, in both directions. Raises KeyError for one without a door."""
+        """Cut clients off from exactly these nodes, in both directions. Raises KeyError if one has no client proxy."""
         shut = {node: self._doors[node] for node in nodes}
         for node, door in self._doors.items():
             door.there.set(node in shut)
             door.back.set(node in shut)
 
     def lose_reply(self, node: str, lose: bool) -> None:
-        """Whether to lose what the node says next to a client that came in by its door, and that connection."""
+        """Set whether to drop the node's next reply through its client proxy and reset that connection."""
         self._doors[node].back.loses_next = lose
 
     def replies_lost(self, node: str) -> int:
         return self._doors[node].back.tally.lost
 
     def shape(self, shapings: Mapping[Link, Shaping]) -> None:
-        """Shape exactly these links. Raises KeyError for a link that there isn't."""
+        """Shape exactly these links. Raises KeyError for an unknown link."""
         wanted = {link: shaping for link, shaping in shapings.items() if self._gates[link] and shaping != PLAIN}
         for link, gate in self._gates.items():
             gate.shape(wanted.get(link, PLAIN))
 
     def reset(self, links: Collection[Link]) -> int:
-        """Reset every connection that the links' sources opened; says how many."""
-        opened = [self._entrances[link].connections for link in links if self._gates[link] and link in self._entrances]
+        """Reset every connection that the links' sources opened, and return the count."""
+        opened = [self._listeners[link].connections for link in links if self._gates[link] and link in self._listeners]
         connections = [connection for one in opened for connection in tuple(one)]
         for connection in connections:
             connection.close()
@@ -112,11 +116,11 @@ class Links:
         return LinkCounts(tally.forwarded_bytes, gate.held_bytes(), *changed)
 
     def peers(self, node: str) -> dict[str, Address]:
-        """Under which address `node` reaches each other node."""
+        """Return the address at which `node` reaches each other node."""
         return {link.target: address for link, address in self._addresses.items() if link.source == node}
 
     def set_cuts(self, links: Iterable[Link]) -> None:
-        """Cut exactly these links, at once. Raises KeyError for a link that there isn't."""
+        """Cut exactly these links, immediately. Raises KeyError for an unknown link."""
         cuts = {link: self._gates[link] for link in links}
         for link, gate in self._gates.items():
             gate.set(link in cuts)
@@ -132,20 +136,19 @@ class Links:
 
     @contextlib.asynccontextmanager
     async def probe_address(self, link: Link, via: Address | None = None) -> AsyncIterator[Address]:
-        """An address that leads to the link's target, or to `via`, through this link alone; gone when the context
-        ends."""
+        """Yield a temporary address that reaches the link's target, or `via`, through only this link."""
         target = via or self._targets[link.target]
-        entrance = ProxyListener(target, self._gates[link], Gate(random.Random(0)))
+        listener = ProxyListener(target, self._gates[link], Gate(random.Random(0)))
         try:
-            yield await entrance.open()
+            yield await listener.open()
         finally:
-            entrance.close()
+            listener.close()
 
     def close(self) -> None:
-        for entrance in (*self._entrances.values(), *self._doors.values()):
-            entrance.close()
+        for listener in (*self._listeners.values(), *self._doors.values()):
+            listener.close()
 
 
 def _draws(name: Link | str) -> random.Random:
-    """A stream of its own for each link; what it is drawn for depends on timing, so the run's seed would not help."""
+    """Return the link's own random stream. Its use depends on timing, so the run's seed would not make it repeat."""
     return random.Random(str(name))

@@ -1,13 +1,13 @@
-"""What happens to the bytes of one direction of one connection on a link that is not plain: later, slower, twice.
+"""Delays, throttles, corrupts, duplicates and reorders the bytes in one direction of a proxied connection.
 
-Pure: time comes in (seconds of any steady clock), pieces come out when they are due. A TCP stream has no packets that
-could be lost or swapped under it, so what is faithful here is time: pieces wait (`delay_ms`), the line is narrow
-(`rate`), packets are lost and come again with all that is behind them (`loss`), or everything behind a piece that is
-too large is stuck (`largest`, as where path MTU discovery fails).
+The logic is pure: it takes the time (seconds on any monotonic clock) and returns the chunks that are due. A TCP stream
+has no packets to lose or swap, so network faults appear as timing: latency (`delay_ms`), limited bandwidth (`rate`),
+retransmissions that delay everything behind them (`loss`), and an oversized chunk that blocks the stream (`largest`, as
+when path MTU discovery fails).
 
-Twice and out of order is another matter: TCP never does that, but protocols that reconnect and send again do it to
-themselves, and systems over datagrams live with it. It is done to whole frames, where the system's streams have any;
-the first frame of a connection says who is speaking and is left alone.
+TCP never duplicates or reorders data, but protocols that reconnect and retry do, and so do datagram transports. These
+faults apply to whole frames, for systems that use frames. A connection's first frame identifies the sender and is left
+alone.
 """
 
 from __future__ import annotations
@@ -19,20 +19,19 @@ from dataclasses import dataclass
 
 from cluster.places.base import Shaping
 
-#: What may wait here for each direction of a connection, as behind a router with a queue of this size; then the sender
-#: is no longer read from.
+#: The queue size for each direction of a connection, as in a router. When it is full, the sender is not read.
 QUEUE_BYTES_MAX = 256 * 1024
 
-#: A frame that is to be overtaken waits so long for one that overtakes it.
+#: How long a frame that is being reordered waits for a later one to overtake it.
 OVERTAKE_S = 0.05
 
-#: A stream with a longer frame is not framed as it should be, and is from there on left as it is.
+#: A longer frame means that the stream is not framed as expected. The rest of it is then passed on unparsed.
 FRAME_BYTES_MAX = 64 * 1024 * 1024
 
-#: Linux sends again what was not acknowledged for so long, then for twice that, and so on. (An acknowledgement of what
-#: came behind may tell it earlier; between nodes that send little and wait, there is seldom any.)
+#: Linux's initial retransmission timeout, which doubles on each attempt. Fast retransmit is ignored, because it needs
+#: later traffic and nodes mostly send a little and wait.
 RETRANSMISSION_S = 0.2
-#: The longest wait of these; connections that carry nothing for longer are given up anyway.
+#: The longest retransmission timeout. Connections that are silent for longer time out anyway.
 RETRANSMISSION_S_MAX = 6.4
 
 PLAIN = Shaping()
@@ -42,7 +41,7 @@ _LENGTH = struct.Struct(">I")
 
 @dataclass(slots=True)
 class Tally:
-    """What a link did beyond passing bytes on."""
+    """A link's counters of forwarded bytes and injected faults."""
 
     forwarded_bytes: int = 0
     duplicated: int = 0
@@ -52,17 +51,19 @@ class Tally:
 
 
 class Frames:
-    """Follows the frames of a stream from its beginning, so that it can be cut between them at any time."""
+    """Tracks a stream's frame boundaries from its start, so that it can be split into frames at any time."""
 
     def __init__(self) -> None:
-        self._buffer = bytearray()  # of the current frame, from its beginning
-        self._passed = 0  # how much of it was handed out already
+        self._buffer = bytearray()  # the current frame, from its start
+        self._passed = 0  # the bytes of it that were already returned
         self._lost = False
         self._first = True
 
     def feed(self, data: bytes, *, whole: bool) -> list[tuple[bytes, bool]]:
-        """Pieces that together are the stream, each with whether it is a whole frame, and not the first one. `whole`:
-        hold the beginning of a frame back until all of it is there."""
+        """Split data into (chunk, is a complete frame other than the first) pairs.
+
+        With `whole`, a partial frame is held back until it is complete.
+        """
         if self._lost:
             return [(data, False)]
         self._buffer += data
@@ -86,7 +87,7 @@ class Frames:
 
 
 class Flow:
-    """One direction of one connection. `framed`: its stream consists of frames."""
+    """The queue for one direction of one connection. `framed` means that the stream consists of frames."""
 
     def __init__(self, draws: random.Random, tally: Tally, *, framed: bool) -> None:
         self._draws = draws
@@ -97,8 +98,8 @@ class Flow:
         self._line_free_at = 0.0
         self._last_due = 0.0
         self.waiting_bytes = 0
+        #: Whether an oversized chunk blocks the stream.
         self.stuck = False
-        """A piece came that is larger than the link lets through."""
 
     @property
     def empty(self) -> bool:
@@ -109,7 +110,7 @@ class Flow:
         return self.waiting_bytes >= QUEUE_BYTES_MAX
 
     def next_due(self) -> float | None:
-        """When `pop` has something, if nothing more comes."""
+        """Return when the next queued chunk is due, or None if there is none or the stream is stuck."""
         if self.stuck:
             return None
         waiting = self._queue[0] if self._queue else self._overtaken
@@ -127,7 +128,7 @@ class Flow:
                 self._pass(now, piece, shaping)
 
     def pop(self, now: float) -> list[bytes]:
-        """The pieces that are due, in the order in which they arrive."""
+        """Remove and return the chunks that are due, in delivery order."""
         if self.stuck:
             return []
         pieces = []
@@ -140,7 +141,7 @@ class Flow:
         return pieces
 
     def hurry(self, now: float) -> None:
-        """The link is plain again: what waits is due."""
+        """Make all queued chunks due now, because the link's shaping has changed."""
         self.stuck = False
         self._queue = deque((now, piece) for _, piece in self._queue)
         if self._overtaken is not None:
@@ -175,14 +176,14 @@ class Flow:
             self._line_free_at = max(self._line_free_at, now) + len(piece) / shaping.rate
             leaves = self._line_free_at
         if shaping.loss:
-            leaves += self._made_up_s(shaping.loss)
-        # A stream keeps its order: what is drawn earlier than the piece before comes right behind that one.
+            leaves += self._retransmission_delay_s(shaping.loss)
+        # A stream stays in order: a chunk with a shorter delay is delivered right after its predecessor.
         self._last_due = max(self._last_due, leaves + self._draws.uniform(low_ms, high_ms) / 1000)
         self._queue.append((self._last_due, piece))
         self.waiting_bytes += len(piece)
 
-    def _made_up_s(self, loss: float) -> float:
-        """How much later a piece comes because it is lost, and lost again, until it isn't."""
+    def _retransmission_delay_s(self, loss: float) -> float:
+        """Draw a chunk's delay in seconds from repeated loss and retransmission."""
         late_s, wait_s = 0.0, RETRANSMISSION_S
         while wait_s <= RETRANSMISSION_S_MAX and self._draws.random() < loss:
             self._tally.lost += 1
@@ -191,8 +192,7 @@ class Flow:
         return late_s
 
     def _corrupted(self, piece: bytes) -> bytes:
-        """One bit is another. What TCP carries seldom changes on its way, as its checksum finds most of that; programs
-        in between, and memory, do it unseen."""
+        """Flip one random bit. TCP's checksum catches most corruption in transit, but not in middleboxes or memory."""
         self._tally.corrupted += 1
         changed = bytearray(piece)
         changed[self._draws.randrange(len(piece))] ^= 1 << self._draws.randrange(8)

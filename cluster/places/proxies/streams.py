@@ -1,27 +1,28 @@
-"""A connection that goes through a proxy, and may be cut, shaped and reset in either direction, without root.
+"""Proxied TCP connections that can be cut, shaped and reset in each direction, without root.
 
-Problem. Nodes on one machine talk over loopback. A partition must stop that traffic as a firewall's DROP rule would:
-bytes wait, nobody is told, and when the rule is gone they go on. Closing connections, the easy way, would be another
-fault: the peers would know at once.
+Problem. Nodes on one machine talk over loopback. A partition must stop that traffic like a firewall's DROP rule: data
+waits silently, and flows again when the rule is removed. Closing the connections would be a different fault, because
+the peers would notice immediately.
 
 Rules.
 
-1. Node i reaches node j only through the listener of link i->j. On a connection through it the bytes from i to j obey
-   link i->j, and the bytes from j to i obey link j->i; so a one-way cut is one-way on every connection.
-2. A cut link is not read from. What was not read stays in the kernel's buffers, whose size is bounded, and then in the
-   sender, whose writes block: as behind DROP, where the sender keeps what was not acknowledged. Nothing is lost,
-   reordered or altered, and the proxy itself holds nothing (but see "shaped").
-3. The end of a stream travels like its bytes: an EOF or a reset passes on only when the link in its direction is whole.
-   A half-closed connection stays open the other way.
-4. A connection that is opened while link i->j is cut is accepted (the kernel does that) but not dialled on: j learns of
-   it when the link is mended. If i has hung up by then, j never does, as after a SYN that was dropped.
-5. When j does not listen, the connection is reset: what "connection refused" comes to behind a proxy.
+1. Node i reaches node j only through the listener of link i->j. On such a connection, data from i to j is subject to
+   link i->j and data from j to i to link j->i, so a one-way cut is one-way on every connection.
+2. A cut link is not read. Unread data fills the kernel's bounded buffers and then blocks the sender, as under DROP,
+   where the sender keeps unacknowledged data. Nothing is lost, reordered or altered, and the proxy buffers nothing
+   unless the link is shaped.
+3. An EOF or a reset travels like data: it is forwarded only while the link in its direction is not cut. A half-closed
+   connection stays open in the other direction.
+4. A connection opened while link i->j is cut is accepted by the kernel, but j sees it only when the link heals. If i
+   has disconnected by then, j never sees it, as after a dropped SYN.
+5. If j is not listening, the connection is reset. That is how "connection refused" appears through a proxy.
 
-Difference from DROP: a stream that flows against a one-way cut would there stall for want of acknowledgements, here it
-flows. That is wanted: "A hears B, but B doesn't hear A" is the state in which protocols break.
+Difference from DROP: a stream in the opposite direction of a one-way cut keeps flowing, where DROP would stall it for
+lack of acknowledgements. This is deliberate, because "A hears B, but B does not hear A" is the state that breaks
+protocols.
 
-Links can also be shaped (`cluster.places.proxies.shaping`): late, narrow, stuck, with frames twice or out of order.
-Then the proxy does hold bytes, as a line and its queue do, and rules 1 to 3 hold for what leaves that queue.
+On a shaped link (`cluster.places.proxies.shaping`) the proxy does queue data, and rules 1 to 3 apply to what leaves the
+queue.
 """
 
 from __future__ import annotations
@@ -46,15 +47,15 @@ with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do 
     import termios
 
 
-#: What the kernel holds for each waiting direction of a connection; more would let a node send long into a cut link
-#: before it notices, less would slow down the traffic of whole links.
+#: The kernel's receive buffer per direction. A larger one would let a node send into a cut link for too long before it
+#: notices; a smaller one would slow down healthy links.
 RECEIVE_BUFFER_BYTES = 256 * 1024
 
-#: Connections that may wait undialled behind one cut link. Nodes redial about once a second and cuts last seconds, so
-#: this is only reached by a node that redials in a tight loop; then the oldest is reset.
+#: The most connections that may wait behind one cut link; beyond it the oldest is reset. Nodes reconnect about once a
+#: second and cuts last seconds, so only a tight reconnect loop reaches this.
 WAITING_CONNECTIONS_MAX = 64
 
-#: Dialling a loopback port is answered at once, unless the target's backlog is full (a paused node).
+#: A loopback connect completes immediately, unless the target's backlog is full because it is paused.
 DIAL_TIMEOUT_S = 5.0
 
 _RESET_ON_CLOSE = struct.pack("ii", 1, 0)
@@ -74,13 +75,15 @@ class Observer(Protocol):
 
 @dataclass(slots=True, eq=False)
 class Gate:
-    """One direction between two nodes: whether and how bytes pass, and who is to be told when that changes.
-    `framed`: what passes are frames (see Feature.FRAMES), and may have to be cut between them."""
+    """The state of one direction of a link: its cut and shaping, and the sockets to notify of changes.
+
+    `framed` means that the data consists of frames (see Feature.FRAMES).
+    """
 
     draws: random.Random
     framed: bool = False
     cut: bool = False
-    #: What comes next is lost, and its connection with it.
+    #: Whether to drop the next chunk and reset its connection.
     loses_next: bool = False
     shaping: Shaping = PLAIN
     tally: Tally = field(default_factory=Tally)
@@ -88,7 +91,7 @@ class Gate:
     waiting: dict[Connection, None] = field(default_factory=dict)
 
     def held_bytes(self) -> int:
-        """How many bytes have come to this gate and wait for it to open (bytes still in the sender don't count)."""
+        """Return the number of bytes waiting at this gate, excluding those still in the sender's buffer."""
         ends = self.readers | {connection.front for connection in self.waiting}
         return sum(end.queued_bytes() + (end.unread_bytes() if end.halted else 0) for end in ends)
 
@@ -112,7 +115,7 @@ class Gate:
 
 
 class _End(asyncio.Protocol):
-    """One of the two sockets of a connection. What is read here goes through `gate` to the other end."""
+    """One of a proxied connection's two sockets. Its incoming data goes through `gate` to the other one."""
 
     def __init__(self, connection: Connection, gate: Gate) -> None:
         self._connection = connection
@@ -121,12 +124,12 @@ class _End(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
         self._other_full = False
         self._ended = False  # EOF was read
-        self._finished = False  # and passed on
+        self._finished = False  # EOF was forwarded
         self._flow = Flow(gate.draws, gate.tally, framed=gate.framed)
         self._timer: asyncio.TimerHandle | None = None
         self._stalled = False
         self._holds = 0
-        self.gone = False  # this socket is; the other end is told when the gate lets it
+        self.gone = False  # the socket is closed; the other end is notified when the gate allows
         self._abrupt = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -135,12 +138,12 @@ class _End(asyncio.Protocol):
         sock = transport.get_extra_info("socket")
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._gate.readers.add(self)
-        # Not at once: in older Pythons (3.11.2 is one) a transport begins to read after this call, whatever was said.
+        # Deferred, because in older Pythons such as 3.11.2 a transport starts reading after this call even if paused.
         asyncio.get_running_loop().call_soon(self.steer)
         self._connection.end_made(self)
 
     def join(self, other: _End) -> None:
-        """From now on what is read here is written there."""
+        """Start forwarding this socket's data to `other`."""
         self.other = other
         self.steer()
 
@@ -176,7 +179,7 @@ class _End(asyncio.Protocol):
         self.gate_changed()
 
     def _pump(self) -> None:
-        """Pass on what is due, see that the rest follows, and what comes behind it."""
+        """Forward the chunks that are due, schedule the next ones, and forward a pending EOF or close."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -219,10 +222,10 @@ class _End(asyncio.Protocol):
         return True
 
     def finish(self) -> None:
-        """The other side has said all it had to say."""
+        """Forward the other side's EOF to this socket."""
         if self._transport is None or self._transport.is_closing():
             return
-        with contextlib.suppress(OSError):  # who has reset the connection hears nothing; that is read when it may be
+        with contextlib.suppress(OSError):  # the peer has reset the connection; reading reports that later
             self._transport.write_eof()
         if self._finished:
             self._transport.close()
@@ -247,7 +250,7 @@ class _End(asyncio.Protocol):
         self.gate_changed()
 
     def _leave(self) -> None:
-        """This socket is gone: tell the other end, once what was read here has gone on."""
+        """Notify the other end that this socket has closed, once its queued data has been forwarded."""
         if self._connection.closed or (not self.halted and self._flow.empty) or self.other is None:
             if self._timer is not None:
                 self._timer.cancel()
@@ -256,14 +259,14 @@ class _End(asyncio.Protocol):
 
     @property
     def halted(self) -> bool:
-        """Nothing goes on through the gate, whatever waits."""
+        """Whether forwarding is blocked by a cut, a stall, a hold or an oversized chunk."""
         return self._gate.cut or self._stalled or self._holds > 0 or self._flow.stuck
 
     def queued_bytes(self) -> int:
         return self._flow.waiting_bytes
 
     def steer(self) -> None:
-        """Read exactly while what is read can go on."""
+        """Pause or resume reading, depending on whether data can be forwarded."""
         transport = self._transport
         if transport is None or transport.is_closing() or self._ended:
             return
@@ -301,7 +304,7 @@ class _End(asyncio.Protocol):
         return int.from_bytes(original[2:4], "big")
 
     def hung_up(self) -> bool:
-        """Whether the peer of this socket has closed it, which reading can't tell while bytes wait."""
+        """Return whether the peer has closed the socket, which a read cannot reveal while data is pending."""
         if self._transport is None or self._transport.is_closing():
             return True
         poll = select.poll()
@@ -310,22 +313,22 @@ class _End(asyncio.Protocol):
 
 
 class Connection:
-    """A connection of one node to another: the end that the node opened (front), and the one that the proxy dialled."""
+    """A proxied connection: `front` is the socket that the proxy accepted, and `back` the one to the target."""
 
-    def __init__(self, entrance: ProxyListener) -> None:
-        self._entrance = entrance
-        self.front = _End(self, entrance.there)
-        self.back = _End(self, entrance.back)
+    def __init__(self, listener: ProxyListener) -> None:
+        self._listener = listener
+        self.front = _End(self, listener.there)
+        self.back = _End(self, listener.back)
         self._dialling: asyncio.Task[None] | None = None
         self.closed = False
-        self.observer = None if entrance.observe is None else entrance.observe(self)
+        self.observer = None if listener.observe is None else listener.observe(self)
 
     def end_made(self, end: _End) -> None:
         if end is not self.front:
             return
-        self._entrance.connections.add(self)
-        gate = self._entrance.there
-        if self._entrance.refusing:
+        self._listener.connections.add(self)
+        gate = self._listener.there
+        if self._listener.refusing:
             self.close()
         elif gate.cut:
             self._wait(gate)
@@ -340,8 +343,8 @@ class Connection:
         gate.waiting[self] = None
 
     def dial(self) -> None:
-        waited = self in self._entrance.there.waiting
-        self._entrance.there.waiting.pop(self, None)
+        waited = self in self._listener.there.waiting
+        self._listener.there.waiting.pop(self, None)
         if waited and self.front.hung_up():
             self.close()
         else:
@@ -350,9 +353,9 @@ class Connection:
     async def _dial(self) -> None:
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
-                sock = await self._entrance.dial(self.front.dialled_port() if self._entrance.transparent else None)
+                sock = await self._listener.dial(self.front.dialled_port() if self._listener.transparent else None)
                 await asyncio.get_running_loop().create_connection(lambda: self.back, sock=sock)
-        except OSError:  # a time-out among them
+        except OSError:  # includes TimeoutError
             self.close()
             return
         if self.front.gone:
@@ -362,7 +365,7 @@ class Connection:
         self.front.join(self.back)
 
     def end_lost(self, end: _End, abrupt: bool) -> None:
-        """One socket is gone, and the other end may know."""
+        """Close the other end, now that the gate lets it see that `end` has closed."""
         other = self.back if end is self.front else self.front
         if end is self.front and self._dialling is not None and not self._dialling.done():
             self._dialling.cancel()
@@ -370,7 +373,7 @@ class Connection:
         self._forget()
 
     def close(self) -> None:
-        """Reset both sides, whatever is cut."""
+        """Reset both sides, regardless of cuts."""
         self.closed = True
         if self._dialling is not None and self._dialling is not asyncio.current_task():
             self._dialling.cancel()
@@ -379,13 +382,15 @@ class Connection:
         self._forget()
 
     def _forget(self) -> None:
-        self._entrance.there.waiting.pop(self, None)
-        self._entrance.connections.discard(self)
+        self._listener.there.waiting.pop(self, None)
+        self._listener.connections.discard(self)
 
 
 class ProxyListener:
-    """A listener that leads to a node through two gates. `make` makes its sockets, where they aren't to be of this
-    thread's network."""
+    """Accepts connections and forwards them to `target` through the gates `there` and `back`.
+
+    `make` creates its sockets, if they belong in another network namespace.
+    """
 
     def __init__(
         self,
@@ -396,7 +401,7 @@ class ProxyListener:
         observe: Callable[[Connection], Observer] | None = None,
     ) -> None:
         self.target = target
-        #: Connections are redirected here by the packet filter, and go on to the port that they were meant for.
+        #: Whether the packet filter redirects connections here, to be forwarded to their original port.
         self.transparent = False
         self._make = make
         self.observe = observe
@@ -407,7 +412,7 @@ class ProxyListener:
         self._server: asyncio.Server | None = None
 
     async def open(self, listener: socket.socket | None = None) -> Address:
-        """`listener`: one that is bound already, else it is at a port of loopback."""
+        """Listen on the bound socket `listener`, or else on a free loopback port, and return the address."""
         if listener is None:
             listener = await self._socket()
             listener.bind((LOOPBACK, 0))
@@ -417,7 +422,7 @@ class ProxyListener:
         return Address(*listener.getsockname()[:2])
 
     async def dial(self, port: int | None = None) -> socket.socket:
-        """A connection to the target. Raises OSError."""
+        """Connect to the target, on `port` if given. Raises OSError."""
         sock = await self._socket()
         try:
             sock.setblocking(False)

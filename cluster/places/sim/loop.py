@@ -260,7 +260,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
     async def create_connection(  # type: ignore[override]
         self, protocol_factory: Callable[[], asyncio.Protocol], host: str, port: int, **_: Any
     ) -> tuple[asyncio.Transport, asyncio.Protocol]:
-        """Raises OSError."""
+        """Open a simulated connection through `connector`. Raises OSError."""
         if self.connector is None:
             raise ConnectionRefusedError(f"nothing is simulated at {host}:{port}")
         protocol = protocol_factory()

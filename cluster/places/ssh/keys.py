@@ -31,7 +31,7 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
     """
 
     def __init__(self, host: Host, *, accept_new: bool) -> None:
-        """Raises PlaceError."""
+        """Read the host's known keys. Raises PlaceError."""
         self._host = host
         self._accept_new = accept_new
         try:

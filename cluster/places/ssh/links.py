@@ -35,7 +35,7 @@ class HostAgents(Agents):
         return problems
 
     async def ask(self, name: str, what: str, **about: Any) -> Any:
-        """Raises PlaceError."""
+        """Send a request to a node's agent, retrying while its connection is down. Raises PlaceError."""
         return await self._ask(name, {"do": what, **about})
 
     async def _ask(self, name: str, request: Mapping[str, Any]) -> Any:

@@ -200,8 +200,8 @@ async def test_when_one_side_closes_so_does_the_other(pair: Pair) -> None:
     b_out.close()
     assert await asyncio.wait_for(a_in.read(), PATIENCE_S) == b""
     a_out.close()
-    entrances = pair.links._entrances.values()
-    await eventually(lambda: not any(entrance.connections for entrance in entrances), "both ends are closed")
+    listeners = pair.links._listeners.values()
+    await eventually(lambda: not any(listener.connections for listener in listeners), "both ends are closed")
 
 
 async def test_a_reset_passes_on_as_a_reset(pair: Pair) -> None:
