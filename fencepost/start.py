@@ -33,25 +33,25 @@ def _has_one_of_ours(folder: str) -> bool:
     )
 
 
-def write_anything() -> None:
+def escape_unencodable_output() -> None:
     """Escape characters that stdout or stderr cannot encode, such as \\xfc, instead of raising."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and stream.encoding.lower().replace("-", "") != "utf8":
             stream.reconfigure(errors="backslashreplace")
 
 
-def silence_the_log() -> None:
+def silence_logging() -> None:
     """Stop Python from printing log warnings to stderr. A run's log goes to its directory."""
     logging.getLogger().addHandler(logging.NullHandler())
 
 
-def intruder() -> str | None:
+def package_conflict() -> str | None:
     """Return an error message if another distribution provides one of our packages, else None."""
     for name, owners in metadata.packages_distributions().items():
         others = sorted({owner for owner in owners if owner != "fencepost"})
         if name in OURS and others:
             return (
-                f"the package {name} of {', '.join(others)} is installed in the same environment, among our own "
+                f"the package {name} of {', '.join(others)} is installed in the same environment, over Fencepost's "
                 f"{name}: install Fencepost in an environment of its own, such as with pipx"
             )
     return None
@@ -60,10 +60,12 @@ def intruder() -> str | None:
 def lockd() -> NoReturn:
     """Run the console script `lockd`."""
     ours_first()
-    write_anything()
+    escape_unencodable_output()
     try:
         from cluster.node.cli import main
     except Exception as problem:  # `main` reports all later errors itself
-        print(f"lockd: {intruder() or f'cannot be loaded: {type(problem).__name__}: {problem}'}", file=sys.stderr)
+        print(
+            f"lockd: {package_conflict() or f'cannot be loaded: {type(problem).__name__}: {problem}'}", file=sys.stderr
+        )
         sys.exit(255)
     main()

@@ -119,7 +119,7 @@ def suite(
     plan = Plan(
         planned, seed=journal.seed, budget_s=budget_s, shard=_shard(shard), red=conclusion.recently_failing(where)
     )
-    width = jobs or workers.usual(planned)
+    width = jobs or workers.default_width(planned)
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     try:
         entries = runner.run(plan, journal, folder, progress, width, cluster)

@@ -84,7 +84,7 @@ def gc(
     except ValueError as problem:
         raise UserError(f"--age: found {age!r}; expected {problem}") from None
     runs = index.runs(folder) if folder.is_dir() else []
-    found = retention.superfluous(runs, keep, young, datetime.now(UTC))
+    found = retention.deletable(runs, keep, young, datetime.now(UTC))
     if delete:
         freed = retention.remove(folder, found)
         print(f"{len(found)} of {len(runs)} runs deleted, {freed / 1e6:,.1f} MB")

@@ -49,7 +49,7 @@ def request(
     if jobs < 0:
         raise UserError(f"--jobs: found {jobs}; a number of processes, or 0 to choose automatically")
     if engine not in set(checker.Engine):
-        raise UserError(f"--engine: found {engine!r}; {', '.join(checker.Engine)} are known")
+        raise UserError(f"--engine: found {engine!r}; expected one of {', '.join(checker.Engine)}")
     options = checker.Options(
         clock_error=0.0 if clock_error is None else parse_share(clock_error), tokens_span_keys=tokens_span_keys
     )

@@ -47,7 +47,7 @@ def reading(
         if settings and model is None:
             raise UserError("--initial and --nil-unknown are for --model register and cas-register")
         if model is not None:
-            models.demand(model, settings, seconds, megabytes)
+            models.validate(model, settings, seconds, megabytes)
         return Reading(_format(format), names, model, independent, seconds, megabytes, settings, layout)
     except HistoryError as problem:
         raise UserError(str(problem)) from None
@@ -57,7 +57,7 @@ def _format(name: str) -> Format:
     try:
         return Format(name)
     except ValueError:
-        raise UserError(f"--format: found {name!r}; {', '.join(Format)} are known") from None
+        raise UserError(f"--format: found {name!r}; expected one of {', '.join(Format)}") from None
 
 
 def _pairs(option: str, words: Sequence[str]) -> Mapping[str, str]:
@@ -144,7 +144,7 @@ def export(path: Path, format: str, target: str, options: checker.Options | None
     try:
         to = Target(target)
     except ValueError:
-        raise UserError(f"--to: found {target!r}; {', '.join(Target)} are known") from None
+        raise UserError(f"--to: found {target!r}; expected one of {', '.join(Target)}") from None
     how = Reading(_format(format))
     history = (
         _history(path, formats.read_file(path, how.format)[0], how, ()) if is_foreign(path, how) else checker.read(path)

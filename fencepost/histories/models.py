@@ -25,7 +25,7 @@ from fencepost.histories.request import Reading
 ADVICE_S = 1.0
 
 
-def demand(model: str, settings: Mapping[str, Any], seconds: float, megabytes: int) -> None:
+def validate(model: str, settings: Mapping[str, Any], seconds: float, megabytes: int) -> None:
     """Raise UserError for an unknown model or an unusable budget."""
     if registry.is_own(model):
         registry.look_in(Path.cwd())

@@ -225,7 +225,7 @@ class Trial:
 
     async def _lease(self) -> AsyncIterator[Answer]:
         """Check whether an unreleased lock expires and, if not, whether it ends when its client is killed."""
-        key, what = await self._key(), f"a lock that nobody releases (lease {SHORT_LEASE_S:g} s)"
+        key, what = await self._key(), f"an unreleased lock (lease {SHORT_LEASE_S:g} s)"
         before = time.monotonic()
         first, _ = await self._acquire(0, key, lease_s=SHORT_LEASE_S)
         free = await self._free_after(before, key, SHORT_LEASE_S + LATE_S)
@@ -290,7 +290,9 @@ class Trial:
             return
         await self._release(2, key, third)
         blocks = seconds > 1
-        yield Answer(what, f"blocks the others for {seconds:.1f} s" if blocks else "blocks nobody", _note(blocks))
+        yield Answer(
+            what, f"blocks the others for {seconds:.1f} s" if blocks else "blocks no other client", _note(blocks)
+        )
 
     def _permits(self) -> Answer:
         """Report whether all permits can be held at once. The other checks verify that one more is refused."""

@@ -77,7 +77,7 @@ class Executor:
         results = None
         if history is not None:
             results = checker.check(history, scenario.checks, options)
-            results = replace(results, warnings=(*results.warnings, *analysis.busy(history.events)))
+            results = replace(results, warnings=(*results.warnings, *analysis.overload_warning(history.events)))
         outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
         await asyncio.to_thread(write_json, folder.results, outcome.to_dict())
         seconds = time.monotonic() - began

@@ -45,7 +45,7 @@ def run(scenario: Scenario, store: Path, console: Console, jobs: int | None = No
     """Run a scenario that has `test`, with `jobs` concurrent cases, and print the result. Raises UserError."""
     subject = subject_of(scenario)
     work = partial(_run, scenario, subject, store, console, jobs)
-    return userns_fork.run(work) if userns_fork.helps(subject.base) else work()
+    return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
 
 
 def _run(

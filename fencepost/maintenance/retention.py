@@ -15,7 +15,7 @@ from fencepost.store.folders import STAMP
 from fencepost.store.index import Run
 
 
-def superfluous(runs: Sequence[Run], keep: int, age: timedelta, now: datetime) -> list[Run]:
+def deletable(runs: Sequence[Run], keep: int, age: timedelta, now: datetime) -> list[Run]:
     """Return the runs to delete, given `runs` newest first.
 
     These have finished without a violation, are older than `age`, and are not among the `keep` newest of their scenario

@@ -67,14 +67,14 @@ def claims(scenario: Scenario, evidence: checker.Evidence | None) -> tuple[str, 
     return tuple(dict.fromkeys([*scenario.checks, *([] if evidence is None else [AGREEMENT])]))
 
 
-def busy(events: Sequence[Event]) -> tuple[str, ...]:
+def overload_warning(events: Sequence[Event]) -> tuple[str, ...]:
     """Return a warning if the machine was overloaded, because less is judged during that time."""
     seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
     words = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
     return (words,) if seconds else ()
 
 
-def other_version(scenario: Scenario, version: str | None) -> tuple[str, ...]:
+def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
     """Return a warning if the scenario targets another version, whose behaviour may differ."""
     if version is None or scenario.version in (None, version):
         return ()

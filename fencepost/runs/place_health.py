@@ -16,7 +16,7 @@ POLL_S = 2.0
 ANSWER_BUDGET_S = 15.0
 
 
-async def found(place: Place) -> str | None:
+async def check(place: Place) -> str | None:
     """Return what the place has lost, or None if nothing or it cannot tell. Raises PlaceError on timeout."""
     if not isinstance(place, SupportsHealthCheck):
         return None
@@ -26,7 +26,7 @@ async def found(place: Place) -> str | None:
         raise PlaceError(f"{place.name} did not answer a health check within {ANSWER_BUDGET_S:g} s") from None
 
 
-async def awaited(place: Place) -> str:
+async def wait_for_loss(place: Place) -> str:
     """Poll until the place reports a loss or fails two health checks in a row. Return the description."""
     silent = False
     if not isinstance(place, SupportsHealthCheck):
@@ -34,7 +34,7 @@ async def awaited(place: Place) -> str:
     while True:
         await asyncio.sleep(POLL_S)
         try:
-            if (lost := await found(place)) is not None:
+            if (lost := await check(place)) is not None:
                 return lost
             silent = False
         except PlaceError as problem:

@@ -24,7 +24,7 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
     lines = [
         ("seed", str(scenario.seed)),
         ("scenario", scenario.name),
-        *([] if scenario.library is None else [("library", adapters.words(scenario))]),
+        *([] if scenario.library is None else [("library", adapters.describe(scenario))]),
         ("system", f"{counted(scenario.nodes, 'node')} of {scenario.system}{mutant} at {scenario.place}"),
         ("workload", f"{workload.kind}: {size}, up to {workload.rate:g}/s"),
         ("time limit", format_duration(scenario.time_limit_ns)),

@@ -13,13 +13,13 @@ from contextlib import asynccontextmanager
 from cluster.places.base import Place
 
 
-def drawn(nodes: Sequence[str], seed: int) -> tuple[str, ...]:
+def pick(nodes: Sequence[str], seed: int) -> tuple[str, ...]:
     """Pick a majority of the nodes. The same seed gives the same nodes on every machine."""
     return tuple(sorted(random.Random(f"{seed}/quorum").sample(list(nodes), len(nodes) // 2 + 1)))
 
 
 @asynccontextmanager
-async def alone(place: Place, quorum: Sequence[str]) -> AsyncIterator[None]:
+async def others_killed(place: Place, quorum: Sequence[str]) -> AsyncIterator[None]:
     """Keep all nodes outside `quorum` killed for the duration of the block. Raises PlaceError."""
     rest = [node for node in place.nodes if node not in quorum]
     try:

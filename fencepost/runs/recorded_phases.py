@@ -118,7 +118,7 @@ class Recording:
             place.tell_to(lambda words: self._record(NEMESIS, "info", "place", value={"says": words}))
         watches = [asyncio.create_task(self._watch(), name="monitor")]
         watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
-        loss = asyncio.create_task(place_health.awaited(self._place), name="loss")
+        loss = asyncio.create_task(place_health.wait_for_loss(self._place), name="loss")
         loss.add_done_callback(self._on_place_lost)
         try:
             await self._main()
@@ -126,7 +126,7 @@ class Recording:
                 await self._recovery()
             if self._continuing:
                 await self._final()
-            if self._continuing and (lost := await place_health.found(self._place)) is not None:
+            if self._continuing and (lost := await place_health.check(self._place)) is not None:
                 self._problems.append(lost)
         finally:
             loss.remove_done_callback(self._on_place_lost)
@@ -181,7 +181,7 @@ class Recording:
         chaos = asyncio.create_task(self._nemesis.run(), name="nemesis")
         steps = self._scenario.workload.steps or ()
         cued = asyncio.create_task(
-            step_triggers.give(self._place, steps, self._record, self._clients.tell), name="cues"
+            step_triggers.await_triggers(self._place, steps, self._record, self._clients.tell), name="cues"
         )
         stop = asyncio.create_task(self._until_stopped())
         ran_out = False
@@ -246,8 +246,8 @@ class Recording:
 
     async def _recovery(self) -> None:
         if self._scenario.recovery == RECOVER_QUORUM:
-            nodes = quorum.drawn(self._place.nodes, self._scenario.seed)
-            async with quorum.alone(self._place, nodes):
+            nodes = quorum.pick(self._place.nodes, self._scenario.seed)
+            async with quorum.others_killed(self._place, nodes):
                 await self._served_by(nodes)
         await self._served_by(self._place.nodes)
 

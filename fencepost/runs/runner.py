@@ -111,7 +111,7 @@ def run(
     if scenario.test is not None:
         raise UserError(f"{scenario.name} is a test of many cases; give this command the repro.yaml of one of them")
     work = partial(_run_here, scenario, store_folder, console, stop_at_first, accept_new_host_keys)
-    outcome = userns_fork.run(work) if userns_fork.helps(scenario) else work()
+    outcome = userns_fork.run(work) if userns_fork.is_needed(scenario) else work()
     if (retry := loopback_fallback.retry_of(outcome)) is not None:
         console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
         first, outcome = outcome, _run_here(retry, store_folder, console, stop_at_first, accept_new_host_keys)
@@ -177,10 +177,10 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
             if sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
                 results = with_parts(results, history, options)
             warnings = (
-                *analysis.other_version(scenario, end.version),
+                *analysis.version_warning(scenario, end.version),
                 *differences(scenario, folder),
                 *end.breaches,
-                *analysis.busy(history.events),
+                *analysis.overload_warning(history.events),
             )
             results = replace(results, warnings=(*results.warnings, *warnings))
         except (HistoryError, checker.OptionsError, UserError) as problem:

@@ -15,7 +15,7 @@ from workloads.spec import Step
 from workloads.steps import MOMENT
 
 
-async def give(
+async def await_triggers(
     place: Place, steps: Sequence[Step], record: Callable[..., Event], tell: Callable[[Event], None]
 ) -> None:
     """Await all step triggers concurrently. Record each as seen or missed, and pass the event to `tell`."""

@@ -30,7 +30,7 @@ T = TypeVar("T")
 logger = logging.getLogger(__name__)
 
 
-def helps(scenario: Scenario) -> bool:
+def is_needed(scenario: Scenario) -> bool:
     """Return whether this local run needs, and can gain, namespace privileges by forking."""
     wanted = scenario.place == "local" and scenario.network != PROXIES
     return wanted and not privileges.held() and privileges.unsupported() is None

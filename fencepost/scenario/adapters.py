@@ -83,7 +83,7 @@ def promised(found: Adapter) -> Promises:
     return Promises.of(said)
 
 
-def words(scenario: Scenario) -> str:
+def describe(scenario: Scenario) -> str:
     """Describe the library and its packages for display. Raises UnknownNameError."""
     return ", ".join([scenario.library or "none", *packages(scenario)])
 

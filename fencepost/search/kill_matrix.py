@@ -316,9 +316,9 @@ def table(found: Sequence[Row], seeds: int) -> str:
         "",
         "Which deliberately broken `lockd` nodes and clients the simulation finds, by which claim, and how soon.",
         f"Each was hunted {times} from different seeds, for {seeds} seeds at most, in the scenarios meant for",
-        "its kind of fault, or where none are in short variants of all; seeds and processor seconds are medians.",
-        "So many runs find it with a probability of 95%, as far as these hunts tell.",
-        "The shortest trace is what `fencepost explore` finds: so many events after the beginning, in so many states.",
+        "its bug or, if there are none, in short variants of all. Seeds and CPU seconds are medians.",
+        "*Runs for 95%* estimates from these hunts how many runs detect the mutant with a probability of 95%.",
+        "The shortest trace comes from `fencepost explore`: its events after the set-up, and the states visited.",
         "`fencepost mutants matrix` makes this page.",
         "",
         f"{total} of {len(found)} mutants were found, {always} of them in every hunt,"
@@ -345,7 +345,10 @@ def table(found: Sequence[Row], seeds: int) -> str:
         names = ", ".join(f"`{name}`" for name in missing)
         lines += ["", *textwrap.wrap(f"Not hunted for this page: {names}.", 120, break_on_hyphens=False)]
     lines += ["", "## Runs that a scenario needs", ""]
-    lines += ["To find the hardest mutant that it is meant for; its `weight` in the suite `nightly`.", ""]
+    lines += [
+        "The runs needed to detect the scenario's hardest mutant, which is its `weight` in the suite `nightly`.",
+        "",
+    ]
     lines += ["| scenario | runs for 95% |", "|---|---|"]
     lines += [f"| {name} | {runs} |" for name, runs in weights(found).items()]
     return "\n".join(lines) + "\n"

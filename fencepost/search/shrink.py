@@ -151,7 +151,7 @@ class Shrinker:
         wanted = [claim for claim in first.violated if self.claim in (None, claim)]
         if not wanted:
             scenario = first.scenario
-            raise NothingToShrinkError(f"{unharmed(self.claim)} in {scenario.name}, seed {scenario.seed}")
+            raise NothingToShrinkError(f"{no_violation_message(self.claim)} in {scenario.name}, seed {scenario.seed}")
         self.claim = min(wanted, key=self.rank)
         self.first, self.best = first, self._expecting(first)
         self.accepted = [self.best]
@@ -182,7 +182,7 @@ class Shrinker:
         """
         assert self.best is not None
         attempts = (self._attempt(one, worth) for one in candidates if one != self.best.scenario)
-        fresh = (one for one in attempts if not self._refused.covers(one) and sound(one.scenario))
+        fresh = (one for one in attempts if not self._refused.covers(one) and is_valid(one.scenario))
         while not self._over() and (batch := list(islice(fresh, self.width))):
             results = map(self.try_out, batch) if self.pool is None else self.pool.map(self.try_out, batch)
             for candidate, (run, tried) in zip(batch, results, strict=True):
@@ -214,12 +214,12 @@ class Shrinker:
         return replace(run, scenario=replace(run.scenario, checks=checks, expect=Expectation((self.claim,))))
 
 
-def unharmed(claim: str | None) -> str:
+def no_violation_message(claim: str | None) -> str:
     """Return the message that the claim, or any claim, is not violated."""
     return "no claim is violated" if claim is None else f"{claim} is not violated"
 
 
-def sound(scenario: Scenario) -> bool:
+def is_valid(scenario: Scenario) -> bool:
     try:
         return not any(True for _ in complaints(scenario))
     except UnknownNameError:

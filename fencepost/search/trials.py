@@ -21,7 +21,7 @@ from cluster.plurals import counted
 from fencepost import scenario as scenarios
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
-from fencepost.search.shrink import Attempt, NothingToShrinkError, Shrinker, unharmed
+from fencepost.search.shrink import Attempt, NothingToShrinkError, Shrinker, no_violation_message
 from fencepost.search.simulation import Simulated
 
 #: The confidence level for rates.
@@ -80,7 +80,7 @@ class Trials:
             why = f"; the harness failed: {failures[0]}" if failures else ""
             over = "; then the time was up" if len(runs) < SAMPLE else ""
             tried = f"{counted(len(runs), 'run')} of {scenario.name}"
-            raise NothingToShrinkError(f"{unharmed(shrinker.claim)} in {tried}{over}{why}")
+            raise NothingToShrinkError(f"{no_violation_message(shrinker.claim)} in {tried}{over}{why}")
         # The most frequent one where several have the same rank.
         shrinker.claim = claim = min((claim for claim, _ in Counter(violated).most_common()), key=shrinker.rank)
         failing = [run for run in runs if claim in run.violated]

@@ -19,7 +19,7 @@ _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.UNMET, Status.COV
 def doubts(entries: Sequence[Entry]) -> Iterator[str]:
     """Yield each reason not to trust the suite's result."""
     if not any(entry.status in _VERDICTS for entry in entries):
-        yield "no run came to a verdict"
+        yield "no run reached a verdict"
         return
     unusable = {
         entry.name: cause

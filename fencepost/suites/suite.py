@@ -125,7 +125,7 @@ def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tupl
         logger.exception("the harness failed at %s", file)
         return ended(Status.HARNESS, f"{type(problem).__name__}: {problem}"), False
     entry = entry_of(file, outcome, time.monotonic() - began)
-    return (entry if one.version is None else of_newer(one.version, entry)), outcome.signal is not None
+    return (entry if one.version is None else for_newer_release(one.version, entry)), outcome.signal is not None
 
 
 def _starved(outcome: Outcome) -> bool:
@@ -153,7 +153,7 @@ def entry_of(file: Path, outcome: Outcome, seconds: float) -> Entry:
     )
 
 
-def of_newer(version: str, entry: Entry) -> Entry:
+def for_newer_release(version: str, entry: Entry) -> Entry:
     """Adjust an entry for a newer release than its scenario targets: a vanished violation counts as fixed."""
     if entry.status is Status.UNMET and (entry.results or {}).get("verdict") == Verdict.VALID:
         return replace(entry, status=Status.PASSED, planted=False, message=f"fixed in {version}: every claim held")

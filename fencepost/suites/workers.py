@@ -42,7 +42,7 @@ class Supply(Protocol):
     def next(self, spent_s: float) -> Job | None: ...
 
 
-def usual(entries: Sequence[SuiteEntry]) -> int:
+def default_width(entries: Sequence[SuiteEntry]) -> int:
     """Return the default number of parallel runs.
 
     It is 1 unless all entries are plain library scenarios, because overloaded cluster nodes would miss their timeouts.

@@ -1,4 +1,4 @@
-"""Which promise `fencepost try` advises for a lock that nobody releases, in virtual time."""
+"""Which promise `fencepost try` advises for an unreleased lock, in virtual time."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def test_the_promise_that_fits_is_advised(
     tried = trial.Trial(clients, Promises.of({"lease": promised}))
 
     async def answers() -> list[trial.Answer]:
-        return [one async for one in tried.run() if one.tried.startswith("a lock that nobody releases")]
+        return [one async for one in tried.run() if one.tried.startswith("an unreleased lock")]
 
     (answer,) = loop.run_until_complete(answers())
     assert answer.mark is (trial.Mark.WRONG if advised else trial.Mark.FINE)

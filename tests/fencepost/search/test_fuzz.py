@@ -223,7 +223,7 @@ def test_a_majority_by_itself_has_to_serve_when_that_is_demanded(seed: int) -> N
     run = simulate(replace(plan, nodes=5, recovery="quorum", checks=("recovery", "linearizable")))
     alone, all_nodes = [event.value or {} for event in run.events if event.f == "ready"]
     assert (len(alone["nodes"]), "nodes" in all_nodes) == (3, False)
-    assert tuple(alone["nodes"]) == quorum.drawn([f"n{number}" for number in range(1, 6)], seed)
+    assert tuple(alone["nodes"]) == quorum.pick([f"n{number}" for number in range(1, 6)], seed)
     assert run.results is not None
     assert run.results.claims["recovery"].verdict == "valid"
 

@@ -257,7 +257,7 @@ def test_a_repetition_counts_violations_and_claims() -> None:
 def test_a_green_that_means_nothing_is_red() -> None:
     passed, missed = suite.Entry(Path("a.yaml"), "a", Status.PASSED), suite.Entry(Path("b.yaml"), "b", Status.UNMET)
     assert list(sanity_checks.doubts([passed])) == []
-    assert list(sanity_checks.doubts([replace(passed, status=Status.HARNESS)])) == ["no run came to a verdict"]
+    assert list(sanity_checks.doubts([replace(passed, status=Status.HARNESS)])) == ["no run reached a verdict"]
     skipped, disturbed = replace(passed, disturbed=False), replace(passed, disturbed=True)
     assert list(sanity_checks.doubts([skipped, skipped])) == ["no fault took effect in 2 runs that planned some"]
     assert list(sanity_checks.doubts([skipped, disturbed])) == []

@@ -53,7 +53,7 @@ def test_what_is_old_and_shows_nothing_may_go():
     runs = [run(day) for day in range(19, 0, -1)]
     runs[10] = run(9, verdict="invalid", code=1)
     runs.append(run(1, scenario="other"))
-    gone = retention.superfluous(runs, 5, timedelta(days=8), NOW)
+    gone = retention.deletable(runs, 5, timedelta(days=8), NOW)
     assert [one.time[8:10] for one in gone] == ["11", "10", "08", "07", "06", "05", "04", "03", "02", "01"]
 
 
