@@ -69,7 +69,7 @@ def test_what_is_said_for_all_holds_unless_one_says_something_else(tmp_path: Pat
         ("hosts: ['-oProxyCommand=x']", ":1: hosts[0]: found '-oProxyCommand=x'; expected a host name or IP address"),
         ("hosts: [no.such.host.invalid]", "found 'no.such.host.invalid', which cannot be resolved; expected a name"),
         ("hosts: [{port: 22}]", ":1: hosts[0].address: found nothing; expected a host name or IP address"),
-        ("hosts: [{address: 192.0.2.1, node_address: lab1}]", "node_address: found 'lab1'; expected an IP address"),
+        ("hosts: [{address: 192.0.2.1, node_address: lab1}]", "node_address: found 'lab1'; expected the IP address"),
         ("hosts: [192.0.2.1]\nport: 70000", ":2: port: found '70000'; expected a whole number from 1 to 65535"),
         ("hosts: [192.0.2.1]\nsudo: perhaps", ":2: sudo: found 'perhaps'; expected true or false"),
         (
