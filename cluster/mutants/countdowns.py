@@ -40,7 +40,7 @@ class OnWallClock(Core):
         super().tick(now)
 
     def deadline(self) -> int:
-        """Poll, because the lease deadlines are on a different clock."""
+        """Return a near deadline so that the node polls: its lease deadlines are on another clock."""
         return min(self.raft.deadline, self._looked + 20 * MS)
 
 

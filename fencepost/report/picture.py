@@ -176,7 +176,7 @@ _SIGNS = {
 
 
 def lines(story: Story, width: int) -> Iterator[Text]:
-    """Yield the timeline as terminal lines of at most `width` columns."""
+    """Yield the timeline as lines for a terminal that is `width` columns wide."""
     names = max(cell_len(f"{row.name} {row.where}".strip()) for row in story.rows) + 2
     room = max(20, width - names)
 

@@ -29,7 +29,7 @@ _HANDSHAKE = ("CLIENT", "HELLO")
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """`arrow` is "request", "reply", or empty for an event on the lifeline."""
+    """One line of the diagram. `arrow` is "request", "reply", or empty for an event on the lifeline."""
 
     time: int
     lane: int
