@@ -158,7 +158,7 @@ def test_who_got_the_lock_first_is_drawn_first():
     tale = told(script)
     assert [step.what for step in tale.steps][:2] == ["Client 0 gets k", "Client 1 gets k as well"]
     bars = [(row.name, bar.words, bar.step) for row in tale.rows for bar in row.bars]
-    assert bars == [("client 0", "has k, token 1", 1), ("client 1", "has k too, token 2", 2)]
+    assert bars == [("client 0", "holds k, token 1", 1), ("client 1", "holds k too, token 2", 2)]
 
 
 def test_the_first_screen_has_the_headline_both_holders_and_the_fault():
