@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+from collections.abc import Sequence
 from typing import Any
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
@@ -24,6 +25,7 @@ class Etcd(Server):
     ports = ("peer",)
     program = "etcd"
     packages = ("etcd-server",)
+    conda_packages: Sequence[str] = ("etcd",)
     usual_port = 2379
     schemes = ("http", "https")
     hello = b"GET /version HTTP/1.0\r\n\r\n"

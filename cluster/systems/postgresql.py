@@ -9,18 +9,18 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeUnreachable, NodeView
-from cluster.systems.server import AS_USER, Server, shell
+from cluster.systems.server import AS_USER, Server, program_here, shell
 
 #: Where Debian keeps the programs of each version.
 PROGRAMS = "/usr/lib/postgresql"
 
-#: The database is there as a whole or not at all, also when its making was interrupted. Whoever gets this far may in.
-#: $2 is a folder of programs, if not that of the newest version. PostgreSQL names its files by whole paths, and its
-#: user may not get through the folders above its own, such as root's home: so the path leads through a descriptor.
+#: An interrupted initialization leaves no database. Every connection is trusted. $2 is the directory of the programs;
+#: if it is empty, PATH is searched, then Debian's newest version. PostgreSQL uses absolute paths, and its user may be
+#: unable to enter a parent directory such as root's home, so the path leads through a file descriptor.
 START = f"""cd "$1"
 {AS_USER}
 exec $as sh -euc '
-PATH="${{2:-$(ls -d {PROGRAMS}/*/bin | sort -V | tail -n 1)}}:$PATH"
+PATH="${{2:+$2:}}$PATH:$(ls -d {PROGRAMS}/*/bin 2>/dev/null | sort -V | tail -n 1 | grep . || echo /bin)"
 exec 7<.
 data=/proc/self/fd/7/db
 cd /
@@ -51,16 +51,17 @@ class PostgreSQL(Server):
     steps_down = True  # it refuses root
     program = "postgres"
     packages: Sequence[str] = ("postgresql",)
+    conda_packages = ("postgresql",)
     usual_port = 5432
     schemes = ("postgresql", "postgresql")
     tls_start = "never"
-    #: Whether it speaks TLS; and the beginning of a session, which tells the server's version.
+    #: An SSLRequest, and a StartupMessage, whose reply includes the server's version.
     hello = message(struct.pack(">i", 80877103))
     question = message(struct.pack(">i", 3 << 16) + b"user\0postgres\0database\0postgres\0\0")
     welcome = b"server_version"
     tells_version = r"server_version\0([\d.]+)"
     options: Sequence[str] = ("-c", "max_connections=500")
-    #: The folder of the programs of one version; empty: the newest that there is.
+    #: The directory of the chosen version's programs, if one was chosen.
     programs = ""
 
     def launch(self, node: NodeView) -> Launch:
@@ -90,20 +91,21 @@ class PostgreSQL(Server):
         return None if self._protected else await super().serving(address, timeout)
 
     def installed(self) -> str | None:
-        versions = sorted(Path(PROGRAMS).glob("*/bin"), key=lambda path: float(path.parent.name))
-        folder = self.programs or (str(versions[-1]) if versions else "")
-        return shutil.which(self.program, path=folder) if folder else None
+        if self.programs:
+            return shutil.which(self.program, path=self.programs)
+        debian = sorted(Path(PROGRAMS).glob(f"*/bin/{self.program}"), key=lambda path: float(path.parts[-3]))
+        return program_here(self.program) or (str(debian[-1]) if debian else None)
 
     def found(self, version: str) -> str | None:
-        """Of a major version, such as 15; Debian has one of each at most."""
-        return shutil.which(self.program, path=f"{PROGRAMS}/{version}/bin")
+        """Also search Debian's directory for that major version."""
+        return super().found(version) or shutil.which(self.program, path=f"{PROGRAMS}/{version}/bin")
 
     def take(self, program: str) -> None:
         self.programs = os.path.dirname(program)
 
 
 class PgBouncer(PostgreSQL):
-    """n1 is PostgreSQL, and clients go to n2, a pooler that gives a connection to a client for one transaction."""
+    """n1 is PostgreSQL. Clients connect to n2, which runs pgbouncer in transaction pooling mode."""
 
     name = "postgresql-pgbouncer"
     node_counts = NodeCounts(2, 2, 2)
@@ -128,7 +130,7 @@ unix_socket_dir =
 auth_type = any
 pool_mode = {self.pool_mode}
 max_client_conn = 500
-; PostgreSQL starts beside it, and is killed: by default it would be asked again only after 15 s.
+; PostgreSQL may be starting or restarting, and the default retry interval is 15 s.
 server_login_retry = 1
 """
         return shell(BOUNCE, node.data, config)

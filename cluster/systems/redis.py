@@ -23,6 +23,7 @@ class Redis(Server):
     features = frozenset({Feature.DATA})
     program = "redis-server"
     packages: Sequence[str] = ("redis-server",)
+    conda_packages: Sequence[str] = ("redis-server",)
     usual_port = 6379
     schemes = ("redis", "rediss")
     hello = b"PING\r\n"

@@ -1,11 +1,11 @@
-"""What every server repeats: a system that says how it is started, and how it answers, has the rest from here.
+"""The base class for third-party servers, which supplies readiness, probes and version reporting.
 
-Such a system needs `name`, `program` and `launch`. `hello` is something harmless that the server answers at once, and
-`welcome` is in its answer when clients are served. A server that speaks first has an empty `hello`; of one that says
-nothing by itself, it is enough that it takes a connection.
+A subclass needs `name`, `program` and `launch`. `hello` is a harmless request that the server answers immediately, and
+the reply contains `welcome` once clients are served. `hello` is empty for a server that speaks first. Without `hello`,
+accepting a connection counts as ready.
 
-A class of its own may say more: `status`, who leads and which role a node has; `connect`, a client of the server's own
-lock. Without that one, a client library has to be named by the scenario.
+A subclass can override `status` to report leadership and roles, and `connect` to supply a client for the server's own
+lock. Without `connect`, the scenario must name a client library.
 """
 
 from __future__ import annotations
@@ -25,12 +25,13 @@ from typing import Literal, NamedTuple
 from cluster.errors import PlaceError
 from cluster.node.address import is_loopback
 from cluster.redaction import redact_bytes
+from cluster.systems import conda
 from cluster.systems.access import Access, tls_context
 from cluster.systems.base import Address, Launch, LockClient, NodeCounts, NodeStatus, NodeUnreachable, NodeView
 
-#: Where Debian has servers that users don't start by hand.
+#: Searched after PATH: Debian keeps servers outside the PATH of ordinary users.
 SERVERS_PATH = ("/usr/sbin", "/usr/local/sbin")
-#: Some are Java programs, which take seconds to begin on a machine that is idle.
+#: Java programs take seconds to start, even on an idle machine.
 VERSION_BUDGET_S = 60.0
 _EXEC = 'exec "$@"'
 
@@ -42,25 +43,32 @@ REPLY_BYTES_SHOWN = 400
 class Server:
     name: str
     tokens_span_keys = False
-    #: The command that serves, and the Debian packages that have it and all that it needs.
+    #: The server's command, and the Debian packages that provide it and its helpers.
     program: str
     packages: Sequence[str] = ()
-    #: The version that is asked for, instead of the one that is installed (`cluster.systems.versions`).
+    #: The same on conda-forge. A requested version applies to the first package.
+    conda_packages: Sequence[str] = ()
+    #: The version to install from conda-forge when the scenario names none and the server is not installed.
+    default_version: str | None = None
+    #: The version that the scenario requests, and whether `cluster.systems.versions` has provided it.
     wanted: str | None = None
-    #: Other commands, or files, without which it can't run.
+    provided = False
+    #: Set if the programs come from conda-forge.
+    environment: conda.Environment | None = None
+    #: Other commands or files that nodes need. `launch` gets their paths from `helper`.
     helpers: Sequence[str] = ()
-    #: The names of those beside the main one, with Feature.PORTS.
+    #: The names of additional ports, with Feature.PORTS.
     ports: Sequence[str] = ()
-    #: What `program` is called with to tell its version.
+    #: The arguments that make `program` print its version.
     version_arguments: Sequence[str] = ("--version",)
-    #: Whether nodes tell each other their addresses, so that these have to be the same for all.
+    #: Whether nodes exchange their addresses, which must then be the same for all peers.
     tells_addresses = False
-    #: What is sent to see whether something answers; None: to take a connection is answer enough.
+    #: The liveness request. With None, accepting a connection suffices.
     hello: bytes | None = None
-    #: What is sent to see whether clients are served, if that takes another question.
+    #: The readiness request, if it differs from `hello`.
     question: bytes | None = None
     welcome = b""
-    #: What its answer says of the version of a server that runs, if anything.
+    #: A pattern that extracts the running server's version from the readiness reply.
     tells_version: str | None = None
     #: For a server that speaks first: bytes that make it hang up. Its greeting does not show that a probe arrived.
     rejected: bytes | None = None
@@ -103,30 +111,51 @@ class Server:
             raise PlaceError(f"links between nodes of {self.name} can be delayed or shaped only at local and docker")
 
     def launch(self, node: NodeView) -> Launch:
-        raise NotImplementedError(f"{type(self).__name__} has to say how a node is started")
+        raise NotImplementedError(f"{type(self).__name__} must define launch(), which says how to start a node")
 
     def command(self, *arguments: object) -> Launch:
-        """The program with these arguments."""
+        """Return the command that runs `program` with these arguments."""
         return shell(_EXEC, self.program, *arguments)
 
-    def missing(self) -> str | None:
-        """What has to be installed on this machine before a node can run here; None: nothing."""
-        if self.installed() is not None and all(map(program_here, self.helpers)):
+    def helper(self, name: str) -> str:
+        """Return the path of a helper that was installed with the server, or else its name."""
+        return (self.environment.program(name) if self.environment else None) or name
+
+    def version_to_provide(self) -> str | None:
+        """Return the version that must still be found or installed before local nodes can start."""
+        if self.provided:
             return None
-        needed = " and ".join([self.program, *self.helpers])
-        return f"{self.name} needs {needed}: apt-get install {' '.join(self.packages) or self.program}"
+        return self.wanted or (self.default_version if self.default_version and self._absent() else None)
+
+    def missing(self) -> str | None:
+        """Return what the user must install before a local node can run, or None."""
+        if (self.wanted and not self.provided) or not (absent := self._absent()):
+            return None
+        if self.version_to_provide() is not None:
+            advice = conda.unavailable()
+            return advice and f"{self.name} needs {' and '.join(absent)} on PATH; {advice}"
+        remedies = ["put it on PATH"]
+        if self.packages and shutil.which("apt-get"):
+            remedies = [f"apt-get install {' '.join(self.packages)}"]
+        if self.conda_packages and not self.provided:
+            remedies.append("set `version: {server: NUMBER}` to install it from conda-forge")
+        return f"{self.name} needs {' and '.join(absent)}: {', or '.join(remedies)}"
+
+    def _absent(self) -> list[str]:
+        helpers = [name for name in self.helpers if program_here(self.helper(name)) is None]
+        return [self.program, *helpers] if self.installed() is None else helpers
 
     def installed(self) -> str | None:
-        """Where the program is on this machine."""
+        """Return the program's path on this machine."""
         return program_here(self.program)
 
     def found(self, version: str) -> str | None:
-        """Where this machine has the program in that version."""
+        """Return the path of the installed program if it has that version."""
         known = self.installed() is not None and is_of(version, self.version())
         return self.installed() if known else None
 
     def take(self, program: str) -> None:
-        """Have nodes run the program that is there."""
+        """Make nodes run the program at this path."""
         self.program = program
 
     def version(self) -> str:
@@ -140,7 +169,7 @@ class Server:
         return said[0] if said else self.name
 
     async def serving(self, address: Address, timeout: float) -> str | None:
-        """The version of the server that is there; None: it doesn't say. Raises NodeUnreachable."""
+        """Return the running server's version, or None if it reports none. Raises NodeUnreachable."""
         if self.tells_version is None:
             return None
         answer = await self.send_probe(address, timeout, self.readiness_request(), until=self.welcome)
@@ -157,7 +186,7 @@ class Server:
         return True
 
     async def probe_port(self, port: str, address: Address, timeout: float) -> bool:
-        """Of one of `ports`, for a server that has Feature.PORTS."""
+        """Probe one of `ports`, for a server with Feature.PORTS."""
         return await self.probe(address, timeout)
 
     async def ready(self, address: Address, timeout: float) -> bool:
@@ -168,12 +197,12 @@ class Server:
         return self.welcome in answer
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
-        """That it answers; a server that tells more of itself has a method of its own."""
+        """Report only that the node answers. Override this to report leadership or roles."""
         await self.send_probe(address, timeout, self.hello, until=b"")
         return NodeStatus("", 0, term=0, leads=False, leader=None)
 
     async def connect(self, address: Address, timeout: float) -> LockClient:
-        raise NodeUnreachable(f"{self.name} has no lock of its own: the scenario has to name a library")
+        raise NodeUnreachable(f"{self.name} has no lock of its own: the scenario must name a library")
 
 
 class Tcp(Server):
@@ -196,24 +225,24 @@ def answers_probes(system: object) -> bool:
 
 
 def program_here(name: str) -> str | None:
-    """Where this machine has a command; a path stands for itself, if it is there."""
+    """Return the path of a command on this machine, or a given path if it exists."""
     if "/" in name:
         return name if os.path.exists(name) else None
     return shutil.which(name, path=os.pathsep.join([os.environ.get("PATH", os.defpath), *SERVERS_PATH]))
 
 
 def is_of(version: str, said: str) -> bool:
-    """Whether a program that says so of itself is of that version: 3.5 is 3.5.1 as well, and not 3.50."""
+    """Return whether a program's version output matches: 3.5 matches 3.5.1, but not 3.50."""
     return re.search(rf"(?<![\d.]){re.escape(version)}(?!\d)", said) is not None
 
 
 def missing(system: object) -> str | None:
-    """What has to be installed on this machine before the system can run here, if it is known."""
+    """Return what the user must install before the system can run locally, if that is known."""
     return system.missing() if isinstance(system, Server) else None
 
 
 async def serving(system: object, address: Address) -> str | None:
-    """Which version of a server answers there; None where nobody says."""
+    """Return the version of the server at this address, or None if it reports none."""
     if not isinstance(system, Server):
         return None
     with contextlib.suppress(NodeUnreachable, ValueError, KeyError):
@@ -222,13 +251,13 @@ async def serving(system: object, address: Address) -> str | None:
 
 
 def has_client(system: object) -> bool:
-    """Whether the system brings clients of its own, so that a scenario need not name a library."""
+    """Return whether the system has its own client, so that a scenario needs no library."""
     return getattr(type(system), "connect", None) is not Server.connect
 
 
 def shell(script: str, *arguments: object) -> Launch:
-    """A script that ends by `exec` of the server; the arguments are $1, $2, ... . It finds what Debian keeps from the
-    paths of ordinary users, and runs wherever the node does."""
+    """Return the command for a script that ends with `exec` of the server. The arguments are $1, $2, ... . The script
+    runs where the node does, with `SERVERS_PATH` added to PATH."""
     return Launch(["sh", "-euc", f'PATH="$PATH:{":".join(SERVERS_PATH)}"\n{script}', "sh", *map(str, arguments)])
 
 
@@ -238,8 +267,8 @@ def without_shell(argv: Sequence[str]) -> Sequence[str]:
     return argv[len(wrapper) :] if argv[: len(wrapper)] == wrapper else argv
 
 
-#: For the beginning of a script: `$as COMMAND` is done by an ordinary user who may write to the current folder. Root
-#: becomes nobody; in a user namespace where there are any, as then folders that only root may enter are no obstacle.
+#: A script prologue after which `$as COMMAND` runs as an ordinary user who can write to the current directory. Root
+#: becomes `nobody`, in a user namespace if possible, because root's directories stay accessible there.
 AS_USER = """
 as=
 if [ "$(id -u)" = 0 ]; then

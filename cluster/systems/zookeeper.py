@@ -1,15 +1,16 @@
-"""Apache ZooKeeper, an ensemble with one log. Locks are made of its sequential nodes, whose numbers are tokens."""
+"""Apache ZooKeeper, a replicated ensemble. Locks use sequential znodes, whose numbers are fencing tokens."""
 
 from __future__ import annotations
 
 import asyncio
 import re
 import struct
+from pathlib import Path
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
-from cluster.systems.server import Server, shell
+from cluster.systems.server import Server, program_here, shell
 
-#: Sessions last from 2 to 20 ticks: so leases from 1 s on can be had. The limits are in ticks.
+#: Sessions last from 2 to 20 ticks, so the shortest lease is 1 s. The limits are in ticks.
 CONFIG = """\
 tickTime=500
 initLimit=20
@@ -22,13 +23,27 @@ maxClientCnxns=0
 quorumListenOnAllIPs=true
 """
 
-#: The version of the protocol, a server's number, and a length that can't be.
+#: An invalid peer handshake: protocol version, server ID and a negative length.
 NO_PEER = struct.pack(">qqi", -65536, 0, -1)
 
-#: A node lives for a minute: what Java spends on optimising, and on collecting side by side, never pays.
+#: Nodes live for about a minute, too briefly for the optimizing compiler or a parallel collector to pay off.
 SHORT_LIVED = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData")
 
-START = 'mkdir -p "$1"; printf %s "$2" >"$1/myid"; printf %s "$3" >"$1/zoo.cfg"; shift 3; exec "$@"'
+DEBIAN_JAR = "/usr/share/java/zookeeper.jar"
+
+#: $4 is the jar. Debian's lists its dependencies in its manifest; an Apache distribution has them all in lib/.
+START = f"""
+mkdir -p "$1"; printf %s "$2" >"$1/myid"; printf %s "$3" >"$1/zoo.cfg"
+export CLASSPATH="$4"
+if [ "$4" != {DEBIAN_JAR} ]; then
+  case "$4" in /usr/share/java/*) ;; *) CLASSPATH="$4:${{4%/*}}/*" ;; esac
+elif script=$(command -v zkServer.sh); then
+  lib="$(dirname "$(readlink -f "$script")")/../lib"
+  if ls "$lib"/zookeeper-[0-9]*.jar >/dev/null 2>&1; then CLASSPATH="$lib/*"; fi
+fi
+shift 4
+exec "$@"
+"""
 
 
 class ZooKeeper(Server):
@@ -38,7 +53,7 @@ class ZooKeeper(Server):
     features = frozenset({Feature.PORTS, Feature.DATA, Feature.NO_WALL_CLOCK})
     ports = ("peer", "election")
     program = "java"
-    classes = "/usr/share/java/zookeeper.jar"
+    classes = DEBIAN_JAR
     helpers = (classes,)
     packages = ("libzookeeper-java", "default-jre-headless")
     version_arguments = ("-cp", classes, "org.apache.zookeeper.version.VersionInfoMain")
@@ -57,26 +72,39 @@ class ZooKeeper(Server):
         if node.peers:
             for name, address in {**peer.peers, node.id: peer.advertise or peer.listen}.items():
                 config += f"server.{name.lstrip('n')}={address}:{elections[name].port}\n"
-        command = [self.program, self.memory, *SHORT_LIVED, "-cp", self.classes]
+        command = [self.program, self.memory, *SHORT_LIVED]
         command += ["org.apache.zookeeper.server.quorum.QuorumPeerMain", str(data / "zoo.cfg")]
-        return shell(START, data, node.id.lstrip("n"), config, *command)
+        return shell(START, data, node.id.lstrip("n"), config, self.classes, *command)
+
+    def helper(self, name: str) -> str:
+        """Prefer an Apache distribution on PATH to Debian's jar, as `START` does."""
+        script = program_here("zkServer.sh") if name == DEBIAN_JAR else None
+        jars = sorted(Path(script).resolve().parents[1].glob("lib/zookeeper-[0-9]*.jar")) if script else ()
+        return str(jars[0]) if jars else name
+
+    def version(self) -> str:
+        jar = self.helper(self.classes)
+        self.version_arguments = ("-cp", jar, *self.version_arguments[2:])
+        return super().version()
+
+    def found(self, version: str) -> str | None:
+        return self.helper(self.classes) if super().found(version) else None
 
     def take(self, program: str) -> None:
-        """Its jar, beside those that it needs."""
+        """Use this ZooKeeper jar. Its dependencies must be in its manifest or in the same directory."""
         self.classes = program
         self.helpers = (program,)
-        self.version_arguments = ("-cp", program, *self.version_arguments[2:])
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
         answer = (await self.send_probe(address, timeout, self.hello)).decode()
         mode, log = re.search(r"^Mode: (\w+)", answer, re.M), re.search(r"^Zxid: 0x(\w+)", answer, re.M)
         if mode is None or log is None:
             raise NodeUnreachable(f"{address} gave no status: {answer[:200]}")
-        # The upper half of a transaction's number is its leader's epoch.
+        # The upper half of a zxid is the leader's epoch.
         return NodeStatus("", 0, int(log[1], 16) >> 32, mode[1] != "follower", None)
 
     async def probe_port(self, port: str, address: Address, timeout: float) -> bool:
-        """Neither port has an answer to what isn't said by a peer, but it hangs up."""
+        """Send an invalid handshake. Both ports respond by closing the connection."""
         try:
             async with asyncio.timeout(timeout):
                 reader, writer = await asyncio.open_connection(address.host, address.port)

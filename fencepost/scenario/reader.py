@@ -193,6 +193,7 @@ def override(
     nodes: int | None = None,
     time_limit_ns: int | None = None,
     version: str | None = None,
+    server_version: str | None = None,
 ) -> Scenario:
     """Apply command-line overrides and validate again. Raises ScenarioError.
 
@@ -209,6 +210,7 @@ def override(
         nodes=scenario.nodes if nodes is None else nodes,
         time_limit_ns=scenario.time_limit_ns if time_limit_ns is None else time_limit_ns,
         version=scenario.version if version is None else version,
+        server_version=scenario.server_version if server_version is None else server_version,
     )
     document = Document(str(scenario.path) if scenario.path else scenario.name)
     if changed.network not in (None, *NETWORKS):

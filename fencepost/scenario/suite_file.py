@@ -31,7 +31,7 @@ from fencepost.scenario.values import SEED_MAX
 from fencepost.scenario.yaml_file import InvalidValueError, Item, one_of, open_yaml
 
 FIELDS = ("suite", "description", "scenarios", "planted")
-VARIED = ("place", "network", "seed", "nodes", "time_limit")
+VARIED = ("place", "network", "seed", "nodes", "time_limit", "server_version")
 ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight")
 TEST_FIELDS = ("test", "thorough", "weight")
 
@@ -66,6 +66,7 @@ class SuiteEntry:
     subject: str | None = None
     #: The adapter and settings of a `test:` entry, whose `file` is the suite's.
     test: tuple[str, LockTestSpec] | None = None
+    server_version: str | None = None
 
     def load(self) -> scenarios.Scenario:
         """Load the scenario and apply the overrides. Raises ScenarioError."""
@@ -77,6 +78,7 @@ class SuiteEntry:
             nodes=self.nodes,
             time_limit_ns=self.time_limit_ns,
             version=self.version,
+            server_version=self.server_version,
         )
         return artefacts.substituted(scenario, self.subject)
 
@@ -206,4 +208,5 @@ _READERS: dict[str, Callable[[Item], Any]] = {
     "seed": _seed,
     "nodes": lambda item: item.integer(1, NODES_MAX),
     "time_limit": _time_limit_ns,
+    "server_version": values.text("the server's version"),
 }

@@ -24,7 +24,7 @@ from cluster.places.docker.containers import (
 from cluster.places.docker.engine import NODE_ROLE
 from cluster.places.docker.networks import NodeNetwork
 from cluster.systems.base import Launch, NodeView, System, steps_down
-from cluster.systems.server import without_shell
+from cluster.systems.server import Server, without_shell
 
 #: Where the node's directory is mounted in its container.
 HOME = PurePosixPath("/node")
@@ -58,13 +58,16 @@ class DockerNode(ContainerNode):
         # A minimal image may have its server outside PATH, as its entrypoint.
         entrypoint = client.images.get(self._containers.node_image).attrs["Config"].get("Entrypoint") or ()
         program = next((path for path in entrypoint if PurePosixPath(path).name == program), program)
+        mounts = [Mount(str(HOME), str(self._home), type="bind")]
+        if isinstance(self._system, Server) and (environment := self._system.environment) is not None:
+            mounts.append(Mount(environment.prefix, str(environment.folder), type="bind", read_only=True))
         return client.containers.create(
             **self._containers.common(self._name, NODE_ROLE),
             entrypoint=[program],
             command=arguments,
             environment=dict(launch.env),
             network_mode=f"container:{self.network.container.id}",
-            mounts=[Mount(str(HOME), str(self._home), type="bind")],
+            mounts=mounts,
             working_dir=str(HOME),
             user=self._user,
             cap_add=[*_TO_STEP_DOWN] if steps_down(self._system) else [],

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 
 import docker
@@ -15,6 +16,7 @@ from cluster.errors import PlaceError
 from cluster.places.docker import build
 from cluster.places.docker.engine import explained, has_image, words
 from cluster.subject import Subject
+from cluster.systems import versions
 from cluster.systems.base import System, image, packages
 from cluster.systems.server import Server
 
@@ -22,6 +24,8 @@ from cluster.systems.server import Server
 def _wanted(system: System) -> tuple[str | None, str]:
     """Return the named image, if any, and the Debian release to take packages from."""
     version = (system.wanted if isinstance(system, Server) else None) or build.DEBIAN
+    if re.fullmatch(versions.NUMBER, version):
+        return None, build.DEBIAN
     return (version, build.DEBIAN) if ":" in version else (image(system), version)
 
 
@@ -31,9 +35,16 @@ def ensure(client: docker.DockerClient, system: System, say: Callable[[str], obj
     if named is not None:
         pull_if_missing(client, named, say)
         return named
-    if needed := packages(system):
+    versions.take_for_container(system, say)
+    if (needed := packages(system)) and not _all_from_conda(system):
         return build.from_packages_only(client, say, needed, release)
     return build.ensure(client, say)
+
+
+def _all_from_conda(system: System) -> bool:
+    if not isinstance(system, Server) or system.environment is None:
+        return False
+    return all(map(system.environment.program, system.helpers))
 
 
 def pull_if_missing(client: docker.DockerClient, reference: str, say: Callable[[str], object]) -> None:
@@ -64,12 +75,14 @@ def version(client: docker.DockerClient, system: System) -> str | None:
     named, release = _wanted(system)
     if named is not None:
         return f"{system.name} of the image {named}"
+    if isinstance(system, Server) and (environment := versions.take_for_container(system, _nothing)) is not None:
+        return f"{system.conda_packages[0]} {environment.versions[system.conda_packages[0]]}"
     if not (needed := packages(system)):
         return None
     with explained("the image could not be inspected"):
         labels = client.images.get(build.from_packages_only(client, _nothing, needed, release)).labels
-    versions = json.loads(labels.get(build.VERSIONS_LABEL, "{}"))
-    return " ".join(f"{package} {versions.get(package, '(unknown)')}" for package in needed)
+    installed = json.loads(labels.get(build.VERSIONS_LABEL, "{}"))
+    return " ".join(f"{package} {installed.get(package, '(unknown)')}" for package in needed)
 
 
 def _nothing(line: str) -> None:

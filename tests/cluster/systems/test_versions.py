@@ -64,9 +64,8 @@ def test_the_installed_version_is_taken_by_its_number():
     ("name", "version", "told"),
     [
         ("redis", "/nowhere/redis-server", "there is no such file"),
-        ("mariadb", "1.2", "mariadb 1.2 can't be had; here is"),
-        ("postgresql", "7", "postgresql 7 can't be had; here is"),
-        ("zookeeper", "1.2", "the path of a program of your own will do"),
+        ("mariadb", "1.2", "mariadb 1.2 cannot be installed: it has no conda-forge package"),
+        ("zookeeper", "1.2", "also takes the path of a program"),
     ],
 )
 def test_what_cannot_be_had_is_refused_before_anything_starts(name, version, told, tmp_path):
@@ -89,7 +88,7 @@ async def test_others_come_as_python_packages(name, version, tmp_path):
 
 @pytest.mark.slow
 def test_a_number_that_nobody_has_is_named():
-    with pytest.raises(PlaceError, match=r"etcd 9\.9 can.t be had; here is etcd Version"):
+    with pytest.raises(PlaceError, match=r"(?s)etcd 9\.9 cannot be installed.*newest versions of etcd are 3"):
         wanted("etcd", "9.9")
 
 
@@ -98,9 +97,9 @@ def test_a_number_that_nobody_has_is_named():
     [
         (
             "redis",
-            "7.2",
+            "/opt/redis",
             "docker",
-            "7.2 at the place docker; expected a release of Debian, such as trixie, or an image",
+            "/opt/redis at the place docker; expected a number, a Debian release such as trixie, or an image",
         ),
         ("redis", "trixie", "local", "expected a number, such as 3.5.1, or the path"),
         ("lockd", "7.2", "local", "it for lockd, which has only one version"),

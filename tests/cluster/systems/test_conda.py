@@ -1,0 +1,139 @@
+"""Servers from conda-forge and from PATH. The quick tests use a channel in a directory."""
+
+import io
+import json
+import os
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from cluster import places, systems
+from cluster.errors import PlaceError
+from cluster.places.local import LocalPlace
+from cluster.readiness import await_ready
+from cluster.systems import conda, versions
+from cluster.systems.postgresql import PROGRAMS
+from cluster.systems.server import is_of, missing, serving
+from cluster.systems.zookeeper import DEBIAN_JAR
+from fencepost.scenario import suite_file
+from tests.docker_engine import engine
+from tests.needed import needs
+from tests.patience import PATIENCE_S
+
+
+@pytest.fixture
+def channel(tmp_path, monkeypatch):
+    """A channel with two releases of a `redis-server` that only prints its version."""
+    noarch = tmp_path / "channel" / "noarch"
+    noarch.mkdir(parents=True)
+    index = {}
+    for version in ("98.1.0", "98.10.2"):
+        record = {"name": "redis-server", "version": version, "build": "0", "build_number": 0, "subdir": "noarch"}
+        files = {
+            "bin/redis-server": f"#!/bin/sh\necho Redis server v={version}\n",
+            "info/files": "bin/redis-server\n",
+            "info/index.json": json.dumps(record),
+        }
+        path = noarch / f"redis-server-{version}-0.tar.bz2"
+        with tarfile.open(path, "w:bz2") as archive:
+            for name, text in files.items():
+                member = tarfile.TarInfo(name)
+                member.size, member.mode = len(text), 0o755
+                archive.addfile(member, io.BytesIO(text.encode()))
+        index[path.name] = record | {"size": path.stat().st_size}
+    (noarch / "repodata.json").write_text(json.dumps({"packages": index}))
+    monkeypatch.setenv(conda.CHANNEL_VARIABLE, str(noarch.parent))
+    monkeypatch.setenv("FENCEPOST_CACHE", str(tmp_path / "my cache"))
+    return noarch
+
+
+def take(version):
+    system, said = systems.create("redis", version=version), []
+    versions.take(system, said.append)
+    return system, said
+
+
+def test_a_version_is_installed_once_with_progress_and_then_works_offline(channel, monkeypatch):
+    system, said = take("98.1")
+    assert system.version() == "Redis server v=98.1.0"
+    assert said[0].startswith("installing redis-server=98.1 from conda-forge into ")
+    assert said[1].startswith("1 package")
+    (channel / "repodata.json").unlink()
+    monkeypatch.setattr(conda, "unavailable", lambda: "py-rattler is missing")
+    system, said = take("98.1")
+    assert (system.version(), said, missing(system)) == ("Redis server v=98.1.0", [], None)
+    with pytest.raises(PlaceError, match="py-rattler is missing"):
+        take("98.10")
+
+
+@pytest.mark.usefixtures("channel")
+def test_an_unknown_version_lists_the_known_ones():
+    with pytest.raises(PlaceError, match=r"(?s)redis 97 cannot be installed.*redis-server are 98\.1\.0, 98\.10\.2"):
+        take("97")
+
+
+def test_a_matrix_varies_the_server_version(tmp_path):
+    suite = tmp_path / "suite.yaml"
+    suite.write_text("scenarios: [{scenario: redis-lost-reply, matrix: {server_version: [7.2, 8.10]}}]")
+    assert [entry.load().server_version for entry in suite_file.load(suite).entries] == ["7.2", "8.10"]
+
+
+def test_the_advice_names_apt_only_where_it_exists(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    advice = (
+        "redis needs redis-server: put it on PATH, or set `version: {server: NUMBER}` to install it from conda-forge"
+    )
+    assert missing(systems.create("redis")) == advice
+
+
+async def serves(place):
+    """Start the place, and return the version that its first node reports."""
+    await place.start()
+    try:
+        readiness = await await_ready(place, place.nodes, PATIENCE_S)
+        assert readiness.complete, readiness.describe()
+        return await serving(place.system, place.address("n1"))
+    finally:
+        await place.close()
+
+
+@needs(None if Path(PROGRAMS).exists() else "PostgreSQL is not installed: see tests/needs")
+async def test_postgres_on_path_is_preferred_to_debians(tmp_path, monkeypatch):
+    wrapper = tmp_path / "postgres"
+    wrapper.write_text("#!/bin/sh\necho the wrapper ran >&2\n")
+    wrapper.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    system = systems.create("postgresql")
+    assert system.installed() == str(wrapper)
+    (tmp_path / "nodes/n1/data/db").mkdir(parents=True)
+    with pytest.raises(AssertionError, match="the wrapper ran"):
+        await serves(LocalPlace(system, ["n1"], tmp_path))
+
+
+@needs(missing(systems.create("zookeeper")))
+@pytest.mark.slow
+async def test_an_apache_zookeeper_on_path_is_preferred_to_debians(tmp_path, monkeypatch):
+    home = tmp_path / "apache zookeeper"
+    for folder in ("bin", "lib"):
+        (home / folder).mkdir(parents=True)
+    (home / "bin/zkServer.sh").touch(0o755)
+    (home / "lib/zookeeper-3.8.0.jar").symlink_to(DEBIAN_JAR)
+    monkeypatch.setenv("PATH", f"{home}/bin:{os.environ['PATH']}")
+    monkeypatch.setenv("JDK_JAVA_OPTIONS", "-XshowSettings:properties")
+    system = systems.create("zookeeper")
+    assert system.helper(system.classes) == str(home / "lib/zookeeper-3.8.0.jar")
+    assert await serves(LocalPlace(system, ["n1"], tmp_path))
+    assert f"java.class.path = {home}/" in (tmp_path / "nodes/n1/node.log").read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("place", ["local", pytest.param("docker", marks=pytest.mark.containers)])
+@pytest.mark.parametrize(("name", "version"), [("redis", "8.8"), ("postgresql", "18"), ("etcd", "3.4.16")])
+async def test_a_server_from_conda_forge_runs(name, version, place, tmp_path):
+    if place == "docker":
+        engine()
+    places.prepare(place, print, system=systems.create(name, version=version))
+    assert is_of(
+        version, await serves(places.create(place, systems.create(name, version=version), ["n1"], tmp_path, 0))
+    )
