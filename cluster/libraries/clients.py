@@ -18,7 +18,7 @@ import itertools
 import logging
 import os
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -36,6 +36,7 @@ from cluster.libraries.protocols import ClientProtocol, JsonProtocol, LineProtoc
 from cluster.places import ownership
 from cluster.places.base import HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
+from cluster.systems.access import Access
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 
 DRIVER = Path(__file__).with_name("driver.py")
@@ -57,13 +58,17 @@ class Server:
     node: str
     nodes: Mapping[str, Address]
     lease_s: float
+    access: Access = field(default_factory=Access)
 
     def plain(self, client: str, clients: Collection[str], run: Path) -> dict[str, Any]:
         """Return the attributes of the adapter's `server` argument. `run` is the run directory."""
-        nodes = [{"name": name, "host": at.host, "port": at.port} for name, at in self.nodes.items()]
+        nodes = [
+            {"name": name, "host": at.host, "port": at.port, "url": self.access.url(at)}
+            for name, at in self.nodes.items()
+        ]
         own = self.nodes[self.node]
         folder = str(run / "nodes" / self.node / "data")
-        where = {"host": own.host, "port": own.port, "nodes": nodes, "folder": folder}
+        where = {"host": own.host, "port": own.port, "nodes": nodes, "folder": folder, **self.access.for_adapter(own)}
         return {**where, "client": client, "clients": list(clients), "lease_s": self.lease_s}
 
 

@@ -20,9 +20,11 @@ import tempfile
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
+from string import Template
 from typing import Any
 
 from cluster import registry, subject, venvs
+from cluster.redaction import redact
 from cluster.subject import Subject
 
 RUNTIME = Path(__file__).with_name("runtime")
@@ -97,20 +99,25 @@ class Program:
 
     def environment(self, server: Mapping[str, Any] | None = None) -> dict[str, str]:
         """Return the variables to add. Each scalar attribute of a Python adapter's `server` becomes LOCK_NAME."""
-        variables = {"BUILD": str(self.build_folder), **dict(self.env)}
-        if server is None:
-            return variables
-        return {
-            **variables,
-            **{f"LOCK_{name.upper()}": str(value) for name, value in server.items() if isinstance(value, str | int)},
-            "LOCK_SERVER": _address(server),
-            "LOCK_SERVERS": ",".join(map(_address, server["nodes"])),
-            "LOCK_LEASE_MS": str(math.ceil(server["lease_s"] * 1000)),
-        }
+        variables = {"BUILD": str(self.build_folder)}
+        if server is not None:
+            variables |= {
+                **{f"LOCK_{name.upper()}": _text(one) for name, one in server.items() if not isinstance(one, list)},
+                "LOCK_SERVER": _address(server),
+                "LOCK_SERVERS": ",".join(map(_address, server["nodes"])),
+                "LOCK_LEASE_MS": str(math.ceil(server["lease_s"] * 1000)),
+            }
+        known = {**os.environ, **variables}
+        return {**{name: Template(value).safe_substitute(known) for name, value in self.env}, **variables}
 
 
 def matches(pattern: str, folder: Path) -> list[str]:
     return [pattern] if os.path.exists(folder / pattern) else glob.glob(pattern, root_dir=folder, recursive=True)
+
+
+def _text(value: object) -> str:
+    """None and False are empty rather than unset, so that no value is inherited from the user's environment."""
+    return "" if value is None or value is False else "1" if value is True else str(value)
 
 
 def _address(node: Mapping[str, Any]) -> str:
@@ -204,7 +211,7 @@ def _run(program: Program, field: str, command: str, budget_s: float) -> str:
                 os.killpg(process.pid, signal.SIGKILL)
                 process.wait()
         log.seek(0)
-        output = log.read().decode(errors="replace")
+        output = redact(log.read().decode(errors="replace"))
     if code == 0:
         return output
     lines = output.splitlines()

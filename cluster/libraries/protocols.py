@@ -13,9 +13,11 @@ from collections.abc import Callable, Collection, Iterator
 from typing import Protocol
 
 from cluster.errors import PlaceError
-from cluster.libraries.runtime.calls import ERROR_CHARACTERS_MAX, FORGOTTEN, UNABLE, Message
+from cluster.libraries.runtime.calls import FORGOTTEN, UNABLE, Message
+from cluster.redaction import redact
 
 MARK = b"@fencepost "
+ERROR_CHARACTERS_KEPT = 500
 ANSWER_BYTES_MAX = 1024 * 1024
 #: Other output is not buffered, so this limit only serves to name the cause of a missing answer.
 LINE_BYTES_MAX = 16 * ANSWER_BYTES_MAX
@@ -54,7 +56,7 @@ class JsonProtocol:
         *lines, self._buffer = (self._buffer + data).split(b"\n")
         if len(self._buffer) > ANSWER_BYTES_MAX:
             raise ValueError("an endless line")
-        return map(json.loads, lines)
+        return (_masked(json.loads(line)) for line in lines)
 
 
 class LineProtocol:
@@ -114,7 +116,7 @@ class LineProtocol:
 
     def _parse(self, answer: str) -> Message:
         word, _, rest = answer.partition(" ")
-        rest, shown = rest.strip(), repr(answer[:80])
+        rest, shown = rest.strip(), repr(redact(answer)[:80])
         if word == "lost" and _INTEGER.fullmatch(rest):
             self._lost.add(int(rest))
             return {"lost": int(rest)}
@@ -122,7 +124,7 @@ class LineProtocol:
         if call is None:
             raise ProtocolError(f"answered {shown} while no call was open; answer each call exactly once")
         if word == "error":
-            return {"id": call["id"], "raised": "error", "says": rest[:ERROR_CHARACTERS_MAX], "certain": False}
+            return _masked({"id": call["id"], "raised": "error", "says": rest, "certain": False})
         if call["call"] == "start":
             if answer != "ready":
                 raise ProtocolError(f"began with {shown}; expected ready")
@@ -148,3 +150,8 @@ class LineProtocol:
                     raise ProtocolError("answered acquire without a token, although its adapter declares tokens")
                 return {"ok": {"token": int(token)}}
         return {"ok": {}}
+
+
+def _masked(answer: Message) -> Message:
+    """Mask secrets in an error's text before shortening it, which could leave part of one."""
+    return {**answer, "says": redact(answer["says"])[:ERROR_CHARACTERS_KEPT]} if "says" in answer else answer

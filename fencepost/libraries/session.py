@@ -14,7 +14,7 @@ from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import CutsClients
 from cluster.readiness import await_ready
 from cluster.systems.base import client_nodes, node_counts
-from cluster.systems.server import missing
+from cluster.systems.server import access_of, missing
 from fencepost.libraries.trial import SHORT_LEASE_S
 
 READY_BUDGET_S = 60.0
@@ -47,7 +47,7 @@ async def opened(
             for node in place.nodes
         }
         node = client_nodes(system, place.nodes)[0]
-        await running.start(dict.fromkeys(clients, Server(node, addresses, SHORT_LEASE_S)), place)
+        await running.start(dict.fromkeys(clients, Server(node, addresses, SHORT_LEASE_S, access_of(system))), place)
         yield running
     finally:
         try:

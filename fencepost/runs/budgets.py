@@ -16,6 +16,8 @@ from workloads import kinds
 
 START_BUDGET_S = 30.0
 READY_BUDGET_S = 30.0
+#: For `image` and `compose`: by default the first health check runs after 30 s, and it may fail once.
+DEPLOYMENT_READY_BUDGET_S = 90.0
 #: Each library client is a process that has to import the library.
 LIBRARY_BUDGET_S = 120.0
 #: For healing all faults. The nemesis also has a budget for each one.
@@ -41,6 +43,12 @@ def start_budget_s(scenario: Scenario) -> float:
     return float(getattr(places.load(scenario.place), "start_budget_s", START_BUDGET_S))
 
 
+def ready_budget_s(scenario: Scenario) -> float:
+    if scenario.ready_timeout_ns is not None:
+        return scenario.ready_timeout_ns / 1e9
+    return READY_BUDGET_S if scenario.deployment is None else DEPLOYMENT_READY_BUDGET_S
+
+
 def stop_budget_s(scenario: Scenario) -> float:
     return float(getattr(places.load(scenario.place), "stop_budget_s", STOP_BUDGET_S))
 
@@ -60,7 +68,7 @@ def final_budget_s(scenario: Scenario) -> float:
 def budget_s(scenario: Scenario) -> float:
     """Return the total budget of all phases. Only a hung run exceeds it."""
     place = start_budget_s(scenario) + 2 * stop_budget_s(scenario)
-    phases = LIBRARY_BUDGET_S + READY_BUDGET_S + HEAL_BUDGET_S + RECOVERY_BUDGET_S + COUNTERS_BUDGET_S
+    phases = LIBRARY_BUDGET_S + ready_budget_s(scenario) + HEAL_BUDGET_S + RECOVERY_BUDGET_S + COUNTERS_BUDGET_S
     if scenario.recovery == RECOVER_QUORUM:
         phases += RECOVERY_BUDGET_S + SLACK_S
     return place + phases + main_budget_s(scenario) + final_budget_s(scenario) + 3 * DRAIN_S + 6 * SLACK_S

@@ -13,6 +13,7 @@ from cluster.libraries.adapter import Adapter
 from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import Place
 from cluster.systems.base import Address, LockClient, System, client_nodes
+from cluster.systems.server import access_of
 from fencepost.runs.budgets import LIBRARY_BUDGET_S, PhaseError, bounded
 from fencepost.runs.provenance import Provenance
 from fencepost.scenario import Scenario, adapters
@@ -85,10 +86,10 @@ class LibraryProvider(ClientProvider):
 
     async def start(self, hosts: Place | None) -> None:
         nodes, workload = client_nodes(self._system, self._scenario.node_names()), self._scenario.workload
-        servers = {}
+        servers, lease_s, access = {}, workload.lease_ms / 1000, access_of(self._system)
         for thread in range(workload.clients):
             addresses = {node: self._route(thread, node) for node in nodes}
-            servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, workload.lease_ms / 1000)
+            servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, lease_s, access)
         await bounded(self.processes.start(servers, hosts), LIBRARY_BUDGET_S, "the clients' processes did not start")
 
     async def connect(self, node: str, thread: int) -> LockClient:

@@ -15,10 +15,10 @@ from cluster.systems.server import Server, serving
 from fencepost.run_folder import RunFolder
 from fencepost.runs import client_providers, wiretap
 from fencepost.runs.budgets import (
-    READY_BUDGET_S,
     PhaseError,
     bounded,
     readiness,
+    ready_budget_s,
     start_budget_s,
     stop_budget_s,
 )
@@ -120,10 +120,6 @@ class Service:
                 await bounded(part.close(), stop_budget_s(self._scenario), f"the {who} did not stop")
             except (PlaceError, PhaseError) as problem:
                 problems.append(str(problem))
-        redaction.redact_files(self._folder.path.glob("clients/*.log"))
-        redaction.redact_files(self._folder.path.glob("nodes/*/*.log"))
+        for written_by_others in ("clients/*.log", "nodes/*/*.log", ".wrap-*/errors"):
+            redaction.redact_files(self._folder.path.glob(written_by_others))
         return problems
-
-
-def ready_budget_s(scenario: Scenario) -> float:
-    return READY_BUDGET_S if scenario.ready_timeout_ns is None else scenario.ready_timeout_ns / 1e9

@@ -12,6 +12,7 @@ from typing import Any, get_args
 import yaml
 
 from checker import promises
+from cluster import redaction
 from cluster.libraries import adapter
 from cluster.libraries.adapter import NEEDED_CALLS, OPTIONAL_CLAIMS, SAFE_FOR, Adapter
 from cluster.libraries.program import Program, matches
@@ -160,7 +161,10 @@ def _variable(name: str) -> str:
 def _environment(item: Item) -> tuple[tuple[str, str], ...]:
     if not isinstance(item.node, yaml.MappingNode):
         raise InvalidValueError(item.found(), "a mapping such as {NAME: value}")
-    pairs = ([Item(item.document, item.path, node).text("text") for node in pair] for pair in item.node.value)
+    pairs = [[Item(item.document, item.path, node).text("text") for node in pair] for pair in item.node.value]
+    for name, value in pairs:
+        if redaction.is_secret(name, value) and "$" not in value:
+            raise InvalidValueError(f"a literal {name}", "$LOCK_PASSWORD or $VARIABLE: this file is copied into runs")
     return tuple((_variable(name), value) for name, value in pairs)
 
 

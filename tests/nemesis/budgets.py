@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.places.processes import vdso
-from fencepost.runs import budgets, service
+from fencepost.runs import budgets
 from nemesis import nemesis, targets, triggers
 from nemesis.faults import clients, clocks, damage, disks, links, membership, probes, transfers
 from tests.patience import PATIENCE_S
@@ -24,7 +24,7 @@ def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
     for owner, name, value in (
         (vdso, "STOP_BUDGET_S", ANSWER_S),
         (budgets, "START_BUDGET_S", PATIENCE_S),
-        (service, "READY_BUDGET_S", PATIENCE_S),
+        (budgets, "READY_BUDGET_S", PATIENCE_S),
         (nemesis, "STEP_BUDGET_S", PATIENCE_S),
         (nemesis, "HEAL_BUDGET_S", PATIENCE_S),
         (nemesis, "CONFIRM_BUDGET_S", PATIENCE_S),

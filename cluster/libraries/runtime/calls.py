@@ -31,7 +31,8 @@ METHODS = (
 )
 #: So many released locks are remembered, so that they can be released a second time.
 RELEASED_MAX = 100
-ERROR_CHARACTERS_MAX = 500
+#: Far more than the harness keeps, so that a secret is still whole when it is masked there.
+ERROR_CHARACTERS_MAX = 20_000
 
 #: The error for a grant that an earlier process of this client held.
 FORGOTTEN = "its process is gone"

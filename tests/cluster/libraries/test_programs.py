@@ -182,6 +182,7 @@ def test_a_failed_build_is_shown_and_never_cached(read, text, message):
         ("comand: x", "lock.yaml:1: comand.*did you mean command"),
         ("command: x\ncalls: [extend]", "one of renew"),
         ("command: x\nsources: absent", "matches nothing"),
+        ("command: x\nenv: {DB_PASSWORD: hunter2}", "literal DB_PASSWORD"),
         ("wrap: flock x", "no {key}"),
         ("wrap: flock -w {wait} {key}", "did you mean wait_s"),
         ("workload: {}", "is a scenario"),

@@ -10,6 +10,7 @@ import pytest
 from cluster import redaction, systems
 from cluster.places.docker.compose import project
 from fencepost import scenario as scenarios
+from fencepost.runs import budgets
 from fencepost.scenario import ScenarioError, credentials, deployments
 from tests.fencepost.clusters.team import PASSWORD, WORKLOAD
 
@@ -101,3 +102,9 @@ def test_nodes_are_the_services_of_the_systems_image_and_the_subject_replaces_it
     assert (scenario.place, scenario.nodes, scenario.deployment.services) == ("docker", 2, ("one", "two"))
     services = project.load(deployments.of(replace(scenario, subject="redis:8")))["services"]
     assert [services[name]["image"] for name in ("web", "one", "two")] == ["shop", "redis:8", "redis:8"]
+
+
+def test_an_image_may_wait_for_its_health_check_and_the_watchdog_waits_too(load):
+    usual, patient = load("image: x"), load("image: x\nready_timeout: 10m")
+    assert (budgets.ready_budget_s(usual), budgets.ready_budget_s(patient)) == (90, 600)
+    assert budgets.budget_s(patient) - budgets.budget_s(usual) == 510

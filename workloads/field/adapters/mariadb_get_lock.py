@@ -1,6 +1,7 @@
 """MariaDB's GET_LOCK, each on a connection of its own, with which it ends."""
 
 import pymysql
+from _access import tls_context
 
 
 class GetLock:
@@ -9,7 +10,8 @@ class GetLock:
     promises = {"lease": "session", "survives": []}
 
     def __init__(self, server):
-        self.where = {"host": server.host, "port": server.port, "user": "root", "ssl_disabled": True}
+        self.where = {"host": server.host, "port": server.port, "ssl": tls_context(server)}
+        self.where.update(user=server.user or "root", password=server.password or "", ssl_disabled=not server.tls)
 
     def acquire(self, key, lease_s, wait_s):
         cursor = pymysql.connect(**self.where).cursor()

@@ -4,6 +4,7 @@ import asyncio
 import time
 
 import nats
+from _access import tls_context
 from nats.js.errors import KeyWrongLastSequenceError
 
 
@@ -13,9 +14,11 @@ class NatsKv:
 
     def __init__(self, server):
         self.urls = [f"nats://{node.host}:{node.port}" for node in server.nodes]
+        login = {"user": server.user, "password": server.password} if server.user else {"token": server.password}
+        self.options = {**login, "tls": tls_context(server)}
 
     async def open(self):
-        self.streams = (await nats.connect(self.urls)).jetstream()
+        self.streams = (await nats.connect(self.urls, **self.options)).jetstream()
 
     async def acquire(self, key, lease_s, wait_s):
         end = time.monotonic() + wait_s

@@ -1,6 +1,7 @@
 """PostgreSQL's advisory locks, each on a connection of its own, with which it ends."""
 
 import psycopg
+from _access import postgresql_options
 
 
 class AdvisoryLock:
@@ -9,7 +10,7 @@ class AdvisoryLock:
     promises = {"lease": "session", "survives": []}
 
     def __init__(self, server):
-        self.where = {"host": server.host, "port": server.port, "user": "postgres", "dbname": "postgres"}
+        self.where = postgresql_options(server)
 
     def acquire(self, key, lease_s, wait_s):
         connection = psycopg.connect(**self.where, autocommit=True)

@@ -1,6 +1,7 @@
 """redis-py's Lock, with a lease."""
 
 import redis
+from _access import redis_options
 
 
 class RedisPy:
@@ -9,7 +10,7 @@ class RedisPy:
     certain = (redis.exceptions.LockNotOwnedError,)
 
     def __init__(self, server):
-        self.redis = redis.Redis(server.host, server.port)
+        self.redis = redis.Redis(server.host, server.port, **redis_options(server))
 
     def acquire(self, key, lease_s, wait_s):
         lock = self.redis.lock(key, timeout=lease_s)
