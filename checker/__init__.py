@@ -1,4 +1,4 @@
-"""Decides from a history whether a lock service kept its promises, and says why. Usable alone.
+"""Decides from a history whether a lock service kept its promises, and explains why. Usable as a standalone library.
 
     history = checker.read("history.jsonl")
     results = checker.check(history, ["linearizable", "fencing"], checker.Options(clock_error=0.01))
@@ -6,7 +6,7 @@
     for finding in results.claims["fencing"].findings:
         print(finding.message)
 
-A file that is no history raises HistoryError, a claim that is not known OptionsError; both say what would do.
+A malformed history raises HistoryError, and an unknown claim OptionsError. Both messages say what was expected.
 """
 
 from checker.check import CLAIMS, DEFAULT_CLAIMS, EXCUSABLE, NEVER_INVALID, Engine, check, check_file, precedence_graph

@@ -1,4 +1,4 @@
-"""Checks a history against claims: one call that every caller uses, from the command line to a suite."""
+"""The checker's entry points: `check` for a history in memory, `check_file` for a file, and `precedence_graph`."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ GRAPH_OPERATIONS_MAX = 20_000
 
 
 class _Case(msgspec.Struct, frozen=True):
-    """Everything that a claim may look at: the history as it was recorded, and with what could be settled."""
+    """The input of every claim: the recorded history, its settled copy, and what is derived from them."""
 
     history: History
     settled: Settled
@@ -127,13 +127,13 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
 #: Every claim that can be checked.
 CLAIMS = tuple(_CLAIMS)
 
-#: What is checked when nobody says what: the safety claims, which need no word from the nemesis.
+#: The safety claims, which need no nemesis events. They are checked by default.
 DEFAULT_CLAIMS: tuple[str, ...] = ("linearizable", "mutual-exclusion", "fencing", "resource")
 
 #: Claims that are never `invalid`, whatever the service does.
 NEVER_INVALID = ("beliefs", COVERAGE)
 
-#: Claims that rest on the declared clock error, which faults can break: what is found then makes them `unknown`.
+#: Claims that depend on the declared clock error. A violation during a fault that exceeds it makes them `unknown`.
 EXCUSABLE = ("mutual-exclusion", "leases", "permits", "read-write")
 
 
@@ -177,7 +177,7 @@ def check(
     for operation in history.operations:
         outcomes[operation.outcome] += 1
     seconds = time.perf_counter() - started
-    return _remarked(Results(results, outcomes, found, round(seconds, 6), warnings), options)
+    return _with_vacuity_warnings(Results(results, outcomes, found, round(seconds, 6), warnings), options)
 
 
 def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: Options) -> Exemptions:
@@ -225,12 +225,13 @@ def _not_promised(claim: str, reason: str) -> ClaimResult:
 
 
 def granted(history: History) -> list[Operation]:
-    """The acquires whose clients got the lock."""
+    """Return the successful acquires."""
     return [one for one in history.operations if one.f == "acquire" and one.outcome == "ok"]
 
 
 def _token_missing(claim: str, grants: list[Operation], narrator: Narrator, *, promised: bool) -> ClaimResult:
-    """Where other grants have tokens, or all were promised some."""
+    """Return the result of a token claim for `grants` that lack a token, although tokens are promised or others have
+    one."""
     verdict = Verdict.INVALID if promised and claim == "fencing" else Verdict.UNKNOWN
     headline = f"{len(grants)} grants carry no token, the first one of key {grants[0].key!r}"
     data = {"kind": "no-token", "grants": len(grants)}
@@ -239,7 +240,7 @@ def _token_missing(claim: str, grants: list[Operation], narrator: Narrator, *, p
 
 
 def settles(options: Options) -> bool:
-    """Whether operations of unknown outcome are settled."""
+    """Return whether operations of unknown outcome are resolved from the nodes' logs; see `checker.settle`."""
     return options.settle and options.evidence is not None
 
 
@@ -249,13 +250,13 @@ def _settled(history: History, options: Options) -> Settled:
     return Settled(history, 0, 0, 0)
 
 
-def _remarked(results: Results, options: Options) -> Results:
-    """With a warning where a verdict is `valid` because there was nothing to judge."""
+def _with_vacuity_warnings(results: Results, options: Options) -> Results:
+    """Add a warning where a check had nothing to judge."""
     remarks = []
     if COVERAGE in results.claims and not (options.coverage or options.plan):
-        remarks.append("nothing was checked of coverage: there are no demands (a scenario has them)")
+        remarks.append("coverage was not checked: no minimums are set (a scenario sets them)")
     if not sum(results.operations.values()):
-        remarks.append("nothing was checked of what clients saw: the history has no operations")
+        remarks.append("no client behaviour was checked: the history has no operations")
     return replace(results, warnings=(*results.warnings, *remarks))
 
 
@@ -269,10 +270,10 @@ def _wanted(claims: Iterable[str], options: Options) -> list[str]:
 
 
 class Engine(StrEnum):
-    """How a file is checked: as columns of numbers (for long histories), operation by operation, or as suits it.
+    """How a file is checked: as numpy columns (for long histories), operation by operation, or chosen by its size.
 
-    The answers are the same. Columns know the claims in `COLUMN_CLAIMS` and well-formed histories only; all else is
-    checked operation by operation, whatever was asked for.
+    The results are the same. Columns support only `COLUMN_CLAIMS` and well-formed histories; anything else is checked
+    operation by operation, whichever engine was requested.
     """
 
     AUTO = "auto"
@@ -280,7 +281,7 @@ class Engine(StrEnum):
     PYTHON = "python"
 
 
-#: Below this size the plain way takes no longer than loading numpy.
+#: Below this size, the Python engine finishes in the time that numpy takes to load.
 COLUMNS_BYTES_MIN = 1 << 19
 
 #: From this size on, some 200,000 operations, there is enough work for several processes.
@@ -297,10 +298,11 @@ def check_file(
     engine: Engine = Engine.AUTO,
     jobs: int = 1,
 ) -> Results:
-    """Check a history file as `check(read(path), ...)` does, at a fraction of its time and memory where it is long.
+    """Check a history file like `check(read(path), ...)`, but in a fraction of the time and memory if it is long.
 
-    Columns are read, and keys decided, by `jobs` processes; 0: as many as can run, where that pays. The answers are
-    the same."""
+    `jobs` processes read the columns and decide the keys; 0 uses every CPU if the file is large enough. The results do
+    not depend on it.
+    """
     started = time.perf_counter()
     options = options or Options()
     wanted = _wanted(claims, options)
@@ -311,7 +313,8 @@ def check_file(
 
 
 def columns_suit(promises: Promises) -> bool:
-    """Columns know locks of one holder that end with their leases, outlive everything and have tokens."""
+    """Return whether the column engine supports the lock: exclusive, with tokens and leases, and surviving all
+    faults."""
     return (
         not promises.several
         and promises.tokens != "none"
@@ -343,6 +346,6 @@ def _check_columns(
         try:
             jobs = jobs or (usable() if size >= JOBS_BYTES_MIN else 1)
             columns = read_columns(path, jobs)
-            return _remarked(column_claims.check(columns, wanted, options, jobs), options)
+            return _with_vacuity_warnings(column_claims.check(columns, wanted, options, jobs), options)
         except UnsupportedHistoryError:
             return None

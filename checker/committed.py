@@ -1,4 +1,4 @@
-"""The replicated log as all nodes together show it, and which operation of the history each entry is of."""
+"""The replicated log, merged from the records of all nodes, with each entry linked to its operation in the history."""
 
 from __future__ import annotations
 
@@ -10,10 +10,12 @@ import msgspec
 
 
 class Applied(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One entry of the replicated log as a node applied it in one of its lives. `command` and `result` say all of it,
-    in words; `key` is the lock that it is about, `token` what was granted, `lease_ms` for how long, and `expires` the
-    token whose lease an expiry says is over. By `at` it had been applied: nanoseconds of the history's clock, None
-    where that clock can't be compared with the node's."""
+    """One entry of the replicated log, as a node applied it in one of its lives (a life ends at a restart).
+
+    `command` and `result` describe the entry completely, as text. `key` is its lock, `token` and `lease_ms` are what it
+    granted, and `expires` is the token that an expiry ends. It had been applied by `at`, in nanoseconds of the
+    history's clock; None if the node's clock is not comparable.
+    """
 
     life: int
     index: int
@@ -28,7 +30,7 @@ class Applied(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def effective(self) -> bool:
-        """Whether it granted or released a lock for the one who asked."""
+        """Whether the entry granted or released a lock at a client's request."""
         return self.token is not None or self.result == RELEASED
 
     def same(self, other: Applied) -> bool:
@@ -44,8 +46,8 @@ EXPIRED_NOTHING = "Expired nothing"
 
 
 class Proposal(msgspec.Struct, frozen=True):
-    """The entry at `index` of `term`, once it is committed, is what the operation asked for whose invoke is event
-    `invoke` of the history."""
+    """Links the log entry at `index` in `term`, if it is committed, to the operation invoked at history position
+    `invoke`."""
 
     index: int
     term: int
@@ -54,9 +56,12 @@ class Proposal(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class Evidence:
-    """What nodes say from inside. `applied` is by node, in the order in which each applied; `failures` are what must
-    not happen inside, in words. `proposals` are what leaders brought into their logs, of all nodes together. `whole`:
-    nothing that a client can have heard of is missing, of no node."""
+    """The nodes' internal records.
+
+    `applied` has each node's entries in the order of application. `failures` describes broken internal invariants.
+    `proposals` are the entries that any leader appended. `whole`: no node's record lacks anything that a client can
+    have observed.
+    """
 
     applied: Mapping[str, Sequence[Applied]]
     failures: Sequence[str] = ()
@@ -65,15 +70,18 @@ class Evidence:
 
     @cached_property
     def log(self) -> CommittedLog:
-        """What all nodes together show."""
+        """The log merged from all nodes."""
         return CommittedLog.of_evidence(self)
 
 
 class CommittedLog(msgspec.Struct, frozen=True):
-    """`entries` by index, as the node that comes first shows each. `known_by` says by when an entry had been applied
-    anywhere. `of` has the entries that an operation brought into the log, by its invoke: one, unless somebody served it
-    twice. `agreed`: no two nodes, or lives of one, show an entry differently. `tail`: nothing that a
-    client can have heard of comes after the last of them; `whole`: nor is there a hole before it."""
+    """The merged log.
+
+    `entries` maps each index to the entry as the first node shows it, and `known_by` to the earliest time (ns) by which
+    any node had applied it. `of` maps an operation's invoke position to its entries: one, unless it was served twice.
+    `agreed`: all nodes and lives show the same entries. `tail`: nothing that a client can have observed comes after the
+    last entry. `whole`: in addition, the log has no holes.
+    """
 
     entries: Mapping[int, Applied]
     known_by: Mapping[int, int]
@@ -105,7 +113,7 @@ class CommittedLog(msgspec.Struct, frozen=True):
 
 
 def _of(proposals: Sequence[Proposal], entries: Mapping[int, Applied]) -> dict[int, list[Applied]]:
-    """An index and a term name an entry; where two claim to have made it, nobody knows who has."""
+    """Map invoke positions to their entries. An entry that two operations claim is attributed to neither."""
     makers: dict[tuple[int, int], set[int]] = {}
     for one in proposals:
         makers.setdefault((one.index, one.term), set()).add(one.invoke)

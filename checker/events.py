@@ -1,4 +1,4 @@
-"""The events that a history is made of, and the one that writes them."""
+"""The events of a history, and the writer that records them."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ NEMESIS = "nemesis"
 class Event(msgspec.Struct, frozen=True, omit_defaults=True):
     """One line of a history.
 
-    `process` is a client's number, or a name ("nemesis") for events that are no client's. `node` is the node that
-    the client is pinned to, where the recorder knows it; checkers use it for words, never for a decision.
+    `process` is a client's number, or a name such as "nemesis" for other events. `node` is the node that the client is
+    pinned to, if the recorder knows it.
     """
 
     index: int
@@ -33,7 +33,7 @@ class Event(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class HistoryError(ValueError):
-    """The file or the list of events is no history. `line` counts from 1 and is None where no line is to blame."""
+    """The file or list of events is not a valid history. `line` counts from 1; None if no single line is at fault."""
 
     def __init__(self, problem: str, *, line: int | None = None, path: str | None = None) -> None:
         self.problem = problem
@@ -44,8 +44,7 @@ class HistoryError(ValueError):
 
 
 class Recorder:
-    """Numbers the events of a run and keeps none; `clock` gives nanoseconds since the start of the run and must not go
-    back."""
+    """Numbers the events of a run without storing them. `clock` returns monotonic nanoseconds since the run began."""
 
     def __init__(self, clock: Callable[[], int]) -> None:
         self._clock = clock
@@ -62,20 +61,20 @@ class Recorder:
         error: str | None = None,
         node: str | None = None,
     ) -> Event:
-        """The next event."""
+        """Return the next event, with its index and time."""
         event = Event(self._next, self._clock(), process, type, f, key, value, error, node)
         self._next += 1
         return event
 
     def close(self) -> None:
-        """Nothing is open."""
+        """Do nothing: a plain recorder has no file."""
 
 
 class HistoryWriter(Recorder):
-    """Appends events to a history file; the one writer that orders all events of a run.
+    """Appends events to a history file. A run has a single writer, which orders all its events.
 
-    Every event reaches the kernel before `append` returns, so a harness that is killed leaves a history that can
-    be checked.
+    Every event reaches the kernel before `append` returns, so a harness that is killed still leaves a checkable
+    history.
     """
 
     def __init__(self, path: Path, clock: Callable[[], int]) -> None:

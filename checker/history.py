@@ -1,11 +1,10 @@
-"""Histories: what the clients and the nemesis did, in one total order.
+"""Reads histories: what the clients and the nemesis did, in one total order.
 
-A history is a JSON Lines file, one event a line. Positions in it are indices, dense from 0; `time` is in
-nanoseconds of the recording harness' monotonic clock since the start of the run.
+A history is a JSON Lines file with one event per line. An event's position is its `index`, consecutive from 0. `time`
+is in nanoseconds since the start of the run, on the recorder's monotonic clock.
 
-Who is killed while writing leaves a last line without an end: it is dropped, with a warning. Everything else that is
-not as it should be is an error that names the line, since a checker that guesses what a line meant can be made to say
-anything. Fields that are not known are let be.
+A recorder that is killed may leave an incomplete last line, which is dropped with a warning. Any other defect is an
+error that names the line, because guessing what a line meant could produce any verdict. Unknown fields are ignored.
 """
 
 from __future__ import annotations
@@ -40,9 +39,9 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class History:
-    """A well-formed history: `History.of(events)`.
+    """A well-formed history; create one with `History.of(events)`.
 
-    `operations` are the clients', in the order of their invokes; `by_key` has the same for each key, in its order.
+    `operations` are the clients' operations in invocation order, and `by_key` groups them by key.
     """
 
     events: Sequence[Event]
@@ -52,7 +51,7 @@ class History:
 
     @classmethod
     def of(cls, events: Iterable[Event], warnings: Sequence[str] = ()) -> History:
-        """Pair and validate. Raises HistoryError."""
+        """Pair invocations with their completions, and validate them. Raises HistoryError."""
         listed = list(events)
         if not listed:
             raise HistoryError("the history is empty: there is nothing to check")
@@ -67,7 +66,7 @@ class History:
 
 
 def read(path: str | os.PathLike[str]) -> History:
-    """Read and validate a history file. Raises HistoryError, with the file and the line that is to blame."""
+    """Read and validate a history file. Raises HistoryError with the file and line."""
     with paused_collector():
         events, warnings = read_events(path)
         try:
@@ -78,14 +77,14 @@ def read(path: str | os.PathLike[str]) -> History:
 
 
 def _line_of(path: str | os.PathLike[str], number: int) -> int:
-    """Where an event is in the file, which may have empty lines; `number` counts events from 1."""
+    """Return the line of event `number`, counted from 1, in a file that may have empty lines."""
     with Path(path).open("rb") as file:
         filled = (line for line, text in enumerate(file, 1) if text.strip())
         return next(islice(filled, number - 1, None), number)
 
 
 def read_events(path: str | os.PathLike[str]) -> tuple[list[Event], list[str]]:
-    """The events of a file, each by itself well-formed, and what was odd. Raises HistoryError."""
+    """Return a file's events, decoded but not yet paired, and any warnings. Raises HistoryError."""
     try:
         data = Path(path).read_bytes()
     except OSError as error:
@@ -98,7 +97,7 @@ def read_events(path: str | os.PathLike[str]) -> tuple[list[Event], list[str]]:
 
 @contextmanager
 def paused_collector() -> Iterator[None]:
-    """No cyclic garbage collection meanwhile: what is read stays, and walking it again and again triples the time."""
+    """Suspend cyclic garbage collection. All that is read stays alive, and rescanning it would triple the time."""
     enabled = gc.isenabled()
     gc.disable()
     try:
@@ -108,15 +107,15 @@ def paused_collector() -> Iterator[None]:
             gc.enable()
 
 
-#: What some editors begin a file with.
+#: Some editors start a file with a byte order mark.
 BOM = codecs.BOM_UTF8
 
-#: No JSON begins like that.
+#: Comment prefixes. No JSON value begins with one.
 REMARKS = (b"#", b"//")
 
 _DECODER = msgspec.json.Decoder(Event)
 
-#: What decoding raises for bytes that are no event; the last one for values within values without end.
+#: The exceptions for undecodable bytes. RecursionError comes from deeply nested values.
 UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 
@@ -130,19 +129,19 @@ def _decode(data: bytes) -> tuple[list[Event], list[str]]:
     except UNREADABLE:
         events = []
     if len(events) != count:
-        events = [_decode_line(line, number) for number, line in enumerate(whole.split(b"\n"), 1) if _says(line)]
-    if _says(tail):
+        events = [_decode_line(line, number) for number, line in enumerate(whole.split(b"\n"), 1) if _has_content(line)]
+    if _has_content(tail):
         try:
             events.append(_DECODER.decode(tail))
         except UNREADABLE:
             if not events:
-                _decode_line(tail, count + 1)  # says what is wrong with the only line
+                _decode_line(tail, count + 1)  # raises the error for the only line
             warnings.append(cut_warning(count + 1, len(tail)))
     return events, warnings
 
 
-def _says(line: bytes) -> bool:
-    """Whether it is more than an empty line or a remark, as people put them above what they send."""
+def _has_content(line: bytes) -> bool:
+    """Return whether the line is neither empty nor a comment."""
     return bool(line.strip()) and not line.lstrip().startswith(REMARKS)
 
 
@@ -154,7 +153,8 @@ def cut_warning(line: int, length: int) -> str:
 
 def _decode_line(line: bytes, number: int) -> Event:
     try:
-        return _DECODER.decode(line.decode() if line.startswith(b"{") else line)  # to name a wrong encoding
+        # Decode first, to report a wrong encoding.
+        return _DECODER.decode(line.decode() if line.startswith(b"{") else line)
     except UnicodeDecodeError as error:
         raise HistoryError(
             f"not UTF-8: {error.reason} at byte {error.start + 1}; save it as UTF-8", line=number

@@ -1,7 +1,7 @@
-"""Work in several processes of this machine, with the same results as in one, in the same order.
+"""Runs tasks in parallel processes, with the same results in the same order as a serial run.
 
-Processes are forked, so they share what is in memory at that moment, such as the columns of a history, and only results
-travel. Where the system has no fork, or one process is enough, everything is done here.
+The processes are forked, so they share existing memory, such as the columns of a history, and only results are pickled.
+Without fork, or with a single job, the tasks run in the calling process.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ T = TypeVar("T")
 
 
 def usable() -> int:
-    """How many processes can run at the same time here."""
+    """Return the number of CPUs available to this process."""
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
 def in_processes(
     work: Callable[..., T], tasks: Sequence[Sequence[object]], jobs: int, shared: Sequence[object] = ()
 ) -> list[T]:
-    """`work(*shared, *task)` of each task; what is `shared` does not travel. Whatever it raises is raised here."""
+    """Return `work(*shared, *task)` for each task. `shared` is inherited, not pickled. Exceptions propagate."""
     jobs = min(jobs, len(tasks))
     if jobs < 2 or "fork" not in multiprocessing.get_all_start_methods():
         return [work(*shared, *task) for task in tasks]
@@ -34,7 +34,7 @@ def in_processes(
 
 
 def end_with_parent() -> None:
-    """In a process that `multiprocessing` started: end when its parent does, also when that is killed."""
+    """Make this `multiprocessing` child exit when its parent does, even if the parent is killed."""
     parent = multiprocessing.parent_process()
     assert parent is not None
 

@@ -1,6 +1,6 @@
-"""From events to operations: every invoke with its completion, and everything that is wrong with either.
+"""Pairs each invocation with its completion to form operations, and validates both.
 
-A history that is not well-formed is refused here, once, so that no claim has to ask what a missing token could mean.
+A malformed history is rejected here, once, so that no claim has to interpret a missing token.
 """
 
 from __future__ import annotations
@@ -13,18 +13,17 @@ import msgspec
 
 from checker.events import NEMESIS, Event, HistoryError
 
-#: The end of an operation whose outcome nobody knows: it may take effect at any later time. Larger than any position.
+#: The end of an operation of unknown outcome, which may take effect at any later time. Larger than any position.
 OPEN = 1 << 62
 
 
 class Operation(msgspec.Struct, frozen=True, gc=False):
     """One call of a client.
 
-    `index` is the position of its invoke; `end` that of its completion, or OPEN when it is unknown whether it happened
-    (completed as `info`, or never). `outcome` is "ok", "fail" or "info". `token` is the one that an acquire was
-    granted, a release, renew or write named, an inspect or read saw. `lease_ns` is the lease that was asked for, in
-    nanoseconds; None where the history does not say. `settled` is the entry of the nodes' log that says what became of
-    it, where its client was not told (see `checker.settle`).
+    `index` is the position of its invoke. `end` is the position of its completion, or OPEN if it completed as `info` or
+    never. `outcome` is "ok", "fail" or "info". `token` is the token that an acquire was granted, that a release, renew
+    or write named, or that an inspect or read saw. `lease_ns` is the requested lease; None if it is not recorded.
+    `settled` is the index of the log entry that resolved an unknown outcome; see `checker.settle`.
     """
 
     invoke: Event
@@ -52,7 +51,7 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
 
 
 def is_shared(acquire: Operation) -> bool:
-    """Whether the lock was asked for to read, beside others who do."""
+    """Return whether the acquire asks for a shared (read) lock."""
     return acquire.value.get(SHARED) is True
 
 
@@ -64,15 +63,15 @@ def thread_of(call: Operation) -> tuple[str, str]:
 
 NANOSECONDS_PER_MS = 1_000_000
 
-#: Sums of a time and a lease must stay smaller than OPEN. Nanoseconds since 1970 are, until 2043.
+#: A time plus a lease must stay below OPEN. Nanoseconds since 1970 fit until 2043.
 TIME_NS_MAX = 1 << 61
 LEASE_MS_MAX = (1 << 60) / NANOSECONDS_PER_MS
 
-#: What the library tells its holder of a lock that is gone: asked (`ok`: it is lost, `fail` with "held": it is not), or
-#: by itself (one `info`, at any time, without an invoke).
+#: The operation by which a holder learns that its lock is lost. As a query, `ok` means lost and `fail` with "held"
+#: means still held. As a notice from the library, it is a single `info` at any time, without an invoke.
 LOST = "lost"
 
-#: The error of a client whose process ended by itself, some time after it was heard of last.
+#: The error of a client whose process exited by itself, at some time after its last event.
 ENDED = "the process ended"
 
 #: The error of a release by an elected leader that cannot resign: it has stopped, and its lease is left to expire.
@@ -82,10 +81,10 @@ STEPPED_DOWN = "stepped down"
 GAVE_UP = ("gave up", "gave-up")
 CANCELLED = "cancelled"
 
-#: In the value of an acquire that asks for a lock to read, beside others who do.
+#: The field of an acquire's value that asks for a shared (read) lock.
 SHARED = "shared"
 
-#: For each operation: whether its invoke names a token, where its grant had one.
+#: For each operation: whether its invoke names the grant's token, if the grant had one.
 _NAMES_TOKEN = {
     "acquire": False,
     "release": True,
@@ -100,9 +99,9 @@ OPERATIONS = tuple(_NAMES_TOKEN)
 
 
 def pair(events: Iterable[Event]) -> tuple[list[Operation], list[str]]:
-    """The clients' operations in the order of their invokes, and warnings about what is odd but harmless.
+    """Return the clients' operations in invocation order, and warnings about harmless irregularities.
 
-    Raises HistoryError for what is no history, with the line that is to blame (index + 1).
+    Raises HistoryError for a malformed history, with the offending line (index + 1).
     """
     operations: list[Operation | None] = []
     open_invokes: dict[int, tuple[int, Event]] = {}
@@ -112,12 +111,14 @@ def pair(events: Iterable[Event]) -> tuple[list[Operation], list[str]]:
     time = 0
     for due, event in enumerate(events):
         if event.index != due:
-            raise HistoryError(f"index is {event.index} where {due} is due: positions must be dense", line=due + 1)
+            raise HistoryError(
+                f"index is {event.index}, expected {due}: indexes must be consecutive from 0", line=due + 1
+            )
         if event.time < time:
             _refuse(event, f"time goes back from {time} to {event.time} ns")
         time = event.time
         if time > TIME_NS_MAX:
-            _refuse(event, f"time is {time} ns; at most {TIME_NS_MAX} can be reckoned with")
+            _refuse(event, f"time is {time} ns; the largest supported time is {TIME_NS_MAX}")
         process = event.process
         if isinstance(process, str):
             check_named(event)
@@ -184,7 +185,7 @@ def readable_operations(events: Iterable[Event]) -> list[Operation]:
 
 
 def _is_notice(event: Event) -> bool:
-    """Whether a library tells its client, unasked, that a lock was lost. A client may be in a call of its own then."""
+    """Return whether the event is a library's unsolicited loss notice. It may arrive during another call."""
     return event.f == LOST and event.type == "info" and event.key is not None
 
 
@@ -194,7 +195,7 @@ def _notice(process: int, event: Event) -> Operation:
 
 
 def _check_nameless(invokes: Sequence[Event], operations: Sequence[Operation]) -> None:
-    """Who was granted a token must name it: an operation without one is of a grant without one."""
+    """Raise HistoryError for an operation without a token, unless its key has a grant without one."""
     granted = {True: set[str](), False: set[str]()}
     for operation in operations:
         if operation.f == "acquire" and operation.outcome == "ok":
@@ -205,12 +206,12 @@ def _check_nameless(invokes: Sequence[Event], operations: Sequence[Operation]) -
 
 
 def is_unnumbered(event: Event) -> bool:
-    """Whether a client's operation has a process that is text, so that it would be taken for no client's."""
+    """Return whether a client operation has a text process, which would be mistaken for a non-client event."""
     return isinstance(event.process, str) and event.process != NEMESIS and event.f in _NAMES_TOKEN
 
 
 def check_named(event: Event) -> None:
-    """Refuse what would be ignored although somebody meant it. Raises HistoryError."""
+    """Raise HistoryError for a client operation with a text process, which would otherwise be ignored."""
     if is_unnumbered(event):
         _refuse(
             event,
@@ -220,12 +221,12 @@ def check_named(event: Event) -> None:
 
 
 def reuse_warning(processes: Sequence[int]) -> str:
-    """`processes`, in their order, went on although nobody knew the outcome of an operation of theirs."""
+    """Return the warning for processes, sorted by number, that continued after an unknown outcome."""
     some = ", ".join(map(str, processes[:5]))
     who = "1 process" if len(processes) == 1 else f"{len(processes)} processes"
     return (
-        f"{who} went on after an operation of unknown outcome ({some}), which is no order between the two: such an"
-        " operation may take effect later"
+        f"{who} continued after an operation of unknown outcome ({some}); that operation may still take effect after "
+        "the later ones"
     )
 
 
@@ -250,7 +251,7 @@ def operation_of(process: int, invoke: Event, completion: Event | None) -> Opera
 
 
 def _check_invoke(event: Event) -> bool:
-    """Whether it names a token, where one that was granted must be named."""
+    """Validate an invoke. Return False if it should identify its grant but does not. Raises HistoryError."""
     names_token = _NAMES_TOKEN.get(event.f)
     if names_token is None:
         _refuse(event, f"unknown operation {event.f!r}; known are {', '.join(OPERATIONS)}")
@@ -259,7 +260,7 @@ def _check_invoke(event: Event) -> bool:
     value = event.value
     token = None if value is None else value.get("token")
     if names_token and type(token) is not int and (token is not None or (event.f == "write" and not _unguarded(value))):
-        # A resource that checks tokens can't check what is not there.
+        # A guarded resource cannot check a write without a token.
         _refuse(event, f"{event.f!r} must name a whole number as its token, found {_found(value, 'token')}")
     if (
         value is not None

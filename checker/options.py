@@ -1,4 +1,4 @@
-"""What a check takes for granted about the system and demands of the run."""
+"""The options of a check: its assumptions about the system and its requirements on the run."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from checker.promises import Promises
 
 
 class OptionsError(ValueError):
-    """A claim, a demand or a bound that the checker does not know: the caller's mistake."""
+    """The caller passed an unknown claim or coverage minimum, or an invalid bound."""
 
 
 #: The planned kind of fault that any fault satisfies.
@@ -28,22 +28,23 @@ class Plan:
 
 @dataclass(frozen=True, slots=True)
 class Options:
-    """Assumptions and demands.
+    """The assumptions and requirements of a check.
 
-    `clock_error`: the declared error of the clocks that measure leases, a fraction in [0, 1): a lease of 2 s may end
-    `2 s * clock_error` early. `tokens_span_keys`: the system promises tokens that increase over all keys, not only
-    within each. `tokens_dense`: it also promises that they leave no gaps, and the history holds all acquires.
-    `coverage`: the least that the run must have exercised, by the names in `checker.COVERAGE_KEYS`.
-    `recovery_s_max`: how long after healing the cluster may take to serve again, in seconds. `late_s_max`: how long a
-    lock may live past its lease, in seconds, and `leader_changes_max` how often the leader may change (None: nothing is
-    demanded). `progress_s_max`: how long nobody may be served while a majority could do it, in seconds, and
-    `overtaking_s_min` how much later than a waiter somebody must have asked to count as overtaking it. `evidence`: what
-    the nodes say from inside.
-    `settle`: operations of unknown outcome are settled from it, where it says what became of them (`checker.settle`).
-    `promises`: what the lock promises; None: nobody says, so it is taken for what its history looks like, a lock whose
-    leases end by themselves, with tokens if its grants carry some.
-    `outlive`: the run has holders that work on past their lease; what they overwrite then is not held against the lock.
-    `plan`: the history comes from a run with this plan, and must reach the coverage floor (`checker.claims.floor`).
+    - `clock_error`: the declared error of the clocks that measure leases, a fraction in [0, 1). A lease of 2 s may end
+      `2 s * clock_error` early.
+    - `tokens_span_keys`: the system promises tokens that increase across all keys, not only within each.
+    - `tokens_dense`: it also promises consecutive tokens, and the history contains every acquire.
+    - `coverage`: the minimums that the run must reach, by the names in `checker.COVERAGE_KEYS`.
+    - `recovery_s_max`: how many seconds the cluster may take to serve again after healing.
+    - `late_s_max`: how many seconds a lock may outlive its lease. None: no limit.
+    - `leader_changes_max`: how often the leader may change. None: no limit.
+    - `progress_s_max`: for how many seconds a connected majority may serve no client.
+    - `overtaking_s_min`: how many seconds after a waiter a client must ask to count as overtaking it.
+    - `evidence`: the nodes' internal records.
+    - `settle`: resolve operations of unknown outcome from `evidence` (`checker.settle`).
+    - `promises`: what the lock promises. None: assume leases that expire, and tokens if the grants carry any.
+    - `outlive`: the workload has holders that work past their lease. What they overwrite is not blamed on the lock.
+    - `plan`: the history comes from a run with this plan, and must reach the coverage floor (`checker.claims.floor`).
     """
 
     clock_error: float = 0.0
@@ -67,7 +68,7 @@ class Options:
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":
-            object.__setattr__(self, "tokens_span_keys", True)  # two ways to say the same
+            object.__setattr__(self, "tokens_span_keys", True)  # the promise implies the option
         if not 0 <= self.clock_error < 1:
             raise OptionsError(
                 f"clock_error is {self.clock_error}: a fraction from 0 up to, not including, 1 is needed"

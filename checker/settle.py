@@ -1,20 +1,20 @@
-"""Settles operations of unknown outcome from the log that the nodes committed: which took effect, under which token,
-and by when; and which never did.
+"""Resolves ("settles") operations of unknown outcome from the nodes' committed log.
 
-Rules. What is taken for a fact must be one, for a guess would make a violation of what was none.
+The log shows which of them took effect, under which token and by when, and which never did. Only certain facts are
+used, because a wrong guess would create a false violation.
 
-1. The recorded history stays as it is. Claims on what the lock went through look at a copy in which settled operations
-   have an outcome; claims on what clients were told look at the recorded one.
+1. The recorded history is not changed. Claims about the lock's state use a copy in which settled operations have an
+   outcome; claims about what clients were told use the original.
 2. Nothing is settled unless all nodes agree on every entry that they applied.
-3. An operation *took effect* if the log has an entry that a leader made for this very operation, and that entry granted
-   or released a lock. A release must have removed the operation's own token: who held the key is found by going through
-   the log from its first entry, so that needs a log without a hole.
-4. It *had no effect* if its entry did nothing, or if it has none in a log that lacks nothing that anybody was told of.
-   It may still come to something after the last entry; but nothing in the history rests on that.
-5. *By when*: entries take effect in the order of the log. So an operation took effect before the completion of any
-   known operation with a later entry. And a node noted a time by which it had applied the entry; where its clock is
-   the history's, the effect came before each event that was recorded later than that.
-6. A settled grant promises nothing to its client, who was never told: it shows who held the key, and has no lease.
+3. An operation *took effect* if a leader proposed an entry for this very operation, and that entry granted or released
+   a lock. A release must have removed the operation's own token. The holder is found by replaying the log from its
+   first entry, so this needs a log without holes.
+4. It *had no effect* if its entry did nothing, or if it has no entry in a log that contains everything that clients
+   observed. It may still take effect after the last entry, but nothing in the history depends on that.
+5. *By when*: entries take effect in log order, so an operation took effect before the completion of any known operation
+   with a later entry. A node also records a time by which it had applied the entry; if it shares the history's clock,
+   the effect precedes every event recorded after that time.
+6. A settled grant promises nothing to its client, which was never told. It shows who held the key, and has no lease.
 """
 
 from __future__ import annotations
@@ -30,19 +30,21 @@ from checker.events import Event
 from checker.history import OPEN, History
 from checker.operations import Operation
 
-#: The error of operations that are known to have had no effect; no observation of the lock.
+#: The error of an operation that is known to have had no effect. It says nothing about the lock's state.
 NO_EFFECT = "no-effect"
 
-#: The numbers of the claim `linearizable` that tell of it.
+#: The counts that settling adds to the `numbers` of the claim `linearizable`.
 SETTLED_NUMBERS = ("settled_effect", "settled_no_effect", "unsettled")
 
-#: What lies between a clock's reading and its place in the history is rounded; 1 us is a thousand times that.
+#: A margin for rounding when a node's clock reading is converted to history time; a thousand times the error.
 ROUNDING_NS = 1_000
 
 
 class Settled(msgspec.Struct, frozen=True):
-    """`history` has the events that were recorded, and operations of which some are settled. Counts, of the operations
-    of unknown outcome that could have changed a lock: those that took effect, those that did not, and the rest."""
+    """A history with its recorded events and its settled operations.
+
+    The counts cover the acquires and releases of unknown outcome: those that took effect, had none, or remain unknown.
+    """
 
     history: History
     took_effect: int
@@ -91,13 +93,13 @@ class _Settler:
         self._holders = _holders(log) if log.whole else {}
         self._ends = _ends(history, log)
         self._indices = sorted(self._ends)
-        # The first completion among known operations whose entries come from this one on.
+        # For each entry, the earliest completion of a known operation with this or a later entry.
         self._first_end = [self._ends[index] for index in self._indices]
         for place in reversed(range(len(self._first_end) - 1)):
             self._first_end[place] = min(self._first_end[place], self._first_end[place + 1])
 
     def settle(self, operation: Operation) -> Operation | None:
-        """The operation with an outcome; None where that is not known."""
+        """Return the operation with its outcome; None if the log does not determine it."""
         entries = self._log.of.get(operation.index, ())
         if len(entries) > 1:
             return None
@@ -113,11 +115,11 @@ class _Settler:
         if operation.f == "release" and self._holders.get(entry.index) != operation.token:
             return None
         end = self._end(entry)
-        # An effect before its cause: then the record is not of this history.
+        # An effect before its invocation means that the log does not belong to this history.
         return _took_effect(operation, entry, end, self._event(end)) if end > operation.index else None
 
     def _end(self, entry: Applied) -> int:
-        """The position of the first event that is known to come after the effect; behind the last where none is."""
+        """Return the position of the first event known to follow the entry's effect, or the length of the history."""
         end = len(self._events)
         place = bisect_right(self._indices, entry.index)
         if place < len(self._first_end):
@@ -132,7 +134,7 @@ class _Settler:
 
 
 def _ends(history: History, log: CommittedLog) -> dict[int, int]:
-    """The completions of the operations that clients saw succeed, by the entry that did what they asked for."""
+    """Map the effective entry of each successful operation to the position of that operation's completion."""
     ends: dict[int, int] = {}
     for operation in history.operations:
         if operation.outcome == "ok":
@@ -143,7 +145,7 @@ def _ends(history: History, log: CommittedLog) -> dict[int, int]:
 
 
 def _holders(log: CommittedLog) -> dict[int, int | None]:
-    """For each entry that removed a lock, the token that held it until then."""
+    """Map each entry that removed a lock to the token that it removed."""
     held: dict[str | None, int] = {}
     removed: dict[int, int | None] = {}
     for index, entry in log.entries.items():

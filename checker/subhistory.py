@@ -1,10 +1,11 @@
-"""The smallest part of a history that is refused for the same reason: a few operations of one key, or of several that
-fit one by one, but not together under one order of tokens.
+"""Minimises a non-linearizable history to a few operations that fail for the same reason.
 
-It must be refused for what is wrong with the whole, not for what was left out. So operations that could help those that
-are kept stay in: whoever was granted a token that they name; every grant that could explain why somebody saw the lock
-held; and where that is to be explained, or a token that nobody is known to have got, every acquire of unknown outcome.
-Without the others more is possible, not less.
+They belong to one key, or to several keys that are each linearizable but fit no common token order.
+
+The sub-history must fail because of the original defect, not because something was removed. So it keeps the *helpers*,
+the operations that could explain those that remain: the acquire of each token that they name; every grant that could
+explain why the lock was seen held; and every acquire of unknown outcome, if such an observation or a token without a
+known acquire needs explaining. Removing any other operation only relaxes the constraints.
 """
 
 from __future__ import annotations
@@ -24,24 +25,25 @@ from checker.options import Options
 from checker.settle import settle
 from checker.verdict import Finding, Results
 
-#: Operations that are looked at, in all attempts for one finding together: about two seconds. What is left is given
-#: then, if it is not the least.
+#: The budget for one finding, in operations examined: about two seconds. The result may then not be minimal.
 EFFORT_MAX = 2_000_000
 
 
-#: In longer histories these parts are only looked for where somebody asks for them.
+#: Longer histories are minimised only on request.
 OPERATIONS_MAX_FOR_PARTS = 20_000
 
-#: Findings without a key on operations of several.
+#: The kinds of finding that have no key because they span several.
 _OF_SEVERAL_KEYS = ("duplicate", "no-moment-left")
 
-#: Where the data of a finding has it.
+#: The field of a finding's data that holds the sub-history.
 SUB_HISTORY = "sub_history"
 
 
 def with_parts(results: Results, history: History, options: Options) -> Results:
-    """The results with `sub_history` in the data of findings of `linearizable`: the invokes of the operations, in the
-    history that they are about. Findings on tokens that leave no gaps have none: whatever is left out leaves some."""
+    """Return the results with `sub_history`, a list of invoke positions, added to each finding of `linearizable`.
+
+    Findings about gaps in consecutive tokens get none, because removing operations creates gaps.
+    """
     claim = results.claims.get(linearizable.CLAIM)
     if claim is None or not claim.findings:
         return results
@@ -64,20 +66,23 @@ def _with_part(finding: Finding, history: History) -> Finding:
 
 
 def judged_history(history: History, options: Options) -> History:
-    """With what could be settled, as the claim looks at it."""
+    """Return the history as `linearizable` sees it, with unknown outcomes settled where possible."""
     return settle(history, options.evidence).history if options.settle and options.evidence is not None else history
 
 
 def smallest(
     operations: Sequence[Operation], cited: Sequence[int], *, several_keys: bool = False
 ) -> list[Operation] | None:
-    """Of the operations of a key, or of `several_keys` whose tokens have one order, as few as are refused, beginning
-    with those that a finding cites; None where they are not refused as a whole."""
+    """Return a minimal non-linearizable subset of the operations; None if they are linearizable.
+
+    The search starts from the invoke positions in `cited`. The operations belong to one key or, with `several_keys`, to
+    keys that share one token order.
+    """
     refused, complete = (_refused_together, _with_helpers_of_each) if several_keys else (_refused, _with_helpers)
     named = set(cited)
     cited_ones = [one for one in operations if one.index in named]
     last = max((one.end if one.end < OPEN else one.index for one in cited_ones), default=OPEN)
-    # What is cited may only make sense together with what happened before, or with all of it.
+    # The cited operations may fail only together with the earlier ones, or with all of them.
     for first in (cited_ones, [one for one in operations if one.index < last], operations):
         kept = complete(operations, first)
         if kept and refused(kept):
@@ -105,7 +110,7 @@ def _reduced(
     refused: Callable[[Sequence[Operation]], bool],
     complete: Callable[[Sequence[Operation], Sequence[Operation]], list[Operation]],
 ) -> list[Operation]:
-    """Leave out ever smaller blocks of what does not help, as long as the rest is refused."""
+    """Remove ever smaller blocks of operations, as long as the rest still fails."""
     effort = 0
     size = max(1, len(kept) // 2)
     while True:
@@ -125,20 +130,20 @@ def _reduced(
 
 
 def _with_helpers_of_each(operations: Sequence[Operation], kept: Sequence[Operation]) -> list[Operation]:
-    """The same for several keys: what another key was granted helps none."""
+    """Apply `_with_helpers` to each key. A grant of one key explains nothing on another."""
     kept_of = _by_key(kept)
     found = [one for key, of_key in _by_key(operations).items() for one in _with_helpers(of_key, kept_of.get(key, ()))]
     return sorted(found, key=lambda one: one.index)
 
 
 def _with_helpers(operations: Sequence[Operation], kept: Sequence[Operation]) -> list[Operation]:
-    """In the order of their invokes, with those of `operations` that could help them."""
+    """Return `kept` and its helpers among `operations`, in invocation order."""
     indices = {one.index for one in kept}
     shown = {one.token for one in kept if one.outcome == "ok"}
     saw_held = [one for one in kept if one.f == "acquire" and one.outcome == "fail" and one.error == "held"]
     least: int | None = None
     if saw_held:
-        # Tokens below one that was shown before the first of these began had ended by then.
+        # Tokens below one that was shown before the first of these refusals began had already ended.
         begins = min(one.index for one in saw_held)
         before = [one for one in operations if _shows(one) and one.token is not None and one.end <= begins]
         witness = max(before, key=lambda one: one.token or 0, default=None)
@@ -166,14 +171,14 @@ def _shows(one: Operation) -> bool:
 
 
 def of_finding(finding: Finding, history: History) -> list[Event]:
-    """The part of the history that a finding names, as a history of its own; empty where it names none."""
+    """Return the finding's sub-history as a standalone history; empty if it has none."""
     named = set(finding.data.get(SUB_HISTORY, ()))
     operations = history.operations if finding.key is None else history.by_key.get(finding.key, ())
     return list(events([one for one in operations if one.index in named]))
 
 
 def events(operations: Sequence[Operation]) -> Iterator[Event]:
-    """The operations as a history of their own. One whose outcome was settled completes where that is known by."""
+    """Yield the operations as a standalone history. A settled one completes where its effect is known to be done."""
     written = chain.from_iterable(_placed(one) for one in operations)
     for index, (_, _, event) in enumerate(sorted(written, key=lambda placed: placed[:2])):
         yield msgspec.structs.replace(event, index=index)
@@ -182,5 +187,5 @@ def events(operations: Sequence[Operation]) -> Iterator[Event]:
 def _placed(one: Operation) -> Iterator[tuple[int, int, Event]]:
     yield one.index, 1, one.invoke
     if one.completion is not None:
-        # What is settled comes before the event at the position by which it is known.
+        # A settled completion precedes the event by which it is known.
         yield one.completion.index, 1 if one.settled is None else 0, one.completion

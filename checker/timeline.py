@@ -1,8 +1,8 @@
-"""What the nemesis' events tell: faults and when they were active, who led, phases, counters, readiness.
+"""Extracts a run's timeline from the nemesis events: faults, leaders, phases, counters and readiness.
 
-Every such event has the process "nemesis". A fault's events share the id in `value.fault`; its `value.action` goes from
-"inject" over "injected" (or "skipped") to "heal" and "healed". Events of other shapes are passed over: they serve words
-and coverage alone, so an unknown one must not stop a check.
+These events have the process "nemesis". A fault's events share the id in `value.fault`, and `value.action` goes from
+"inject" through "injected" (or "skipped") and "heal" to "healed". Events of any other shape are ignored, so that an
+unknown one does not stop a check.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from checker.verdict import Fault
 
 NANOSECONDS = 1_000_000_000
 
-#: The event that says that clients were short of processors for its last `ms`.
+#: The event that reports that the clients were short of CPU for the preceding `ms`.
 BUSY = "busy"
 
 
 class Leader(msgspec.Struct, frozen=True):
-    """A node that was seen to lead, from this position on."""
+    """A node that was observed as the leader from this history position on."""
 
     index: int
     time_s: float
@@ -33,7 +33,7 @@ class Leader(msgspec.Struct, frozen=True):
 
 
 class Ready(msgspec.Struct, frozen=True):
-    """The cluster after healing: served again after `seconds`, or `error` says why not."""
+    """The readiness probe after healing: the cluster served again after `seconds`, or `error` says why it did not."""
 
     index: int
     seconds: float | None
@@ -42,10 +42,13 @@ class Ready(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """`counters` are the run's totals, None when they were never recorded. `busy`: from when to when, in nanoseconds,
-    clients may have stood still as their machine was too busy; in order, and apart from each other. `clients`: how
-    many there were, if that is told. `attempts`: faults that were begun and then skipped; they prove nothing, but may
-    have done a part of their work, such as the kill that was to lose a write."""
+    """The faults and cluster events of a run.
+
+    `counters` are the run's totals; None if they were not recorded. `busy` has the sorted, disjoint intervals (ns) in
+    which CPU starvation may have paused clients. `clients` is their number, if recorded. `attempts` are faults that
+    were started and then skipped: they count for no coverage but may have had a partial effect, such as the kill that
+    was meant to lose a write.
+    """
 
     faults: tuple[Fault, ...]
     leaders: tuple[Leader, ...]
@@ -63,7 +66,7 @@ class Timeline:
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
-        """From all events of a history, or only the nemesis'."""
+        """Build the timeline from all events of a history, or from the nemesis events alone."""
         faults: dict[str, list[Event]] = {}
         leaders: list[Leader] = []
         ready: list[Ready] = []
@@ -121,27 +124,28 @@ class Timeline:
         return process % self.clients if self.clients else process
 
     def with_attempts(self) -> Timeline:
-        """For what a fault excuses: one that had to be undone may have been felt, though it was never shown."""
+        """Return the timeline for exemptions: it includes aborted faults that were undone, which may have had an
+        effect."""
         undone = [fault for fault in self.attempts if fault.end is not None]
         return replace(self, faults=tuple(sorted([*self.faults, *undone], key=lambda fault: fault.start)), attempts=())
 
     def active(self, start: int, end: int) -> tuple[Fault, ...]:
-        """The faults that were active at some time between two positions of the history, both included."""
+        """Return the faults that were active at any time between two history positions, inclusive."""
         return tuple(fault for fault in self.faults if fault.start <= end and (fault.end is None or fault.end >= start))
 
     def during(self, start_ns: int, end_ns: int) -> tuple[Fault, ...]:
-        """The faults that were active at some time between two moments."""
+        """Return the faults that were active at any time in the interval."""
         start_s, end_s = start_ns / NANOSECONDS, end_ns / NANOSECONDS
         return tuple(
             fault for fault in self.faults if fault.start_s <= end_s and (fault.end_s is None or fault.end_s >= start_s)
         )
 
     def busy_ns(self, start_ns: int, end_ns: int) -> int:
-        """For how much of the time between two moments the machine was too busy."""
+        """Return the nanoseconds of CPU starvation within the interval."""
         return sum(max(0, min(end, end_ns) - max(start, start_ns)) for start, end in self.busy)
 
     def leader_changes(self) -> list[tuple[Leader, Leader]]:
-        """Each change from one leader or term to the next."""
+        """Return (before, after) for each change of leader or term."""
         return [
             (before, after)
             for before, after in pairwise(self.leaders)
@@ -155,7 +159,7 @@ def _skipped(events: list[Event]) -> bool:
 
 
 def _fault(events: list[Event]) -> Fault | None:
-    """One fault from its events; None when it was never begun."""
+    """Build a fault from its events; None if it was never started."""
     by_action = {event.value["action"]: event for event in reversed(events) if event.value is not None}
     start = by_action.get("inject") or by_action.get("injected")
     if start is None or start.value is None:
@@ -184,7 +188,7 @@ def _fault(events: list[Event]) -> Fault | None:
 
 
 def _slows(detail: Any) -> bool:
-    """Of a clock of leases, which is monotonic: a slower rate, or a step back, for which it stands still."""
+    """Return whether a fault only slows the monotonic lease clock: by a lower rate, or a step back that pauses it."""
     if not isinstance(detail, dict) or detail.get("clock") != "lease" or "strobe" in detail:
         return False
     rate, jump = detail.get("rate", 1), detail.get("jump", 0)

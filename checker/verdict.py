@@ -54,11 +54,11 @@ _RANK = {Verdict.VALID: 0, Verdict.UNKNOWN: 1, Verdict.INVALID: 2}
 
 @dataclass(frozen=True, slots=True)
 class CitedOperation:
-    """An operation as a finding names it.
+    """An operation as a finding cites it.
 
-    `index` and `end` are the positions of its invoke and its completion in the history (`end` is None while open),
-    `invoked_s` and `completed_s` the seconds since the start of the run. `type` is its outcome, "info" while open.
-    `token` is the one that it was granted, named or saw. `role` says in words what it has to do with the finding.
+    `index` and `end` are the history positions of its invoke and completion (`end` is None if it never completed).
+    `invoked_s` and `completed_s` are seconds since the start of the run. `type` is its outcome, "info" if it is open.
+    `token` is the token that it was granted, named or saw. `role` describes its part in the finding.
     """
 
     index: int
@@ -80,12 +80,12 @@ class CitedOperation:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault of the nemesis and when it was active: from its injection to the end of its healing.
+    """A fault of the nemesis, active from its injection until its healing is complete.
 
-    `end_s` is None while it was never healed. `took_effect` holds only with evidence; a skipped fault has none.
-    `breaks` names the declared assumptions that it violated ("clock_error"); with `slows` the clocks that it turned can
-    only have run slow, so that they ended no lease early, until `healing` began (also as `healing_s`): then they jumped
-    ahead to what they should have said. `cuts` are the links that it is about, from whom to whom.
+    `end_s` is None if it was never healed. `took_effect` requires evidence, which a skipped fault lacks. `breaks` names
+    the declared assumptions that it violated ("clock_error"). `slows`: its clocks can only have run slow, and so ended
+    no lease early, until `healing` (at `healing_s`) made them jump forward to the correct time. `cuts` are the affected
+    links as (source, target).
     """
 
     id: str
@@ -116,11 +116,11 @@ class Fault:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One thing that a claim has to say, in words and as data.
+    """One finding of a claim, as text and as data.
 
-    `message` is complete by itself, one fact a line. `verdict` is what the finding makes of its claim: `invalid` for a
-    violation, `unknown` where evidence is missing or an assumption was broken, `valid` for mere information.
-    `faults` were active at some time between the first and the last event of `operations`.
+    `message` is self-contained, with one fact per line. `verdict` is the finding's effect on its claim: `invalid` for a
+    violation, `unknown` for missing evidence or a broken assumption, and `valid` for mere information. `faults` were
+    active at some time between the first and the last event of `operations`.
     """
 
     claim: str
@@ -177,8 +177,8 @@ def _earned(result: ClaimResult) -> ClaimResult:
 class Results:
     """The outcome of a check.
 
-    `operations` counts the clients' operations by outcome ("ok", "fail", "info"; open ones are "info"), `coverage` what
-    the run exercised, `seconds` is what the check took, `warnings` what was odd but harmless about the history.
+    `operations` counts the clients' operations by outcome ("ok", "fail", "info"; open ones are "info"). `coverage`
+    counts what the run exercised, `seconds` is the duration of the check, and `warnings` lists harmless irregularities.
     """
 
     claims: Mapping[str, ClaimResult]
@@ -186,7 +186,7 @@ class Results:
     coverage: Mapping[str, int]
     seconds: float
     warnings: tuple[str, ...] = ()
-    #: Of logs: the number of lines that each rule of the field map matched.
+    #: For logs: the number of lines that each rule of the field map matched.
     matched: Mapping[str, int] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -229,7 +229,7 @@ class Results:
         return tuple(name for name, result in self.claims.items() if result.verdict is Verdict.INVALID)
 
     def to_dict(self) -> dict[str, Any]:
-        """The shape of `results.json` and of every `--json`."""
+        """Return the content of `results.json` and of every `--json` output."""
         return {
             "verdict": str(self.verdict),
             "claims": {name: result.to_dict() for name, result in self.claims.items()},

@@ -1,1 +1,1 @@
-"""Writing proofs of a verdict; `checker.verifier` checks them without trusting any of this."""
+"""Writes proofs of verdicts. `checker.verifier` checks them without trusting this code."""

@@ -1,4 +1,4 @@
-"""Witnesses that a history fits: when each key was held, read off the way that a sweep found."""
+"""Builds witnesses of linearizability: the intervals in which each key was held, read from the sweep's solution."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from checker.verifier import Witness
 
 
 def of_columns(path: str | os.PathLike[str], *, one_order: bool) -> dict[str, Witness] | None:
-    """Of a history that fits. None where columns are not up to it."""
+    """Return the witnesses of a linearizable history file; None if the column engine cannot produce them."""
     try:
         columns = read_columns(path)
     except UnsupportedHistoryError:
@@ -48,7 +48,7 @@ def _written(intervals: Sequence[column_sweep.Interval]) -> Witness:
 
 
 def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict[str, Witness]:
-    """The same, operation by operation."""
+    """Return the witnesses of linearizable keys, using the Python engine."""
     if not one_order:
         return {key: _swept(Sweep(Facts.of(operations)), operations) for key, operations in keys.items()}
     verdict = together.decide(keys)
@@ -60,7 +60,7 @@ def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict
 
 
 def without_gaps(operations: Sequence[Operation]) -> Witness:
-    """Of a key whose tokens leave no gaps, so that nobody's is unknown."""
+    """Return the witness of a key with consecutive tokens, in which unobserved grants have known tokens too."""
     facts = Facts.of(operations)
     found = _swept(dense.sweep_of(facts), operations)
     if facts.token_evidence:
@@ -79,7 +79,7 @@ def _swept(sweep: Sweep, operations: Sequence[Operation]) -> Witness:
 
 
 def witness(token_evidence: Sequence[TokenEvidence], operations: Sequence[Operation], ended: Reach) -> Witness:
-    """The way to the end of the history `ended`, as intervals."""
+    """Convert the sweep's path to the end of the history, `ended`, into intervals."""
     unknown = [one.invoke.index for one in operations if one.f == "acquire" and one.outcome == "info"]
     way: list[Reach] = []
     reach = ended.before
@@ -87,7 +87,7 @@ def witness(token_evidence: Sequence[TokenEvidence], operations: Sequence[Operat
         way.append(reach)
         reach = reach.before
     way.reverse()
-    # No moment is after the next one.
+    # No moment may lie after its successor.
     gaps = list(accumulate((reach.latest for reach in reversed(way)), min))[::-1]
     enters = way[0::2]
     owners = [None if reach.unobserved else token_evidence[reach.moment // 2] for reach in enters]
@@ -103,8 +103,10 @@ def witness(token_evidence: Sequence[TokenEvidence], operations: Sequence[Operat
 
 
 def lasting(key: str, operations: Sequence[Operation], times: Sequence[int], clock_error: float) -> Witness | None:
-    """When the key was held, such that every lease lasted, with all moments as late as they can be. `times` are those
-    of all events of the history, in nanoseconds. None where it does not fit."""
+    """Return a witness in which every lease is honoured and every moment is as late as possible; None if there is none.
+
+    `times` has the time (ns) of every event of the history.
+    """
     timed = Timed.of(operations, clock_error)
     verdict = together.decide_timed(key, timed)
     if not isinstance(verdict, together.Fits):

@@ -1,4 +1,4 @@
-"""Writes certificates: proofs of the verdicts of a check, which `checker.verifier` can verify by itself."""
+"""Writes certificates: proofs of a check's verdicts, which `checker.verifier` verifies independently."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from checker.verifier.cycles import Step
 
 
 class NoProofError(ValueError):
-    """The claim can be checked, but there is no proof of its verdict: why."""
+    """The claim's verdict has no proof. The message gives the reason."""
 
 
-#: Why some claims have no proof, whatever the verdict.
+#: The claims that never have a proof, with the reason.
 UNPROVABLE = {
-    "agreement": "it rests on the nodes' logs, which are no part of the history",
+    "agreement": "it depends on the nodes' logs, which are not part of the history",
     "recovery": "it rests on what the runner measured",
     "beliefs": "it counts, and is never violated",
     "coverage": "it counts what the run did",
@@ -39,7 +39,7 @@ UNPROVABLE = {
 
 @dataclass(frozen=True)
 class _Case:
-    """What was checked. The history is read again only where a proof needs all of it."""
+    """The input of the check. The history is read again only if a proof needs all of it."""
 
     path: str | os.PathLike[str]
     options: Options
@@ -50,7 +50,7 @@ class _Case:
 
     @cached_property
     def judged(self) -> History:
-        """With what could be settled."""
+        """The history with unknown outcomes settled where possible."""
         if not settles(self.options):
             return self.recorded
         assert self.options.evidence is not None
@@ -58,7 +58,7 @@ class _Case:
 
 
 def certify(path: str | os.PathLike[str], results: Results, options: Options) -> Certificate:
-    """Write down why each claim was decided as it was. Raises HistoryError."""
+    """Return a certificate with a proof for each claim that has one. Raises HistoryError."""
     case = _Case(path, options)
     proofs: dict[str, Proof] = {}
     unproved: dict[str, str] = {}
@@ -80,7 +80,7 @@ def certify(path: str | os.PathLike[str], results: Results, options: Options) ->
 
 
 def _settled(case: _Case) -> list[Settled]:
-    """What the nodes' log says of operations of unknown outcome."""
+    """Return the outcomes that the nodes' log gives to operations of unknown outcome."""
     if not settles(case.options):
         return []
     return [
@@ -108,9 +108,9 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     if result.verdict is Verdict.NOT_PROMISED:
         raise NoProofError("the lock does not promise it")
     if result.verdict is Verdict.NOT_JUDGED:
-        raise NoProofError("the history has nothing that it is about")
+        raise NoProofError("the history does not exercise it")
     if claim == mutual_exclusion.CLAIM and not _has_tokens(case):
-        raise NoProofError("only locks with tokens, whose leases end by themselves, have proofs of it")
+        raise NoProofError("it can be proved only for locks with tokens and expiring leases")
     if claim == mutual_exclusion.CLAIM and not holders.provable(case.judged):
         raise NoProofError(holders.UNPROVABLE)
     if claim == "fencing" and result.verdict is Verdict.VALID and any(map(reentries, case.recorded.by_key.values())):
@@ -123,7 +123,7 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     if claim == ghosts.CLAIM:
         return Proof("invalid", operations=[finding.operations[-1].index])
     if claim in _PAIRS or finding.data["kind"] == "late":
-        # What is cited between the two says more, and proves nothing.
+        # Operations cited between the first and the last are context, not part of the proof.
         cited = [operation.index for operation in finding.operations]
         return Proof("invalid", operations=[*cited[:1], *cited[1:][-1:]])
     cycle = msgspec.convert([edge["step"] for edge in finding.data.get("cycle", ())], list[Step])
@@ -136,29 +136,29 @@ def _has_tokens(case: _Case) -> bool:
     return columns_suit(promises) and all(one.token is not None for one in granted(case.recorded))
 
 
-#: Claims that one or two operations can violate by themselves, which their findings cite.
+#: Claims that are violated by just the one or two operations that a finding cites.
 _PAIRS = (fencing.CLAIM, resource.CLAIM)
 
 
 def _held(case: _Case) -> dict[str, Witness]:
-    """When each key was held, as all operations can have seen it."""
+    """Return, for each key, hold intervals that are consistent with all operations."""
     spans = case.options.tokens_span_keys
     if case.options.tokens_dense:
         if spans and len(case.judged.by_key) > 1:
-            raise NoProofError("whether tokens can have left no gaps over all keys is not decided, only counted")
+            raise NoProofError("consecutive tokens across all keys are checked by counting, which gives no proof")
         return {key: witnesses.without_gaps(operations) for key, operations in case.judged.by_key.items()}
     found = None if settles(case.options) else witnesses.of_columns(case.path, one_order=spans)
     return found or witnesses.of_keys(case.judged.by_key, one_order=spans)
 
 
 def _lasting(case: _Case) -> dict[str, Witness]:
-    """The same, such that every lease lasted."""
+    """Return, for each key, hold intervals that also honour every lease."""
     times = [event.time for event in case.judged.events]
     found: dict[str, Witness] = {}
     for key, operations in case.judged.by_key.items():
         held = witnesses.lasting(key, operations, times, case.options.clock_error)
         if held is None:
-            raise NoProofError(f"no lock at all fits key {key!r}, so nobody knows when its leases were over")
+            raise NoProofError(f"the history is not linearizable on key {key!r}, so the ends of its leases are unknown")
         found[key] = held
     return found
 

@@ -1,1 +1,1 @@
-"""The fast path for long histories: columns of numbers instead of operations."""
+"""The column engine, a fast path for long histories: numpy arrays instead of `Operation` objects."""

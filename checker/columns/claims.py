@@ -1,7 +1,7 @@
-"""The safety claims over columns: the same verdicts, numbers and findings as those of the claims' own modules.
+"""The safety claims on columns, with the same verdicts, numbers and findings as the modules in `checker.claims`.
 
-Each is counted on whole columns first. Findings are then made by the claim's own words, from the few operations that
-they cite, which only now are decoded as a whole.
+Each claim is first counted on whole columns. Its own module then builds the findings, from the few cited operations,
+which are the only ones to be fully decoded.
 """
 
 from __future__ import annotations
@@ -44,13 +44,12 @@ from checker.options import Options
 from checker.timeline import Timeline
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 
-#: Parts into which the keys are divided for each process, as some take longer than others.
+#: The keys are split into this many tasks per process, because some tasks take longer than others.
 TASKS_PER_PROCESS = 4
 
 
 def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int = 1) -> Results:
-    """Check all claims in `wanted`; they must be among those that columns can decide. Keys are decided by `jobs`
-    processes."""
+    """Check the `wanted` claims, which must be in `COLUMN_CLAIMS`, using `jobs` processes."""
     timeline = Timeline.of(columns.others)
     if recovery.CLAIM in wanted and timeline.final is not None:
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
@@ -132,7 +131,7 @@ def _decide_linearizable(columns: Columns, narrator: Narrator, tokens_span_keys:
 def _refused(
     locks: Mapping[str, column_sweep.Lock], narrator: Narrator, keys: Sequence[str]
 ) -> tuple[int, list[Finding]]:
-    """How many of these keys are refused, and the first findings."""
+    """Return how many of the keys are not linearizable, and the first findings."""
     refused = 0
     findings: list[Finding] = []
     for key in keys:
@@ -146,7 +145,7 @@ def _refused(
 
 
 def operations_by_key(operations: Sequence[Operation]) -> dict[str, list[Operation]]:
-    """As `History.by_key`."""
+    """Group operations by key, like `History.by_key`."""
     by_key: dict[str, list[Operation]] = {}
     for operation in sorted(operations, key=lambda operation: operation.index):
         by_key.setdefault(operation.key, []).append(operation)
@@ -157,7 +156,10 @@ def check_fencing(columns: Columns, narrator: Narrator, *, tokens_span_keys: boo
     is_grant = (columns.f == ACQUIRE) & (columns.outcome == OK)
 
     def odd(columns: Columns, rows: Ints) -> tuple[Ints, Ints, Mask, Ints, Ints]:
-        """The grants among the rows; those at odds with an earlier one, whether that has the same token, and which."""
+        """Return the grant rows, the indexes of the violating ones, and three arrays over the grants.
+
+        These are: whether its token is a duplicate, the first grant of that token, and the largest earlier grant.
+        """
         grants = rows[is_grant[rows]]
         token = columns.token[grants]
         _, first, inverse = np.unique(token, return_index=True, return_inverse=True)
@@ -194,14 +196,13 @@ def _may_be_nested(columns: Columns, grants: Ints) -> bool:
 
 
 def _largest_before(index: Ints, end: Ints, token: Ints) -> Ints:
-    """For each operation (in the order of invokes) the place of the largest token that completed before it began; -1
-    for none."""
+    """For each operation, return the index of the largest token that completed before it began, or -1."""
     if not len(index):
         return index
     order = np.argsort(end)
     in_order = token[order]
     record = np.maximum.accumulate(in_order)
-    # The place where each record was set: where it grows.
+    # The index at which each running maximum was set.
     grows = np.concatenate(([True], record[1:] > record[:-1]))
     setter = order[np.maximum.accumulate(np.where(grows, np.arange(len(order)), 0))]
     done = np.searchsorted(end[order], index)
@@ -221,11 +222,11 @@ def check_resource(columns: Columns, narrator: Narrator) -> ClaimResult:
     findings: list[Finding] = []
     violations = lost = 0
     if touches.any():
-        # The plain way names those who write with tokens that the lock never showed.
-        clear = partial(_nothing_stale_or_strange, accepted=accepted)
+        # Writes with tokens that the lock never showed are left to the Python engine.
+        clear = partial(_nothing_stale_or_unissued, accepted=accepted)
         for _, of_key in suspects(columns, clear):
-            if _are_strange(columns, of_key) is True:
-                raise UnsupportedHistoryError("guarded writes with tokens of nobody")
+            if _has_unissued_tokens(columns, of_key) is True:
+                raise UnsupportedHistoryError("guarded writes with tokens that were never granted")
             shown = of_key[accepted[of_key]]
             unguarded = shown[columns.unguarded[shown]]
             lost += sum(int(columns.f[late] == WRITE) for _, late in _stale(columns, unguarded))
@@ -238,15 +239,15 @@ def check_resource(columns: Columns, narrator: Narrator) -> ClaimResult:
     return replace(judged, judged=int(touches.sum())) if touches.any() else resource.untouched(judged)
 
 
-def _nothing_stale_or_strange(columns: Columns, rows: Ints, accepted: Mask) -> bool:
+def _nothing_stale_or_unissued(columns: Columns, rows: Ints, accepted: Mask) -> bool:
     shown = rows[accepted[rows]]
     unguarded = columns.unguarded[shown]
     stale = any(True for some in (shown[unguarded], shown[~unguarded]) for _ in _stale(columns, some))
-    return not stale and _are_strange(columns, rows) is False
+    return not stale and _has_unissued_tokens(columns, rows) is False
 
 
-def _are_strange(columns: Columns, rows: Ints) -> bool | None:
-    """Whether guarded writes carry tokens that the lock never showed; None where it showed none at all."""
+def _has_unissued_tokens(columns: Columns, rows: Ints) -> bool | None:
+    """Return whether guarded writes carry tokens that the lock never showed; None if it showed none."""
     f, told = columns.f[rows], columns.has[rows] == NUMBER
     shown = columns.token[rows[(f < WRITE) & (f != RELEASE) & told & (columns.outcome[rows] == OK)]]
     written = columns.token[rows[(f == WRITE) & told & ~columns.unguarded[rows]]]
@@ -282,10 +283,11 @@ def _whole(columns: Columns, rows: Ints, place: int) -> Operation:
 
 
 def _one_after_the_other(columns: Columns, rows: Ints, clock_error: float) -> bool:
-    """Whether the grants of a key were surely in force one after the other, as `checker.lock.holds.in_order` finds it.
+    """Return True if a key's grants certainly did not overlap, by the rule of `checker.lock.holds.in_order`.
 
-    Most are given up before their lease can be over, whenever it began: then the key is free once all up to them were.
-    Only the others are gone through one by one. Whatever is unusual is left to the plain way."""
+    Most grants are released before their lease can expire, whenever it began, and are handled by a running maximum.
+    Only the others are visited one by one. Any unusual case returns False, which leaves it to the Python engine.
+    """
     f, outcome = columns.f[rows], columns.outcome[rows]
     if np.any(f == RENEW):
         return False
@@ -313,7 +315,7 @@ def _one_after_the_other(columns: Columns, rows: Ints, clock_error: float) -> bo
     free = np.full(len(tokens), -1, np.int64)
     free[place] = np.maximum(asked, np.where(left <= asked + lasts, left, 0))
     free = np.maximum.accumulate(free)
-    soonest = np.append(np.minimum.accumulate(shown[::-1])[::-1], OPEN)  # of all tokens from each on
+    soonest = np.append(np.minimum.accumulate(shown[::-1])[::-1], OPEN)  # suffix minima over the tokens
     latest = -1
     for at in np.flatnonzero(left > asked + lasts).tolist():
         number = int(place[at])

@@ -1,9 +1,9 @@
-"""Whether keys fit under one order of tokens, over columns: the greatest moments of `checker.lock.joint`.
+"""Checks one token order across keys on columns, by the greatest moments of `checker.lock.joint`.
 
-The upper bounds of all tokens' grants are cut to those of all larger tokens, at once. Then each key is swept; where its
-grants turn out to be earlier than their bounds, these are cut again, and the keys swept that this concerns. If in the
-end the moments of all grants are in the order of their tokens, these are the solution. If that does not come about,
-somebody else has to find out why: `checker.lock.joint` knows all ways to use acquires of unknown outcome.
+The upper bound of every grant is capped by those of all larger tokens, in one vectorised step. Each key is then swept.
+If its grants turn out earlier than their bounds, the bounds are capped again and the affected keys are swept again. If
+the grants end up in token order, they are a solution. Otherwise `checker.lock.joint`, which considers every use of the
+unknown acquires, has to decide.
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from typing import TypeVar
 import numpy as np
 
 from checker.columns import sweep as column_sweep
-from checker.columns.sweep import NOBODY, Fits, Lock
+from checker.columns.sweep import NO_ROW, Fits, Lock
 from checker.columns.table import Ints
 from checker.operations import OPEN, Operation
 
 T = TypeVar("T")
 
-#: How often bounds are cut before the plain way is left to find out.
+#: The rounds of tightening before the Python engine takes over.
 ROUNDS_MAX = 100
 
 
 class Locks:
-    """All keys of a history. While they are decided, the bounds of their moments are those of all keys together."""
+    """All keys of a history. During a search, each key's bounds are temporarily replaced by the joint ones."""
 
     def __init__(self, locks: Sequence[Lock]) -> None:
         self._locks = locks
@@ -38,15 +38,15 @@ class Locks:
         self._lowest = [lock.lowest for lock in locks]
 
     def fit(self) -> bool:
-        """Whether a solution was found. False says nothing."""
+        """Return whether a solution was found. False is inconclusive."""
         return self._found(lambda _: True) is not None
 
     def witness(self) -> list[list[column_sweep.Interval]] | None:
-        """Of each key the intervals in which it can have been held, if a solution was found."""
+        """Return each key's hold intervals; None if no solution was found."""
         return self._found(lambda verdicts: [column_sweep.intervals(verdict) for verdict in verdicts])
 
     def _found(self, made: Callable[[list[Fits]], T]) -> T | None:
-        """What is made of the solution while its bounds are in place."""
+        """Search for a solution, and return `made(solution)`, computed while the joint bounds are still in place."""
         if not self.unique:
             return None
         try:
@@ -83,8 +83,8 @@ class Locks:
         return None
 
     def impossible(self) -> list[Operation]:
-        """A few operations that contradict each other already by the bounds that they set, if there are any: those that
-        `checker.lock.joint` finds first."""
+        """Return a few operations whose bounds alone conflict, if any: the ones that `checker.lock.joint` finds
+        first."""
         if not self.unique:
             return self._granted_twice()
         limits = self._joined([lock.limits[0:-1:2] for lock in self._locks])
@@ -101,7 +101,7 @@ class Locks:
         return found + _with_owners(lock, number, lock.limit_row(2 * number))
 
     def _granted_twice(self) -> list[Operation]:
-        """The first proofs of a token that two keys show."""
+        """Return the first proofs of a token that two keys show."""
         tokens = self._joined([lock.tokens for lock in self._locks])
         twice = np.flatnonzero(tokens[1:] == tokens[:-1])
         if not len(twice):
@@ -115,13 +115,13 @@ class Locks:
         return found
 
     def _at(self, place: int) -> tuple[Lock, int]:
-        """The key of the token at this place in the order of tokens, and its place among those of the key."""
+        """Return the key of the token at this index of the joint order, and the token's index within that key."""
         whole = int(self._order[place])
         key = int(np.searchsorted(self._bounds, whole, side="right")) - 1
         return self._locks[key], whole - int(self._bounds[key])
 
     def _joined(self, parts: Sequence[Ints]) -> Ints:
-        """What each token has, in the order of the tokens."""
+        """Merge per-key arrays, with one value per token, into the joint token order."""
         return np.concatenate(parts)[self._order]
 
     def _split(self, ordered: Ints) -> list[Ints]:
@@ -130,19 +130,19 @@ class Locks:
         return [parts[one:other] for one, other in zip(self._bounds[:-1], self._bounds[1:], strict=True)]
 
     def _floors(self) -> Ints:
-        """For each token the lower bound of its grant, those of all smaller ones included."""
+        """Return the lower bound of each token's grant, including the bounds of all smaller tokens."""
         return np.maximum.accumulate(self._joined([lock.lowest[0::2] for lock in self._locks]))
 
 
 def _with_owners(lock: Lock, number: int, row: int) -> list[Operation]:
-    """The operation in this row, and what shows and owns its token and the token `number`."""
+    """Return the operation in `row`, with the proofs and acquires of its token and of the token at index `number`."""
     numbers = {number, int(np.searchsorted(lock.tokens, lock.columns.token[lock.rows[row]]))}
     rows = {row, *(int(lock.first_shown[one]) for one in numbers), *(int(lock.grant[one]) for one in numbers)}
-    return lock.operations(sorted({*rows, *lock.unknown[: len(numbers)].tolist()} - {NOBODY}))
+    return lock.operations(sorted({*rows, *lock.unknown[: len(numbers)].tolist()} - {NO_ROW}))
 
 
 def _limits(limits: Ints, enters: Ints) -> Ints:
-    """The bounds of a key's moments, those of its grants cut to `enters`: no exit is after the next grant."""
+    """Return a key's upper bounds with its grants capped at `enters`, and each exit capped at the next grant."""
     cut = limits.copy()
     cut[0:-1:2] = np.minimum(cut[0:-1:2], enters)
     cut[1:-1:2] = np.minimum(cut[1:-1:2], np.append(cut[2:-1:2], OPEN) if len(enters) else cut[1:-1:2])

@@ -1,8 +1,8 @@
-"""Many short keys at once: numpy takes as long for ten operations as for ten thousand.
+"""Checks many short keys in one batch, because numpy takes as long for ten operations as for ten thousand.
 
-Keys are laid end to end, as if each had its lock only after all was over with the one before, and tokens had gone on
-growing. What holds for the long history of such a row holds for each key in it. Where it doesn't, the row is halved
-until the keys are found that somebody has to look at.
+The keys are concatenated, as if each began after the previous one had ended and tokens had kept increasing. A property
+of the concatenated history then holds for each key in it. If the batch fails, it is bisected to find the keys that need
+a separate check.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ import numpy as np
 from checker.columns.table import NUMBER, Columns, Ints, stable_order
 from checker.operations import OPEN
 
-#: Fewer or longer keys are looked at one by one, which takes no copy of the columns.
+#: Fewer or longer keys are checked one by one, which avoids copying the columns.
 KEYS_MIN = 32
 LENGTH_MAX = 256
 
-#: Operations that are looked at at once, and those in a row that is not halved any more.
+#: The operations in one batch, and the size below which a batch is not bisected further.
 ROW_MAX = 1 << 15
 ROW_MIN = 1 << 6
 
-#: Keys with fewer operations are decided sooner operation by operation.
+#: The Python engine is faster for keys with fewer operations.
 SHORT = 1 << 7
 
 #: Numbers must stay smaller than OPEN.
@@ -31,7 +31,8 @@ LARGEST = 1 << 60
 
 
 def suspects(columns: Columns, clear: Callable[[Columns, Ints], bool]) -> Iterator[tuple[str, Ints]]:
-    """The keys, with their rows, for which `clear` may not hold; it is given several keys as if they were one."""
+    """Yield the keys, with their rows, for which `clear` may not hold. `clear` receives batches of keys as if they were
+    one."""
     count = len(columns.keys)
     order = stable_order(columns.key)
     bounds = np.searchsorted(columns.key[order], np.arange(count + 1)).tolist()
@@ -50,8 +51,7 @@ def suspects(columns: Columns, clear: Callable[[Columns, Ints], bool]) -> Iterat
 
 
 def _end_to_end(columns: Columns) -> Columns | None:
-    """The same operations, each key later than the one before and with larger tokens. None where numbers get too
-    large."""
+    """Return the columns with each key shifted after the previous one, in time and in tokens; None on overflow."""
     key = columns.key.astype(np.int64)
     times = np.concatenate((columns.invoked, columns.completed))
     earliest = int(columns.invoked.min())

@@ -1,4 +1,4 @@
-"""Reads a history file into columns, in pieces, by several processes where there is much of it."""
+"""Reads a history file into columns, in chunks, and in parallel if it is large."""
 
 from __future__ import annotations
 
@@ -23,16 +23,15 @@ from checker.events import Event
 from checker.history import BOM, UNREADABLE, cut_warning
 from checker.jobs import in_processes
 
-#: Parts of a file that each process reads, so that all end at about the same time.
+#: The parts of the file per process. Several parts each let the processes finish at about the same time.
 PARTS_PER_PROCESS = 3
 
-#: Bytes that are decoded at a time: enough to forget the cost of the call, few enough to stay in the cache.
+#: Bytes decoded at a time: enough to amortise the call, and few enough to stay in the CPU cache.
 PIECE_BYTES = 1 << 18
 
 
 def read_columns(path: str | os.PathLike[str], jobs: int = 1) -> Columns:
-    """Read a history file, in `jobs` processes. Raises UnsupportedHistoryError for all that is not a plain, well-formed
-    history."""
+    """Read a history file with `jobs` processes. Raises UnsupportedHistoryError if it is malformed or unusual."""
     try:
         ranges = _ranges(Path(path), jobs)
         parts = in_processes(_read_part, [(Path(path), *where) for where in ranges], jobs)
@@ -50,7 +49,7 @@ def read_columns(path: str | os.PathLike[str], jobs: int = 1) -> Columns:
 
 @dataclass(slots=True)
 class _Part:
-    """What a part of a file holds; `first` is the position that its first event claims to have."""
+    """The content of one part of a file. `first` is the index that its first event states."""
 
     first: int = 0
     count: int = 0
@@ -60,7 +59,7 @@ class _Part:
     warnings: list[str] = field(default_factory=list)
 
     def append(self, part: _Part) -> None:
-        """The part that comes next in the file."""
+        """Append the next part of the file."""
         self.sink.append(part.sink)
         self.count += part.count
         self.others += part.others
@@ -69,7 +68,7 @@ class _Part:
 
 
 def _read_part(path: Path, start: int, end: int) -> _Part:
-    """The lines that begin from `start` on and before `end`. Raises UnsupportedHistoryError."""
+    """Read the lines that begin in the byte range from `start` to `end`. Raises UnsupportedHistoryError."""
     part = _Part()
     try:
         for offset, data in _pieces(path, start, end):
@@ -92,7 +91,7 @@ def _read_part(path: Path, start: int, end: int) -> _Part:
 
 
 def _ranges(path: Path, jobs: int) -> list[tuple[int, int]]:
-    """The file in parts of whole lines, some for each process."""
+    """Split the file at line ends into byte ranges, several per process."""
     with path.open("rb") as file:
         start = len(BOM) if file.read(len(BOM)) == BOM else 0
         size = file.seek(0, os.SEEK_END)
@@ -107,7 +106,7 @@ def _ranges(path: Path, jobs: int) -> list[tuple[int, int]]:
 
 
 def _pieces(path: Path, start: int, end: int) -> Iterator[tuple[int, bytes]]:
-    """Whole lines with their place in the file; a last line without an end comes by itself."""
+    """Yield chunks of complete lines with their offsets. An unterminated last line is a chunk of its own."""
     rest, offset = b"", start
     with path.open("rb", buffering=0) as file:
         file.seek(start)

@@ -1,14 +1,14 @@
-"""The sweep of `checker.lock.sweep` over columns: the same ranges, found many moments at a time.
+"""The sweep of `checker.lock.sweep`, vectorised: it computes the same ranges for many moments at a time.
 
-Nearly every moment of nearly every history can be as late as its upper bound: no observation forces it to be earlier.
-Whether that is so for a moment, given that it is so for the one before, depends on nothing else, so it is found for all
-moments at once, by one look into the suffix minima for all. What remains are the moments at which something happens: an
-observation forces an exit before the bound, a shown token needs an unknown acquire, a range becomes empty. Only there
-the sweep goes step by step, by the very rules of `checker.lock.sweep`, until it is back at an upper bound: that makes
-all other ways to get there pointless (they used more unknown acquires and came no further), so from there on it may
-jump to the next moment at which something happens.
+Nearly every moment can lie at its upper bound, because no observation forces it earlier. Whether it can, given that its
+predecessor does, depends on nothing else, so one vectorised lookup in the suffix minima answers this for all moments.
 
-Places among the rows of the key stand for operations here; `explained` makes operations of the few that matter.
+That leaves the moments at which an observation forces an earlier exit, a shown token needs an unknown acquire, or a
+range becomes empty. From each of these the sweep proceeds step by step, by the rules of `checker.lock.sweep`, until it
+is back at an upper bound. That path dominates all others, which used more unknown acquires and got no further, so the
+sweep jumps to the next such moment.
+
+Operations are represented by their index among the key's rows. `explained` decodes the few that a finding needs.
 """
 
 from __future__ import annotations
@@ -42,13 +42,13 @@ from checker.lock.sweep import Bound, Reach, Refusal, UnknownAcquires
 from checker.operations import OPEN, Operation
 
 START = -1
-NOBODY = -1
+NO_ROW = -1
 
 
 class Step(NamedTuple):
-    """As `checker.lock.sweep.Reach`; `forced_by` is a row, or NOBODY where the upper bound was the limit.
+    """Like `checker.lock.sweep.Reach`, but `forced_by` is a row, or NO_ROW if the upper bound was the limit.
 
-    Where `before` is more than one moment back, all moments between lie at their upper bounds.
+    If `before` is more than one moment back, all moments in between lie at their upper bounds.
     """
 
     used: int
@@ -60,9 +60,9 @@ class Step(NamedTuple):
 
 
 class Interval(NamedTuple):
-    """When the key was held: from gap `enter` to gap `exit`, under `token` (None: nobody saw it).
+    """The key was held from gap `enter` to gap `exit`, under `token` (None if unobserved).
 
-    `acquire` is the position of the invoke that got it.
+    `acquire` is the invoke position of the acquire that was granted.
     """
 
     token: int | None
@@ -73,7 +73,7 @@ class Interval(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """No gap is left for `moment`, or two operations can't both have happened. See `explained`."""
+    """`moment` cannot be placed, or two rows are a `duplicate` grant or release. See `explained`."""
 
     lock: Lock
     moment: int
@@ -83,14 +83,14 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class Fits:
-    """`last` is the way to the final moment, from which `intervals` goes back."""
+    """A solution. `last` is the path to the final moment, which `intervals` follows backwards."""
 
     lock: Lock
     last: Step
 
 
-class _Watch:
-    """As `facts.Observations`: when a state must be left, for observations sorted by their invokes."""
+class _Observations:
+    """Like `facts.Observations`: finds the latest exit from a state, given the contradicting observations by invoke."""
 
     __slots__ = ("_gaps", "_invokes", "_listed", "_rows")
 
@@ -105,25 +105,25 @@ class _Watch:
         return np.append(self._gaps, OPEN)[first]
 
     def leave(self, entered: int) -> tuple[int, int]:
-        """The last gap to leave at, and the place of the observation that says so (see `row`)."""
+        """Return the last gap at which to exit, and an index from which `row` finds the observation that forces it."""
         if self._listed is None:
             self._listed = self._invokes.tolist(), self._gaps.tolist()
         invokes, gaps = self._listed
         first = bisect_right(invokes, entered)
-        return (gaps[first], first) if first < len(gaps) else (OPEN, NOBODY)
+        return (gaps[first], first) if first < len(gaps) else (OPEN, NO_ROW)
 
     def row(self, place: int) -> int:
-        """The observation behind a place: the first one from there on that completes at its gap."""
+        """Return the row of the observation that sets the suffix minimum at index `place`."""
         gap = self._gaps[place]
         last = int(np.searchsorted(self._gaps, gap, side="right")) - 1
         return int(self._rows[last])
 
 
 class Lock:
-    """One key: its tokens, its moments (enter t1, exit t1, enter t2, ...) and what bounds them."""
+    """One key: its tokens, its moments (enter t1, exit t1, enter t2, ...) and their bounds."""
 
     def __init__(self, columns: Columns, rows: Ints) -> None:
-        """`rows`: those of the key, in the order of their invokes."""
+        """`rows` are the key's rows, in invocation order."""
         f, outcome, has = columns.f[rows], columns.outcome[rows], columns.has[rows]
         index, end, token, error = columns.index[rows], columns.end[rows], columns.token[rows], columns.error[rows]
         lock = f <= INSPECT
@@ -169,12 +169,12 @@ class Lock:
         self._refusals = refused[known]
         self._refused_token = place[known]
 
-    def _watch(self, mask: npt.NDArray[np.bool_]) -> _Watch:
+    def _watch(self, mask: npt.NDArray[np.bool_]) -> _Observations:
         rows = np.flatnonzero(mask)
-        return _Watch(rows, self.index[rows], self.end[rows])
+        return _Observations(rows, self.index[rows], self.end[rows])
 
     def events(self) -> Ints:
-        """The moments that need a look, in their order."""
+        """Return the moments that need the step-by-step sweep, in order."""
         limits, count = self.limits, self.count
         entered = np.concatenate(([START], limits[:-1]))
         leave = np.empty(2 * count + 1, np.int64)
@@ -188,34 +188,35 @@ class Lock:
         calm[exits[offended]] = False
         return np.flatnonzero(~calm)
 
-    def refusals(self) -> dict[int, _Watch]:
-        """For each token that was refused, by its number, what watches it."""
+    def refusals(self) -> dict[int, _Observations]:
+        """Return the "not-held" observations of each token that has any, by the token's index."""
         order = np.argsort(self._refused_token, kind="stable")
         numbers, starts = np.unique(self._refused_token[order], return_index=True)
         parts = np.split(self._refusals[order], starts[1:]) if len(numbers) else []
         return {
-            int(number): _Watch(part, self.index[part], self.end[part])
+            int(number): _Observations(part, self.index[part], self.end[part])
             for number, part in zip(numbers, parts, strict=True)
         }
 
     def operations(self, places: Sequence[int]) -> list[Operation]:
-        """The operations at these places among the rows of the key."""
+        """Decode the operations at these indexes of the key's rows."""
         return self.columns.operations(self.rows[list(places)])
 
     def limit_row(self, moment: int) -> int:
-        """The operation that sets the upper bound of a moment: its own, or that of the first later one as low."""
+        """Return the row that sets a moment's upper bound: its own, or that of the first later moment with the same
+        bound."""
         limit = self.limits[moment]
         if limit == OPEN:
-            return NOBODY
+            return NO_ROW
         at = moment + int(np.argmax(self._own_limits[moment:] == limit))
         token = at // 2
         return int(self.release[token] if at % 2 else self.first_shown[token])
 
     def lower_row(self, moment: int) -> int:
-        """The operation that sets the lower bound, NOBODY if none does."""
+        """Return the row that sets a moment's lower bound, or NO_ROW."""
         lowest = int(self.lowest[moment]) if self.count else START
         if lowest == START:
-            return NOBODY
+            return NO_ROW
         at = int(np.argmax(self._own_lower == lowest))
         return int(self.last_held[at // 2] if at % 2 else self.grant[at // 2])
 
@@ -224,15 +225,15 @@ _NONE: Ints = np.empty(0, np.int64)
 
 
 def _of_each(count: int, number: Ints, order: Ints, mask: npt.NDArray[np.bool_]) -> Ints:
-    """For each token the first of its proofs that `mask` picks, NOBODY without any."""
-    found = np.full(count, NOBODY, np.int64)
+    """Return, for each token, the first of its proofs that `mask` selects, or NO_ROW."""
+    found = np.full(count, NO_ROW, np.int64)
     picked = mask[order]
     found[number[picked][::-1]] = order[picked][::-1]
     return found
 
 
 def _duplicate(order: Ints, number: Ints, f: npt.NDArray[np.int8]) -> tuple[int, int] | None:
-    """Two grants, or two releases, of one token: those of which the second was invoked first."""
+    """Return two grants or two releases of one token, choosing the pair whose second was invoked first; or None."""
     best: tuple[int, int] | None = None
     for code in (ACQUIRE, RELEASE):
         places = np.flatnonzero(f[order] == code)
@@ -247,14 +248,14 @@ def _duplicate(order: Ints, number: Ints, f: npt.NDArray[np.int8]) -> tuple[int,
 
 
 def decide(lock: Lock) -> Fits | Refused:
-    """Whether the history of the key fits, as `checker.lock.sweep.decide` does."""
+    """Decide whether the key is linearizable, like `checker.lock.sweep.decide`."""
     if lock.duplicate is not None:
         return Refused(lock, 0, (), lock.duplicate)
     return _Walk(lock).run()
 
 
 def fits_at_once(columns: Columns, rows: Ints) -> bool:
-    """Whether nothing in these rows needs a look. False says nothing."""
+    """Return True if the rows are linearizable with every moment at its upper bound. False is inconclusive."""
     lock = Lock(columns, rows)
     return lock.duplicate is None and not len(lock.events())
 
@@ -267,10 +268,10 @@ class _Walk:
 
     def run(self) -> Fits | Refused:
         lock, final = self._lock, self._final
-        start = Step(0, START, -1, False, NOBODY, None)
+        start = Step(0, START, -1, False, NO_ROW, None)
         events = self._events.tolist()
         if not events:
-            return Fits(lock, Step(0, OPEN, final, False, NOBODY, start))
+            return Fits(lock, Step(0, OPEN, final, False, NO_ROW, start))
         self._limits: list[int] = lock.limits.tolist()
         self._lowest: list[int] = lock.lowest.tolist()
         self._granted: list[bool] = (lock.grant >= 0).tolist()
@@ -283,7 +284,7 @@ class _Walk:
                 ahead = events[place] if place < len(events) else final + 1
                 if ahead > moment:
                     moment = ahead
-                    reaches = [Step(reaches[0].used, self._limits[moment - 1], moment - 1, False, NOBODY, reaches[0])]
+                    reaches = [Step(reaches[0].used, self._limits[moment - 1], moment - 1, False, NO_ROW, reaches[0])]
                 if moment > final:
                     return Fits(lock, reaches[0])
             if moment == final:
@@ -356,11 +357,11 @@ class _Walk:
 
 
 def _advance(
-    reach: Step, moment: int, leave: int, limit: int, watch: _Watch, place: int, *, unobserved: bool = False
+    reach: Step, moment: int, leave: int, limit: int, watch: _Observations, place: int, *, unobserved: bool = False
 ) -> Step:
     if leave < limit:
         return Step(reach.used, leave, moment, unobserved, watch.row(place), reach)
-    return Step(reach.used, limit, moment, unobserved, NOBODY, reach)
+    return Step(reach.used, limit, moment, unobserved, NO_ROW, reach)
 
 
 def _keep(candidates: list[Step], reach: Step) -> bool:
@@ -371,7 +372,7 @@ def _keep(candidates: list[Step], reach: Step) -> bool:
 
 
 def moments(fits: Fits) -> Ints:
-    """When each token was granted and ended, by turns: the latest gaps on the way that was found."""
+    """Return the latest gaps of the solution's moments: enter t1, exit t1, enter t2, ..."""
     lock, final = fits.lock, 2 * fits.lock.count
     latest: Ints = lock.limits[:-1].copy()
     step: Step | None = fits.last
@@ -383,10 +384,10 @@ def moments(fits: Fits) -> Ints:
 
 
 def intervals(fits: Fits) -> list[Interval]:
-    """A way in which the key can have been held: of each moment, given the next one, the latest that is possible."""
+    """Return the solution's hold intervals, with each moment as late as its successor allows."""
     lock, final = fits.lock, 2 * fits.lock.count
     latest = lock.limits[:-1].copy()
-    owner = np.where(lock.grant >= 0, lock.grant, NOBODY)
+    owner = np.where(lock.grant >= 0, lock.grant, NO_ROW)
     unobserved: list[tuple[int, Step, Step]] = []
     step: Step | None = fits.last
     while step is not None:
@@ -417,8 +418,7 @@ def intervals(fits: Fits) -> list[Interval]:
 
 
 def explained(refused: Refused) -> Duplicate | Refusal:
-    """The reason in terms of operations, as `checker.lock.sweep` gives it: only the tokens along the ways that
-    ended."""
+    """Convert a refusal to the form of `checker.lock.sweep`, keeping only the tokens along the failed paths."""
     lock = refused.lock
     if refused.duplicate is not None:
         one, other = lock.operations(refused.duplicate)
@@ -433,27 +433,27 @@ def explained(refused: Refused) -> Duplicate | Refusal:
             rows.add(step.forced_by)
             at_limit = step.moment >= 0 and step.latest == lock.limits[step.moment]
             step = None if at_limit else step.before
-    # The tokens from the first that matters to the last, counted anew.
+    # Keep the tokens from the first relevant one to the last, and renumber them.
     first = min((max(step.moment, 0) for step in steps.values()), default=refused.moment) // 2
     last = min(refused.moment // 2 + 1, lock.count)
     limits = [lock.limit_row(moment) for moment in range(2 * first, refused.moment + 1)]
     lower = lock.lower_row(min(refused.moment, 2 * lock.count - 1))
-    bounds = [row for row in (*limits, lower) if row != NOBODY]
+    bounds = [row for row in (*limits, lower) if row != NO_ROW]
     named = np.searchsorted(lock.tokens, lock.columns.token[lock.rows[bounds]]).tolist()
-    limits = [NOBODY] * (2 * (first - min([first, *named]))) + limits
+    limits = [NO_ROW] * (2 * (first - min([first, *named]))) + limits
     first, last = min([first, *named]), max([last, *(token + 1 for token in named)])
     shown = {refused.moment // 2} & set(range(lock.count))
     rows |= {*bounds, *(int(lock.first_shown[token]) for token in shown)}
-    rows.discard(NOBODY)
+    rows.discard(NO_ROW)
     ordered = sorted(rows)
     operations = dict(zip(ordered, lock.operations(ordered), strict=True))
 
     def reach(step: Step) -> Reach:
-        # A way may be long, so it is followed without recursion, from its start.
+        # A path may be long, so it is rebuilt from its start without recursion.
         way = [step]
         while way[-1].before is not None and id(way[-1].before) in steps:
             way.append(way[-1].before)
-        # Only the start of the history has nothing before it; how a way came to an upper bound is of no interest.
+        # Only the start of the history has no predecessor. How a path reached an upper bound is irrelevant.
         before = None if way[-1].before is None else Reach(0, START, -1, False, None, None)
         for one in reversed(way):
             by = operations.get(one.forced_by)
@@ -467,10 +467,10 @@ def explained(refused: Refused) -> Duplicate | Refusal:
             for number, token in enumerate(lock.tokens[first:last].tolist(), first)
         ],
         moment=refused.moment - 2 * first,
-        not_before=Bound(START, None) if lower == NOBODY else Bound(operations[lower].index, operations[lower]),
+        not_before=Bound(START, None) if lower == NO_ROW else Bound(operations[lower].index, operations[lower]),
         candidates=tuple(map(reach, refused.candidates)),
         limits=[
-            Bound(OPEN, None) if row == NOBODY else Bound(operations[row].end - 1, operations[row]) for row in limits
+            Bound(OPEN, None) if row == NO_ROW else Bound(operations[row].end - 1, operations[row]) for row in limits
         ],
         unknown=UnknownAcquires(
             lock.index[lock.unknown].tolist(), lambda number: lock.operations([int(lock.unknown[number])])[0]

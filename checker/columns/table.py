@@ -1,13 +1,11 @@
-"""Histories as columns: what long ones are read into, at a few dozen bytes an event instead of a thousand.
+"""Stores a long history as numpy columns, at a few dozen bytes per event instead of a thousand.
 
-A file is decoded in pieces, into the fields that decisions need, and only numbers are kept of it; words, nodes and data
-are decoded again from the file for the handful of operations that a finding cites. Pairing and validation are the same
-as in `checker.operations`, done on whole columns.
+The file is decoded in chunks, and only the numeric fields that decisions need are kept. Text and other data are decoded
+again for the few operations that a finding cites. Pairing and validation are those of `checker.operations`, vectorised.
 
-Only well-formed histories get here. Whatever is odd, be it ill-formed or merely unusual (a token beyond 64 bits), makes
-reading (`checker.columns.reader`) raise `UnsupportedHistoryError`; the caller then reads the file the plain way, which
-knows what is wrong and says where. Two readers that both explained mistakes would sooner or later explain them
-differently.
+Only well-formed histories are supported. Anything malformed or unusual, such as a token beyond 64 bits, makes
+`checker.columns.reader` raise `UnsupportedHistoryError`. The caller then uses the ordinary reader, which reports the
+error and its line. This keeps the error messages in one place.
 """
 
 from __future__ import annotations
@@ -42,14 +40,14 @@ Mask = npt.NDArray[np.bool_]
 
 
 class _Codes(dict[Any, int]):
-    """What is not known has the code 0."""
+    """A code table in which unknown values have the code 0."""
 
     def __missing__(self, _: Any) -> int:
         return 0
 
 
 class _Keys(dict[Any, int]):
-    """Numbers keys as they come."""
+    """Numbers keys in order of first appearance."""
 
     def __missing__(self, key: Any) -> int:
         self[key] = number = len(self)
@@ -57,7 +55,7 @@ class _Keys(dict[Any, int]):
 
 
 class _Leases(dict[Any, int]):
-    """Milliseconds as nanoseconds."""
+    """Converts leases from milliseconds to nanoseconds, with a cache."""
 
     def __missing__(self, lease_ms: float) -> int:
         if not 0 <= lease_ms <= LEASE_MS_MAX:
@@ -79,7 +77,7 @@ _ERRORS = _Codes({None: OTHER_ERROR, "held": HELD, "not-held": NOT_HELD, "stale-
 _OUTCOMES = ("", "ok", "fail", "info")
 _REFUSALS = (None, "held", "not-held", "stale-token")
 
-#: Whether an event's value carries a token: not at all, as null, as a number.
+#: How an event's value carries a token: not at all, as null, or as a number.
 ABSENT, NULL, NUMBER = range(3)
 
 NO_LEASE = -1
@@ -91,10 +89,10 @@ TOO_LARGE = "a token, time or process in it is beyond 64 bits; the largest is 2^
 
 
 class UnsupportedHistoryError(Exception):
-    """The history is not one that columns can hold; the plain reader decides what it is."""
+    """The column engine cannot handle this history. The caller falls back to the Python engine."""
 
 
-#: Stand for no token at all and for null until the columns are whole; no service comes so far.
+#: Sentinels for an absent and a null token while the columns are built. No real token has these values.
 _MISSING = -(1 << 63)
 _NULL = _MISSING + 1
 
@@ -103,7 +101,7 @@ class _Value(msgspec.Struct, gc=False):
     token: int | None = _MISSING
     lease_ms: int | float | None = None
     guarded: Any = None
-    # Columns know neither lock objects nor threads. Such a line fails to decode, and the plain checker takes over.
+    # Columns do not support lock objects or threads. Such a line fails to decode, and the Python engine takes over.
     grant: None = None
     thread: None = None
     child: None = None
@@ -113,7 +111,7 @@ _NO_VALUE = _Value()
 
 
 class _ClientLine(msgspec.Struct, gc=False):
-    """A client's event. Naming the few words that can occur makes decoding a third faster."""
+    """A client's event. Listing the possible strings as literals makes decoding a third faster."""
 
     index: int
     time: int
@@ -132,7 +130,7 @@ ANY = msgspec.json.Decoder(Event)
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """Where some whole lines are in the file, and the position of the first event in them."""
+    """The byte range of a chunk of complete lines, and the position of its first event."""
 
     offset: int
     length: int
@@ -141,7 +139,7 @@ class Piece:
 
 @dataclass(slots=True)
 class Sink:
-    """The columns while they grow: of clients' events only."""
+    """The growing columns of the clients' events."""
 
     index: array[int] = field(default_factory=lambda: array("q"))
     process: array[int] = field(default_factory=lambda: array("q"))
@@ -172,13 +170,13 @@ class Sink:
 
 @dataclass(frozen=True)
 class Columns:
-    """The operations of a history, in the order of their invokes, as columns of equal length.
+    """The operations of a history, in invocation order, as columns of equal length.
 
-    `index` and `end` as in `Operation`; `f`, `outcome`, `error`, `has` (of the token) are the codes of this module;
-    `lease` is in nanoseconds, or NO_LEASE; `invoked` and `completed` are times in nanoseconds (`completed` is 0 while
-    open), `completion` is the position of the completion, -1 while open. `node` is 0 where it is unknown, else a number
-    of its own. `key` counts into `keys`, which are sorted. `others` are the events that are no client's. `over` is the
-    last gap between events in which the key of each operation can be held, where that is not the end of all.
+    `index` and `end` are as in `Operation`. `f`, `outcome`, `error` and `has` (the kind of token) use this module's
+    codes. `lease` is in nanoseconds, or NO_LEASE. `invoked` and `completed` are times in nanoseconds, and `completion`
+    is the completion's position; an open operation has `completed` 0 and `completion` -1. `node` numbers the nodes,
+    with 0 for unknown. `key` indexes the sorted `keys`. `others` are the non-client events. For concatenated keys,
+    `over` is the last gap in which each operation's key can be held.
     """
 
     events: int
@@ -205,13 +203,13 @@ class Columns:
 
     @cached_property
     def by_key(self) -> dict[str, Ints]:
-        """The rows of each key, in the order of their invokes."""
+        """The rows of each key, in invocation order."""
         order = stable_order(self.key)
         bounds = np.searchsorted(self.key[order], np.arange(len(self.keys) + 1))
         return {key: order[bounds[code] : bounds[code + 1]] for code, key in enumerate(self.keys)}
 
     def operations(self, rows: Sequence[int] | Ints) -> list[Operation]:
-        """The whole operations in these rows, in the order of their invokes."""
+        """Decode the full operations in these rows from the file, in invocation order."""
         ordered = sorted({int(row) for row in rows})
         wanted = [int(self.index[row]) for row in ordered]
         wanted += [int(self.completion[row]) for row in ordered if self.completion[row] >= 0]
@@ -225,7 +223,8 @@ class Columns:
         return found
 
     def outlines(self, rows: Ints) -> list[Operation]:
-        """The operations in these rows with all that decisions need, and none of the words, nodes and data."""
+        """Build the operations in these rows from the columns alone: enough for decisions, but without text, nodes or
+        data."""
         parts: list[npt.NDArray[Any]] = [self.index, self.end, self.process, self.f, self.outcome, self.key, self.has]
         parts += [self.token, self.error, self.lease, self.invoked, self.completed, self.completion]
         found = []
@@ -247,13 +246,13 @@ class Columns:
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """The file in which events can be had again."""
+    """The history file, from which single events can be decoded again."""
 
     path: Path
     pieces: tuple[Piece, ...]
 
     def events(self, indices: Sequence[int]) -> dict[int, Event]:
-        """The events at these positions."""
+        """Return the events at these positions."""
         firsts = np.array([piece.first for piece in self.pieces])
         where = np.searchsorted(firsts, np.array(sorted(indices), dtype=np.int64), side="right") - 1
         wanted: dict[int, list[int]] = {}
@@ -272,7 +271,7 @@ class Source:
 
 
 def take(data: bytes, first: int, sink: Sink, others: list[Event]) -> int:
-    """Append the events of some lines; returns how many lines there are."""
+    """Append the events of a chunk of lines to the columns. Return the number of lines."""
     count = int(np.count_nonzero(np.frombuffer(data, np.uint8) == NEWLINE)) + (not data.endswith(b"\n"))
     try:
         lines = _CLIENTS.decode_lines(data)
@@ -294,7 +293,7 @@ def take(data: bytes, first: int, sink: Sink, others: list[Event]) -> int:
 
 
 def _client_line(line: bytes, others: list[Event]) -> Any:
-    """The line, or None when it is no client's. Another reader's line would be refused here, by the same rules."""
+    """Decode a client's line. For any other event, add it to `others` and return None."""
     event = ANY.decode(line)
     if isinstance(event.process, int):
         return _CLIENTS.decode(line)
@@ -308,7 +307,7 @@ def _take_other(event: Event, others: list[Event]) -> None:
 
 
 def _append(lines: list[_ClientLine], sink: Sink) -> array[int]:
-    """Returns the positions of the events."""
+    """Append the lines to the columns, and return their positions."""
     columns = zip(*map(msgspec.structs.astuple, lines), strict=True)
     index, time, process, kinds, functions, keys, values, errors, nodes = columns
     positions = array("q", index)
@@ -329,7 +328,7 @@ def _append(lines: list[_ClientLine], sink: Sink) -> array[int]:
 
 
 def paired(sink: Sink, others: list[Event], count: int, warnings: list[str], source: Source) -> Columns:
-    """What `operations.pair` does, on columns."""
+    """Pair and validate the events like `checker.operations.pair`, on columns."""
     demand(len(sink.index) > 0, "no operations")
     index, time, process = (_ints(column) for column in (sink.index, sink.time, sink.process))
     kind, f, error, unguarded = (
@@ -341,7 +340,7 @@ def paired(sink: Sink, others: list[Event], count: int, warnings: list[str], sou
     _check_order(index, time, others)
     order = stable_order(process)
     grouped = process[order]
-    same = np.concatenate((grouped[1:] == grouped[:-1], [False]))  # as the next one
+    same = np.concatenate((grouped[1:] == grouped[:-1], [False]))  # same process as the next event
     after = np.concatenate((order[1:], [0]))
     invokes = kind[order] == INVOKE
     # Within a process every invoke is followed by its completion or by nothing, and every completion follows one.
@@ -362,7 +361,7 @@ def paired(sink: Sink, others: list[Event], count: int, warnings: list[str], sou
     completion_of[first] = second
     place = completion_of[rows]
     is_open = place < 0
-    place[is_open] = 0  # any; masked below
+    place[is_open] = 0  # any valid index; masked below
     outcome = np.where(is_open, INFO, kind[place]).astype(np.int8) if len(rows) else np.empty(0, np.int8)
     known = outcome != INFO
     named = np.isin(f[rows], (RELEASE, RENEW, WRITE))
@@ -395,7 +394,7 @@ def paired(sink: Sink, others: list[Event], count: int, warnings: list[str], sou
 
 
 def stable_order(numbers: npt.NDArray[np.signedinteger[Any]]) -> Ints:
-    """Where each comes in their order, equal ones as they were. Small numbers are sorted by their digits."""
+    """Return a stable argsort. Small numbers are narrowed first, so that numpy uses a radix sort."""
     if len(numbers) and numbers.min() >= 0 and numbers.max() < 1 << 16:
         return np.argsort(numbers.astype(np.uint16), kind="stable")
     return np.argsort(numbers, kind="stable")
@@ -414,7 +413,7 @@ def demand(holds: bool, problem: str) -> None:
 
 
 def _check_order(index: Ints, time: Ints, others: list[Event]) -> None:
-    """Time may not go back, over all events."""
+    """Require consecutive positions and non-decreasing times over all events."""
     if others:
         index = np.concatenate((index, np.array([event.index for event in others], np.int64)))
         time = np.concatenate((time, np.array([event.time for event in others], np.int64)))

@@ -1,1 +1,1 @@
-"""Why a history is refused, in words and drawings."""
+"""Explanations of violations, as text, cycles and drawings."""

@@ -1,7 +1,7 @@
-"""A finding as a picture (SVG): the operations that it cites as bars over time, and how they contradict each other.
+"""Draws a finding as SVG: the cited operations as bars over time, and the cycle that makes them contradictory.
 
-Time is drawn by the order of events, which is what counts; the seconds are written where they are. Nothing but this
-module is needed, and the picture needs nothing else either: no script, no font, no other file.
+The time axis shows the order of events, which is what matters; seconds appear as labels. The picture is self-contained,
+without scripts, fonts or other files.
 """
 
 from __future__ import annotations
@@ -21,12 +21,12 @@ BAR = 18
 
 _COLOURS = {"ok": "#3f8f5b", "fail": "#b5532d", "info": "#8a8a8a"}
 
-#: What XML has no way to say, and what turns the direction of text around.
-_UNSPEAKABLE = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]")
+#: Characters that XML cannot represent, and bidirectional text controls.
+_UNPRINTABLE = re.compile("[\x00-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]")
 
 
 def draw(finding: Finding) -> str:
-    """The picture of a finding that cites operations; one without any is just its words."""
+    """Return the finding as an SVG document. A finding that cites no operations shows only its headline."""
     operations = sorted(finding.operations, key=lambda operation: operation.index)
     lines = finding.message.splitlines() or [""]
     edges: Sequence[dict[str, Any]] = finding.data.get("cycle", ())
@@ -45,7 +45,7 @@ def draw(finding: Finding) -> str:
         parts += _bar(operation, TOP + ROW * row, places)
     parts += _constraints(operations, places)
     if edges:
-        parts.append(f'<text x="16" y="{below + 14}" font-weight="bold">why this can\'t be</text>')
+        parts.append(f'<text x="16" y="{below + 14}" font-weight="bold">why this is impossible</text>')
     for number, edge in enumerate(edges):
         text = f"{edge['before']} comes before {edge['after']}: {edge['because']}"
         parts.append(f'<text x="16" y="{below + 36 + 20 * number}">{_text(_cut(text, 130))}</text>')
@@ -53,7 +53,7 @@ def draw(finding: Finding) -> str:
 
 
 def _places(operations: Sequence[CitedOperation]) -> dict[int, float]:
-    """Where each event is drawn: evenly, in their order."""
+    """Map each event's position to its x coordinate, evenly spaced in history order."""
     events = sorted({at for operation in operations for at in (operation.index, operation.end) if at is not None})
     step = (WIDTH - LEFT - 60) / max(1, len(events))
     return {event: LEFT + step * (number + 0.5) for number, event in enumerate(events)}
@@ -81,7 +81,7 @@ def _bar(operation: CitedOperation, y: int, places: dict[int, float]) -> list[st
 
 
 def _constraints(operations: Sequence[CitedOperation], places: dict[int, float]) -> list[str]:
-    """An arrow from the end of each operation to the next one that begins after it."""
+    """Return an arrow from the end of each operation to the first one that begins after it."""
     parts = [
         '<defs><marker id="tip" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
         '<path d="M0 0 L8 4 L0 8 z" fill="#444"/></marker></defs>'
@@ -109,5 +109,5 @@ def _cut(text: str, length: int) -> str:
 
 
 def _text(text: str) -> str:
-    """As XML; what it can't hold is written as Python writes it, such as \\x1b."""
-    return html.escape(_UNSPEAKABLE.sub(lambda found: found[0].encode("unicode_escape").decode(), text))
+    """Escape text for XML. Characters that XML cannot hold become Python escapes, such as \\x1b."""
+    return html.escape(_UNPRINTABLE.sub(lambda found: found[0].encode("unicode_escape").decode(), text))

@@ -1,24 +1,25 @@
-"""The precedence graph of a few operations, and the shortest cycle in it: why they can't all be true.
+"""Explains a linearizability violation as a shortest cycle in the precedence graph of a few operations.
 
-Nodes are the moments at which a token's interval is entered and left, and the two ends of each operation; an edge says
-that one comes before the other, and why:
+The nodes are the moments at which a token's interval is entered and exited, and the two ends of each operation. An edge
+means "comes before", for one of these reasons:
 
-* an operation begins before it ends, and ends before each that begins later;
-* tokens are held in their order: `enter 5`, `exit 5`, `enter 7`, ...;
-* `acquire ok 5` puts `enter 5` between its ends, `release 5` `exit 5` between its own; who saw 5 held ended after
-  `enter 5` and began before `exit 5`;
-* an observation forces an exit: once a state that it contradicts was entered before it began, that state must be left
-  before it ends. Such an edge rests on the path that shows the first; a cycle through it is one together with that.
+* An operation begins before it ends, and ends before every operation that begins later.
+* Tokens are held in order: `enter 5`, `exit 5`, `enter 7`, ...
+* `acquire ok 5` contains `enter 5`, and `release 5` contains `exit 5`. An operation that saw 5 held ended after `enter
+  5` and began before `exit 5`.
+* An observation forces an exit: if a state that it contradicts was entered before it began, that state must be exited
+  before it ends. Such an edge depends on the path that proves the entry, which becomes part of the explanation.
 
-Every edge is strict, so any cycle is a contradiction. Operations of unknown outcome never bound anything and so have no
-part in it, except that acquires among them may explain why somebody saw the lock held, or who was granted a token: an
-edge that says otherwise is drawn only if none of them had begun by then. So there may be no cycle, where one has to
-count how many of them there are, and what they must have been used up for. Then the cycle goes through the moment that
-the sweep found no place for, with an edge that is *counted*: in whichever way the acquires of unknown outcome are used,
-this moment comes before that event. Who verifies such an edge counts as well, and finds all other edges in the history
-(`checker.cycles`).
+Every edge is strict, so any cycle is a contradiction. Operations of unknown outcome bound nothing and have no nodes.
+But an unknown acquire may explain why the lock was seen held, or who was granted a token, so an edge that denies this
+is drawn only if no unknown acquire had begun by then.
 
-Graphs of whole histories would take far too long: this is for the window that a finding cites.
+There may therefore be no cycle if the contradiction depends on the number of unknown acquires. The cycle then runs
+through the moment that the sweep could not place, with a *counted* edge: however the unknown acquires are assigned,
+this moment precedes that event. The verifier (`checker.verifier.cycles`) repeats the count for such an edge, and finds
+all other edges in the history.
+
+This graph would be far too slow for a whole history. It covers only the window that a finding cites.
 """
 
 from __future__ import annotations
@@ -39,19 +40,19 @@ from checker.timeline import NANOSECONDS
 if TYPE_CHECKING:
     import networkx as nx
 
-#: Tokens between those that are cited, beyond which no graph is drawn.
+#: No graph is built if the cited operations span more tokens than this.
 TOKENS_MAX = 50
 
-#: Operations of a cycle that anybody would want to read.
+#: The most operations that a readable cycle can have.
 OPERATIONS_MAX = 8
 
-#: Adds an edge: before, after, because, and the operations that it rests on.
+#: Adds an edge, given its two nodes, its reason and the operations that it depends on.
 Add = Callable[..., None]
 
 
 class Node(NamedTuple):
-    """`what` is "enter" or "exit" of a token, "invoke" or "end" of the operation that begins at an event, or a "time"
-    in nanoseconds."""
+    """A graph node: the "enter" or "exit" of token `of`, the "invoke" or "end" of the operation invoked at position
+    `of`, or the "time" `of` in nanoseconds."""
 
     what: str
     of: int
@@ -67,14 +68,17 @@ class Node(NamedTuple):
         return ["never", 0] if self == NEVER else [self.what, self.of]
 
 
-#: What would have to end the last free interval.
+#: The exit of the last free interval, which never happens.
 NEVER = Node("exit", OPEN)
 
 
 class Edge(msgspec.Struct, frozen=True):
-    """`before` comes before `after`: `because` says why, in words, and `operations` are those that it rests on. `rule`
-    is that of `checker.cycles` which makes it true; `since` are the edges from the moment at which a state was entered
-    to the beginning of the observation that it contradicts."""
+    """`before` precedes `after`.
+
+    `because` gives the reason as text, and `operations` are those that it depends on. `rule` names the rule of
+    `checker.verifier.cycles` that justifies it. `since` is the path from the entry into a state to the invoke of the
+    observation that contradicts that state.
+    """
 
     before: Node
     after: Node
@@ -93,15 +97,18 @@ class Edge(msgspec.Struct, frozen=True):
         }
 
     def step(self) -> dict[str, Any]:
-        """What there is to verify."""
+        """Return the edge as a step of a certificate."""
         plain = {"before": self.before.plain(), "after": self.after.plain(), "rule": self.rule}
         return {**plain, "since": [edge.step() for edge in self.since]} if self.since else plain
 
 
 class Window(msgspec.Struct, frozen=True):
-    """Operations of one key, in the order of their invokes; `tokens`, all that are shown between the smallest and the
-    largest of theirs; whether none is smaller (`starts`) or larger (`ends`); and the invokes of all acquires of the key
-    of unknown outcome. `owned` are tokens that an ok acquire got. `timed`: the leases, if they are to be kept."""
+    """A few operations of one key, in invocation order, with their context.
+
+    `tokens` are all shown tokens from their smallest to their largest. `starts` and `ends`: the key has no smaller, or
+    no larger, token. `unknown` has the invoke positions of all the key's unknown acquires. `owned` are the tokens of
+    successful acquires. `timed` has the leases, if they must be honoured.
+    """
 
     operations: Sequence[Operation]
     tokens: Sequence[int]
@@ -113,7 +120,7 @@ class Window(msgspec.Struct, frozen=True):
 
 
 def window_of(refusal: Refusal, operations: Sequence[Operation], timed: Timed | None = None) -> Window:
-    """What a refusal says about the surroundings of the operations that it cites."""
+    """Return the window around the operations that a refusal cites."""
     tokens = [evidence.token for evidence in refusal.token_evidence]
     named = [operation.token for operation in operations if operation.token is not None]
     first, last = bisect_left(tokens, min(named, default=0)), bisect_right(tokens, max(named, default=0))
@@ -125,8 +132,10 @@ def window_of(refusal: Refusal, operations: Sequence[Operation], timed: Timed | 
 
 
 def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
-    """The graph. Several windows are of as many keys whose tokens have one order;
-    then it does not matter which of their tokens are in the graph, and an edge says at once what several would."""
+    """Return the graph of the windows, one per key.
+
+    Several keys must share one token order. Their graph may omit tokens, so every pair of moments gets a direct edge.
+    """
     import networkx as nx  # slow to load
 
     graph: nx.DiGraph[Node] = nx.DiGraph()
@@ -171,7 +180,7 @@ def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
     while any(_force(graph, window, add) or _last(graph, window, add) for window in windows):
         pass
     if NEVER in graph:
-        # Nothing follows, so what must be left never is.
+        # No later token exists, so a forced exit from the last interval never happens.
         for before in list(graph[NEVER]):
             rests_on = graph[NEVER][before]["edge"].operations
             add(before, NEVER, "no token that was shown comes later", *rests_on, rule="last")
@@ -183,7 +192,7 @@ def _moments(window: Window) -> list[Node]:
 
 
 def _own(window: Window, add: Add) -> None:
-    """A token that was shown before anybody can have been granted it."""
+    """Add an edge for each token that was shown before any acquire can have been granted it."""
     known = [operation for operation in window.operations if operation.outcome != "info"]
     owned = {o.token for o in known if o.f == "acquire" and o.outcome == "ok"}
     for operation in known:
@@ -192,7 +201,7 @@ def _own(window: Window, add: Add) -> None:
         if operation.token in window.owned or (window.unknown and window.unknown[0] < operation.end):
             continue
         index = operation.invoke.index
-        because = f"nobody who can have been granted {operation.token} had asked before [{index}] ended"
+        because = f"no acquire that can have been granted {operation.token} had begun before [{index}] ended"
         add(Node("end", index), Node("enter", operation.token), because, index, rule="nobody")
 
 
@@ -201,7 +210,7 @@ def shows(operation: Operation) -> bool:
 
 
 def _bound(operation: Operation, add: Add) -> None:
-    """What an operation says of the moments of the token that it shows."""
+    """Add the bounds that an operation puts on the moments of the token that it shows."""
     token, index = operation.token, operation.invoke.index
     if not shows(operation) or token is None:
         return
@@ -219,8 +228,7 @@ def _bound(operation: Operation, add: Add) -> None:
 
 
 def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
-    """Add forced exits until there are no more; whether there were any. The end of the history is the exit of the last
-    free interval."""
+    """Add forced exits until none is left, and return whether any was added. The last free interval exits at NEVER."""
     moments = _moments(window)
     intervals: list[tuple[Node | None, Node]] = list(pairwise(moments))
     if window.starts:
@@ -253,8 +261,8 @@ def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
 
 
 def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
-    """Add when each grant was made at the latest, as its lease was not over when it had ended; whether any was found to
-    be earlier."""
+    """Bound each grant from above, because its lease must have run out by its exit. Return whether a bound was
+    added."""
     timed = window.timed
     if timed is None:
         return False
@@ -286,7 +294,10 @@ def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
 
 
 def _refutes(operation: Operation) -> Callable[[Node | None], bool] | None:
-    """Which intervals, by the moment that enters them (None: the first, free one), an operation can't be within."""
+    """Return a test for the intervals that cannot contain the operation; None if it contradicts no state.
+
+    The test takes the moment that enters the interval, or None for the first, free one.
+    """
     if operation.outcome == "ok":
         if operation.f == "inspect" and operation.token is None:
             return lambda entered: entered is not None and entered.what == "enter"
@@ -320,7 +331,7 @@ def _operations(edges: Sequence[Edge]) -> set[int]:
 
 
 def shortest_cycle(graph: nx.DiGraph[Node]) -> list[Edge]:
-    """The cycle that rests on the fewest operations, and of these the one with the fewest edges; none: empty."""
+    """Return the cycle with the fewest operations, and then the fewest edges; empty if there is none."""
     paths = {node: _paths(graph, node) for node in graph}
     cycles = (
         list(_edges(graph, [start, *paths[second][start]]))
@@ -335,7 +346,7 @@ def _size(cycle: Sequence[Edge]) -> tuple[int, int]:
 
 
 def cycle_of(reason: Duplicate | Refusal, operations: Sequence[Operation], timed: Timed | None = None) -> list[Edge]:
-    """Why these operations of one key can't all be true, as a cycle; or not if its leases last."""
+    """Return a cycle that shows why these operations of one key contradict each other, or the leases in `timed`."""
     if isinstance(reason, Duplicate):
         return _twins(reason.first, reason.second)
     window = window_of(reason, operations, timed)
@@ -344,7 +355,7 @@ def cycle_of(reason: Duplicate | Refusal, operations: Sequence[Operation], timed
 
 
 def _counted(refusal: Refusal) -> list[Edge]:
-    """The cycle through the moment that has no place, in whichever way acquires of unknown outcome are used."""
+    """Return the cycle through the moment that cannot be placed, however the unknown acquires are assigned."""
     token_evidence, number = refusal.token_evidence, refusal.moment // 2
     whichever = in_whichever_way(len(refusal.unknown.invokes))
     if number == len(token_evidence):
@@ -365,7 +376,7 @@ def _counted(refusal: Refusal) -> list[Edge]:
             cycle.append(Edge(bounded, moment, "tokens are held in their order", (), "tokens"))
         before = f"{whichever}, it comes before [{index}] began"
         return [*cycle, Edge(moment, begin, before, (index,), "counted")]
-    # Where tokens leave no gaps, it may be one that nobody saw.
+    # With consecutive tokens, the moment may belong to a token that no operation showed.
     shown = next(evidence.first_shown for evidence in token_evidence[number:] if evidence.first_shown is not None)
     end, index, token = Node("end", shown.invoke.index), shown.invoke.index, shown.token or 0
     later = Node("enter", token)
@@ -373,21 +384,24 @@ def _counted(refusal: Refusal) -> list[Edge]:
     return [
         *path,
         Edge(later, end, f"[{index}] shows {token}", (index,), "effect"),
-        Edge(end, moment, f"{whichever}, nobody is left who can have been granted it by then", (index,), "counted"),
+        Edge(
+            end, moment, f"{whichever}, no acquire is left that can have been granted it by then", (index,), "counted"
+        ),
     ]
 
 
 def in_whichever_way(count: int, of_key: str = "") -> str:
-    """What a counted edge holds for; `count` acquires have an unknown outcome."""
+    """Return the phrase that qualifies a counted edge, given `count` acquires of unknown outcome."""
     if count > 1:
-        return f"in whichever way the {count} acquires of unknown outcome{of_key} are used"
-    return f"whatever became of the acquire of unknown outcome{of_key}" if count else "with all that happened before"
+        return f"however the {count} acquires of unknown outcome{of_key} are assigned"
+    return f"whatever became of the acquire of unknown outcome{of_key}" if count else "given the earlier operations"
 
 
 def _twins(one: Operation, other: Operation) -> list[Edge]:
-    """Tokens grow, and a token is released once: each of the two would have to come before the other."""
+    """Return the cycle for a token that was granted or released twice: each operation would have to precede the
+    other."""
     first, second = Node("end", one.invoke.index), Node("end", other.invoke.index)
-    done = "granted" if one.f == "acquire" else "released"
-    because = f"{one.token} was {done} by both, and once only"
+    done = "acquired" if one.f == "acquire" else "released"
+    because = f"both {done} token {one.token}, which can happen only once"
     rests_on = (one.invoke.index, other.invoke.index)
     return [Edge(first, second, because, rests_on, "once"), Edge(second, first, because, rests_on, "once")]

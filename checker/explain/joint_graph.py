@@ -1,9 +1,8 @@
-"""Why operations of several keys can't all be true under one order of tokens, as a cycle (see `checker.explain.graph`).
+"""Explains, as a cycle, why the operations of several keys fit no common token order; see `checker.explain.graph`.
 
-An edge more than within a key says that a larger token was granted later, whatever its key. Of an edge that is counted
-this holds: in whichever way each key uses its acquires of unknown outcome, with the moments of all other keys as late
-as they can be. Where ways of several keys had to be told apart there is no cycle: each of the cases has a reason of its
-own (see `together.Split`).
+One rule is added: a larger token was granted later, whatever its key. A counted edge holds however each key assigns its
+unknown acquires, with the moments of all other keys as late as possible. If the search had to split into cases across
+keys there is no single cycle, because each case has its own reason; see `checker.lock.joint.Split`.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from checker.lock.joint import Refused, Shortage
 from checker.lock.sweep import Refusal
 from checker.operations import Operation
 
-#: Tokens of all keys beyond which no graph is drawn: each has an edge to each larger one.
+#: No graph is built for more tokens than this, because each has an edge to every larger one.
 TOKENS_MAX = 16
 
 
@@ -30,9 +29,11 @@ def cycle_of(
     *,
     by_bounds: bool,
 ) -> list[Edge]:
-    """`keys` are what was decided; `cited` the operations of the explanation, in the order of what follows from what,
-    and `tokens` those whose moments it is about. `by_bounds`: the first of the two says that a moment can't be later
-    than it, the second that it can't be earlier. Empty where there is no cycle."""
+    """Return the cycle for a refusal of `keys`; empty if there is none.
+
+    `cited` are the operations of the explanation in logical order, and `tokens` those whose moments it concerns.
+    `by_bounds`: there are just two operations, an upper and then a lower bound on one moment.
+    """
     reason = joint.reason
     assert not isinstance(reason, Shortage)
     if not isinstance(reason, Refusal):
@@ -46,7 +47,8 @@ def cycle_of(
 
 
 def missing(reason: Shortage, keys: Mapping[str, Sequence[Operation]]) -> list[Edge]:
-    """Tokens leave no gaps, but too few acquires can have been granted those that nobody saw."""
+    """Return the cycle for consecutive tokens, when too few acquires can have received the tokens that were never
+    shown."""
     shown = reason.shown_by
     token = shown.token or 0
     granted = Node("enter", token)
@@ -57,8 +59,8 @@ def missing(reason: Shortage, keys: Mapping[str, Sequence[Operation]]) -> list[E
     else:
         until = Edge(granted, end, f"{token} was granted before [{index}] ended", (shown.index, index), "counted")
     because = (
-        f"{reason.needed} tokens up to {token} were got by no ok acquire, and only {reason.available} acquires of"
-        f" unknown outcome had begun when [{index}] ended"
+        f"{reason.needed} tokens up to {token} have no successful acquire, and only {reason.available} acquires of "
+        f"unknown outcome had begun when [{index}] ended"
     )
     return [until, Edge(end, granted, because, (index,), "gaps")]
 
@@ -80,7 +82,7 @@ def _moment(refusal: Refusal) -> Node:
 def _windows(
     joint: Refused, keys: Mapping[str, Sequence[Operation]], cited: Sequence[Operation], tokens: Sequence[int]
 ) -> list[Window]:
-    """Of each key that has to do with it; empty where they would be too large."""
+    """Return a window for each key involved; empty if they have too many tokens."""
     named = {*tokens, *(operation.token for operation in cited if operation.token is not None)}
     facts = {key: Facts.of(operations) for key, operations in keys.items()}
     shown = {key: [evidence.token for evidence in of_key.token_evidence] for key, of_key in facts.items()}
@@ -99,14 +101,14 @@ def _windows(
 
 
 class _Paths:
-    """Ways from moment to moment by the order of tokens; `key` is that of the refusal."""
+    """Builds paths between moments along the token order. `key` is the key that was refused."""
 
     def __init__(self, key: str, keys: Mapping[str, Sequence[Operation]]) -> None:
         self._key = key
         self._keys = keys
 
     def between(self, moment: Node, upper: Operation, lower: Operation) -> list[Edge]:
-        """What bounds the moment from above had ended when what bounds it from below began."""
+        """Return the cycle for a moment whose upper bound, `upper`, ended before its lower bound, `lower`, began."""
         low, high = _bounded(lower, last=True), _bounded(upper, last=False)
         end, begin = Node("end", upper.index), Node("invoke", lower.index)
         done = f"[{upper.index}] released {high.of}" if high.what == "exit" else f"[{upper.index}] showed {high.of}"
@@ -120,7 +122,7 @@ class _Paths:
         ]
 
     def counted(self, refusal: Refusal) -> list[Edge]:
-        """Through the moment that has no place."""
+        """Return the counted cycle through the moment that cannot be placed."""
         moment = _moment(refusal)
         whichever = graph.in_whichever_way(len(refusal.unknown.invokes), f" of key {self._key!r}")
         if moment == NEVER:
@@ -142,18 +144,18 @@ class _Paths:
                 *self._path(low, lower.key, moment, self._key),
                 Edge(moment, Node("invoke", lower.index), before, (lower.index,), "counted"),
             ]
-        # What all ways to the moment have in common is the end of an operation that limits it.
+        # All paths to the moment share one bound: the end of the operation that limits it.
         limit = refusal.limits[refusal.moment].gap + 1
         upper = next(one for operations in self._keys.values() for one in operations if one.end == limit)
         end, index = Node("end", upper.index), upper.index
-        late = f"{whichever}, nobody is left who can have been granted it by then"
+        late = f"{whichever}, no acquire is left that can have been granted it by then"
         return [
             Edge(moment, end, f"{whichever}, it comes before [{index}] ended", (index,), "counted"),
             Edge(end, moment, late, (index,), "counted"),
         ]
 
     def _path(self, start: Node, of_start: str, goal: Node, of_goal: str) -> list[Edge]:
-        """From a moment of one key to a later one of another, or the same."""
+        """Return the edges from a moment of key `of_start` to a later moment of key `of_goal`."""
         if start == goal:
             return []
         if of_start == of_goal:
@@ -170,7 +172,8 @@ class _Paths:
 
 
 def _bounded(operation: Operation, *, last: bool) -> Node:
-    """The moment that an operation bounds: from below its `last` one, from above the first."""
+    """Return the moment that an operation bounds: the last that it bounds from below if `last`, else the first from
+    above."""
     assert operation.token is not None
     leaves = operation.f != "acquire" if last else operation.f == "release"
     return Node("exit" if leaves else "enter", operation.token)

@@ -1,4 +1,4 @@
-"""Findings in words: who did what, when and where, and what the nemesis was doing meanwhile."""
+"""Writes the messages of findings: which client did what, when and where, and which faults were active."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from checker.operations import Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import CitedOperation, Fault, Finding, Verdict
 
-#: Findings kept per claim. The first few tell what is wrong; the numbers count the rest.
+#: Findings kept per claim. The first few show what is wrong; `numbers` counts them all.
 FINDINGS_MAX = 10
 
 #: Faults and leader changes named in one message; the data holds every fault.
@@ -18,7 +18,7 @@ CIRCUMSTANCES_MAX = 5
 
 
 class Narrator:
-    """Tells findings of one history."""
+    """Builds the findings of one history."""
 
     def __init__(self, timeline: Timeline) -> None:
         self._timeline = timeline
@@ -37,7 +37,7 @@ class Narrator:
         key: str | None = None,
         data: Mapping[str, Any] | None = None,
     ) -> Finding:
-        """`operations` come with what each has to do with it, in words that end the sentence about it."""
+        """Build a finding. Each operation comes with its role, a phrase that ends the line about it."""
         cited = tuple(cite(operation, role) for operation, role in operations)
         lines = [headline, *(f"- {words(operation, self.who(operation))}: {role}" for operation, role in operations)]
         faults: tuple[Fault, ...] = ()
@@ -56,7 +56,7 @@ class Narrator:
         key: str | None = None,
         data: Mapping[str, Any] | None = None,
     ) -> Finding:
-        """A violation that entries of the nodes' log show, each with the node that applied it."""
+        """Build a violation from entries of the nodes' log, each with the node that applied it."""
         times = [one.at for _, one in entries if one.at is not None]
         faults = self._timeline.during(min(times), max(times)) if times else ()
         lines = [headline, *(f"- {applied(node, one)}" for node, one in entries)]
@@ -113,7 +113,7 @@ def words(operation: Operation, who: str) -> str:
 
 
 def applied(node: str, entry: Applied) -> str:
-    """One entry of a node's log: `entry 7, Grant k1 500 ms -> Granted 3: applied by n2 in its life 1, by 2.310 s`."""
+    """Describe a log entry: `entry 7, Grant k1 500 ms -> Granted 3: applied by n2 in its life 1, by 2.310 s`."""
     when = "" if entry.at is None else f", by {entry.at / NANOSECONDS:.3f} s"
     return f"entry {entry.index}, {entry.command} -> {entry.result}: applied by {node} in its life {entry.life}{when}"
 

@@ -1,5 +1,4 @@
-"""Cycles (see `checker.explain.graph`) for findings on two operations: of `fencing`, `mutual-exclusion` and
-`leases`."""
+"""Cycles for the two-operation findings of `fencing`, `mutual-exclusion` and `leases`; see `checker.explain.graph`."""
 
 from __future__ import annotations
 
@@ -10,15 +9,15 @@ from checker.operations import Operation
 
 
 def twins(one: Operation, other: Operation) -> list[dict[str, Any]]:
-    """Both were granted one token: each of the two would have to come before the other."""
+    """Return the cycle for two grants of one token: each would have to precede the other."""
     first, second = Node("end", one.index), Node("end", other.index)
-    because = f"{one.token} was granted by both, and once only"
+    because = f"both acquired token {one.token}, which can happen only once"
     rests_on = (one.index, other.index)
     return _plain(Edge(first, second, because, rests_on, "once"), Edge(second, first, because, rests_on, "once"))
 
 
 def out_of_order(first: Operation, second: Operation) -> list[dict[str, Any]]:
-    """`first` had got the larger token before `second` asked."""
+    """Return the cycle for a larger token that `first` received before `second` was invoked."""
     larger, smaller = Node("enter", first.token or 0), Node("enter", second.token or 0)
     end, begin = Node("end", first.index), Node("invoke", second.index)
     before = f"[{first.index}] had ended when [{second.index}] began"
@@ -32,8 +31,10 @@ def out_of_order(first: Operation, second: Operation) -> list[dict[str, Any]]:
 
 
 def too_early(grant: Operation, observation: Operation, shown_before: Operation | None = None) -> list[dict[str, Any]]:
-    """`observation` shows that the token of `grant` had ended, before its lease can have been over: that began after
-    `shown_before`, an operation that shows an earlier token, was invoked."""
+    """Return the cycle for a grant that `observation` shows to have ended before its lease can have expired.
+
+    `shown_before` shows an earlier token, so the lease began after its invoke.
+    """
     token = grant.token or 0
     enter, left, end = Node("enter", token), Node("exit", token), Node("end", observation.index)
     rests_on = (grant.index, observation.index)

@@ -1,4 +1,4 @@
-"""Histories from and for other tools."""
+"""Reads and writes the history formats of other tools, such as Jepsen and Porcupine."""
 
 from __future__ import annotations
 

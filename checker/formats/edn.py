@@ -1,7 +1,8 @@
-"""Clojure's data notation, as far as Jepsen's histories use it: a reader that knows lines, and a writer.
+"""Reads and writes the subset of EDN, Clojure's data notation, that Jepsen's histories use.
 
-Keywords become `Keyword`, a string that compares and hashes as one; vectors and lists become lists, tagged values what
-is tagged (`#jepsen.history.Op{...}` is a map). No nesting, however deep, overflows the stack.
+Keywords become `Keyword`, a subclass of str. Vectors and lists become lists, and a tagged value becomes the value
+without its tag (`#jepsen.history.Op{...}` is a map). The reader tracks line numbers, and no depth of nesting overflows
+the stack.
 """
 
 from __future__ import annotations
@@ -187,11 +188,11 @@ def _number(token: str, line: int) -> int | float | Fraction:
             return read(plain)
         except (ValueError, ZeroDivisionError):
             pass
-    raise HistoryError(f"not EDN: {token!r} is no number", line=line)
+    raise HistoryError(f"not EDN: {token!r} is not a number", line=line)
 
 
 def _of_base(text: str) -> int:
-    """0x1f, 2r101."""
+    """Parse an integer with a radix, such as 0x1f or 2r101."""
     base, _, digits = text.lower().partition("r")
     return int(digits, int(base)) if digits else int(text, 16 if "x" in base else 10)
 

@@ -107,7 +107,7 @@ def _keyed(value: Any) -> Any:
 
 
 def _perfetto(history: History) -> Iterator[str]:
-    """Chrome's trace format: a process for each key and one for the nemesis, a thread for each client; microseconds."""
+    """Yield Chrome's trace format, in microseconds: a process per key and one for the nemesis, a thread per client."""
     last = history.events[-1].time
     encode = msgspec.json.Encoder().encode
     events: list[dict[str, Any]] = []

@@ -163,11 +163,9 @@ def _demand_lock(records: Sequence[Record], names: Names) -> None:
             advice(functions)
             or f"; --map {strange.f}=acquire (for example) renames it, and --model checks other objects"
         )
-        raise HistoryError(f"{strange.f!r} is no operation of a lock{shown}", line=strange.line)
+        raise HistoryError(f"{strange.f!r} is not a lock operation{shown}", line=strange.line)
     if clients and functions <= {"read", "write"} and not any(names.token_of(record.value) for record in clients):
-        raise HistoryError(
-            f"these are no operations of a lock{advice(functions)}", line=clients[0].line if clients else 1
-        )
+        raise HistoryError(f"these are not lock operations{advice(functions)}", line=clients[0].line if clients else 1)
 
 
 def _value(

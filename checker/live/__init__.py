@@ -1,1 +1,1 @@
-"""Checking while a run goes on."""
+"""Online checking, while a run is in progress."""

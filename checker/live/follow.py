@@ -1,9 +1,9 @@
-"""Checks a history while somebody else writes it, in a process of its own, so that it costs the writer nothing.
+"""Checks a history file while it is being written, in a separate process so that the writer is not slowed down.
 
     python -m checker.live.follow HISTORY [--clock-error E] [--tokens-span-keys]
 
-It reads what is appended until its standard input ends, and then what is left. As soon as a claim is violated it says
-so, in one line of JSON on standard output, and ends; see `checker.live.online` for what an alarm means.
+It follows the file until its standard input closes, and then reads the rest. At the first violation it prints one line
+of JSON and exits; see `checker.live.online` for what an alarm means.
 """
 
 from __future__ import annotations
@@ -20,16 +20,18 @@ import msgspec
 from checker.events import Event
 from checker.live.online import Alarm, Monitor
 
-#: How long to wait, in s, where nothing has been appended since the last look.
+#: The polling interval while the file does not grow.
 LOOK_EVERY_S = 0.05
 READ_BYTES = 1 << 20
-#: Whoever is watched comes first.
+#: The run being checked has priority.
 NICENESS = 5
 
 
 def lines(path: Path, ends: Callable[[float], bool]) -> Iterator[bytes]:
-    """Pieces of whole lines, as they are appended to the file, which need not be there yet. `ends(seconds)` waits, and
-    says whether there will be no more."""
+    """Yield chunks of complete lines as they are appended to the file, which need not exist yet.
+
+    `ends(seconds)` waits, and returns whether the writer has finished.
+    """
     over = False
     while not path.exists():
         if over:
@@ -50,7 +52,7 @@ def lines(path: Path, ends: Callable[[float], bool]) -> Iterator[bytes]:
 
 
 def follow(pieces: Iterator[bytes], monitor: Monitor) -> Alarm | None:
-    """The first alarm of a history that comes in pieces. Raises msgspec.DecodeError for what is no history."""
+    """Return the first alarm of a history that arrives in chunks. Raises msgspec.DecodeError for a malformed line."""
     decode = msgspec.json.Decoder(Event).decode_lines
     for piece in pieces:
         for event in decode(piece):

@@ -1,7 +1,7 @@
-"""Two holders at once, noticed while a run lasts: one proof after the other, each compared with the grants before it.
+"""Detects two simultaneous holders online, by comparing each proof of a grant with the earlier grants.
 
-It looks at two operations at a time and counts each lease from the invoke of its acquire, so it notices less than
-`checker.claims.mutual_exclusion`, and nothing that this does not find as well.
+It compares two operations at a time and counts each lease from the invoke of its acquire, so it finds a subset of what
+`checker.claims.mutual_exclusion` finds.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from checker.operations import Operation, operation_of
 
 
 class Growing:
-    """Completed operations with tokens: asked whether a larger token had completed before an operation began."""
+    """The running maximum of completed operations' tokens. It tells whether a larger one preceded an operation."""
 
     __slots__ = ("_ends", "_largest", "seen")
 
@@ -30,7 +30,7 @@ class Growing:
         return self.before(operation.index) > operation.token
 
     def before(self, index: int) -> int:
-        """The largest token that had completed then; less than any without one."""
+        """Return the largest token that completed before position `index`; less than any token if there is none."""
         place = bisect_left(self._ends, index)
         return self._largest[place - 1] if place else -(1 << 63)
 
@@ -43,8 +43,7 @@ class Growing:
 
 
 class _Move(NamedTuple):
-    """A renewal that did not surely fail, until when its lease lasts at least; or the end of what its client believed
-    (`gives_up`)."""
+    """A renewal that may have worked, with the earliest end of its lease, or a call that `gives_up` the grant."""
 
     begins: int
     ends: int
@@ -53,7 +52,7 @@ class _Move(NamedTuple):
 
 
 class Leases:
-    """Those of one key. `began` takes invokes, `ended` what came of them, in their order."""
+    """The leases of one key. Pass invokes to `began` and completed operations to `ended`, in history order."""
 
     def __init__(self, clock_error: float) -> None:
         self._clock_error = clock_error
@@ -64,7 +63,7 @@ class Leases:
         self._in_order = True
 
     def began(self, invoke: Event) -> None:
-        """Of an acquire, a release or a renewal."""
+        """Record the invoke of an acquire, a release or a renewal."""
         assert isinstance(invoke.process, int)
         # A second acquire replaces the holder's grant if it is granted, so the grant is in doubt until the answer.
         token = self._granted.get(invoke.process) if invoke.f == "acquire" else (invoke.value or {}).get("token")
@@ -74,7 +73,7 @@ class Leases:
             self._moves.setdefault(token, {})[operation.index] = move
 
     def ended(self, operation: Operation) -> None:
-        """Take note of a completed acquire, release or renewal."""
+        """Record a completed acquire, release or renewal."""
         if operation.f == "acquire":
             if operation.outcome == "fail" and operation.process in self._granted:
                 self._moves.get(self._granted[operation.process], {}).pop(operation.index, None)
@@ -91,10 +90,10 @@ class Leases:
             of_token[operation.index] = move._replace(gives_up=True)
 
     def violated(self, proof: Operation, time: int) -> bool:
-        """Whether `proof`, which completed at that time, shows a token while a smaller one must be in force."""
+        """Return whether `proof`, completed at `time` (ns), shows a token while a smaller one must be in force."""
         assert proof.token is not None
         if proof.f == "acquire" and self._shown.before(proof.index) >= proof.token:
-            self._in_order = False  # so nobody knows who came first
+            self._in_order = False  # tokens no longer give the order of the grants
         self._shown.add(proof)
         found = False
         while self._in_force and self._in_force[0][0] < proof.token:
@@ -109,15 +108,18 @@ class Leases:
         return found
 
     def _lease_end(self, operation: Operation) -> int:
-        """When the lease can be over at the earliest; long ago where the history does not say how long it is."""
+        """Return the earliest end (ns) of the operation's lease; 0 if its length is unknown."""
         if operation.lease_ns is None:
             return 0
         return operation.invoke.time + int(operation.lease_ns * (1 - self._clock_error))
 
 
 def _in_force_until(grant_end: int, until: int, proof_end: int, moves: Sequence[_Move]) -> int:
-    """The end of a grant as far as the moves on its token allow to say it when a proof completes. `until` is the end of
-    its own lease. A renewal has replaced what came before it once it was `ok` while no other move was open."""
+    """Return until when (ns) a grant is certainly in force, given the moves invoked before position `proof_end`.
+
+    `until` is the end of its own lease. A renewal replaces the earlier leases if it succeeded while no other move was
+    open.
+    """
     busy_until = grant_end
     for move in moves:
         if move.begins >= proof_end:

@@ -1,19 +1,19 @@
-"""Checks a run while it lasts: every event as it is recorded, and a word as soon as a safety claim is violated.
+"""Checks a run online: it observes each event as it is recorded, and raises an alarm when a safety claim is violated.
 
     monitor = Monitor(clock_error=0.01)
     for event in events:
         alarm = monitor.observe(event)
 
-An alarm is never false: what is known so far contradicts itself, whatever comes later. It may come a few hundred events
-late, and it may not come: the check of the whole history, afterwards, has the last word and gives the explanation.
+An alarm is never false: the events so far are contradictory, whatever follows. It may come a few hundred events late,
+or not at all. The check of the complete history gives the final verdict and the explanation.
 
-`fencing`, `resource` and `mutual-exclusion` look at each completion as it comes. `linearizable` sweeps each key now and
-then, from where it is settled. (Of keys that share one order of tokens, it notices alone that two show one token, or
-that one is granted after a larger one was shown.) A moment is settled once it surely lies before the invoke of every
-operation that is still open: no completion to come can bound it (its window would begin later), force it (it would end
-later) or put another token before it. So the sweep can go on from there, and what only concerns settled moments can be
-forgotten: memory and time depend on how much is open at a time, not on how long the run has been. Until they complete,
-open operations count as ones of unknown outcome, since whoever knows less refuses less.
+`fencing`, `resource` and `mutual-exclusion` examine each completion. `linearizable` periodically sweeps each key from
+its last *settled* moment. (Across keys that share a token order, it detects only a token shown on two keys, or one
+granted after a larger one was shown.) A moment is settled once it certainly precedes the invoke of every open
+operation: no future completion can bound it (its window would begin later), force it (it would end later) or put
+another token before it. The sweep resumes there and forgets what concerns only settled moments, so memory and time
+depend on the concurrency, not on the length of the run. Open operations count as having an unknown outcome, which can
+only make the check more lenient.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from checker.lock.facts import Facts
 from checker.lock.sweep import Front, Reach, Sweep
 from checker.operations import OPEN, Operation, operation_of
 
-#: A key is swept when so many of its operations have completed since the last time, or a quarter as many as are kept.
+#: A key is swept after this many new completions, or a quarter of its retained operations if that is more.
 NEWS_MIN = 50
 
 _PROOFS = frozenset(PROOFS)
@@ -48,7 +48,7 @@ class Alarm:
 
 
 class Monitor:
-    """`observe` every event of a well-formed history, in its order."""
+    """The online checker. Pass every event of a well-formed history to `observe`, in order."""
 
     def __init__(self, *, clock_error: float = 0.0, tokens_span_keys: bool = False) -> None:
         self._clock_error = clock_error
@@ -56,12 +56,12 @@ class Monitor:
         self._open: dict[int, Event] = {}
         self._locks: dict[str, Lock] = {}
         self._fencing: dict[str, Growing] = {}
-        # Of all keys: what showed a token, and the key of each.
+        # Across all keys: the tokens shown so far, and the key of each.
         self._shown = Growing()
         self._key_of: dict[int, str] = {}
         self._resources: dict[str, Growing] = {}
         self._leases: dict[str, Leases] = {}
-        # From the first fault on that breaks it, nothing can be said that rests on the clocks.
+        # False after the first fault that breaks the clock assumption: leases can no longer be judged.
         self._clocks_hold = True
 
     def observe(self, event: Event) -> Alarm | None:
@@ -84,7 +84,7 @@ class Monitor:
         return None if claim is None else Alarm(claim, event.index, operation.key)
 
     def finish(self) -> Alarm | None:
-        """What the operations say that came after the last sweep of their keys."""
+        """Sweep the operations that completed since each key's last sweep. Return the alarm, if any."""
         for key, lock in self._locks.items():
             if not lock.sweep():
                 return Alarm("linearizable", lock.last, key)
@@ -117,7 +117,7 @@ class Monitor:
         return None if self._locks[operation.key].completed(operation) else "linearizable"
 
     def _out_of_order(self, proof: Operation) -> bool:
-        """Whether a token is another key's as well, or was granted after a larger one was shown."""
+        """Return whether the token was also shown on another key, or was granted after a larger one was shown."""
         assert proof.token is not None
         if self._key_of.setdefault(proof.token, proof.key) != proof.key:
             return True
@@ -135,7 +135,7 @@ class Monitor:
 
 @dataclass(slots=True)
 class Lock:
-    """One key's sweep, from where it is settled: `floor` is the last settled token, `front` the ways to its end."""
+    """The incremental sweep of one key. `floor` is the last settled token, and `front` has the paths to its exit."""
 
     front: Front | None = None
     floor: int | None = None
@@ -149,11 +149,11 @@ class Lock:
         self.open[invoke.index] = invoke
 
     def closed(self, operation: Operation) -> None:
-        """An operation that says nothing about the lock."""
+        """Forget a completed operation that says nothing about the lock."""
         del self.open[operation.index]
 
     def completed(self, operation: Operation) -> bool:
-        """Whether the key can still fit."""
+        """Record a completed operation. Return False if the key is known not to be linearizable."""
         del self.open[operation.index]
         self.last = operation.end if operation.end < OPEN else self.last
         if operation.outcome == "info":
@@ -167,13 +167,13 @@ class Lock:
         return self.news < max(NEWS_MIN, len(self.kept) // 4) or self.sweep()
 
     def sweep(self) -> bool:
-        """Decide what is kept, and settle what can be. Whether the key still fits."""
+        """Check the retained operations and settle what can be. Return whether the key is still linearizable."""
         self.news = 0
         kept = sorted(self.kept, key=_index)
         if self.floor is not None and any(
             o.outcome == "ok" and o.token is not None and o.token <= self.floor for o in kept
         ):
-            # It began after the end of the floor was settled to lie before.
+            # It shows a settled token, but began after that token had ended.
             return False
         facts = Facts.of(kept)
         if facts.duplicate is not None:
@@ -207,7 +207,7 @@ class Lock:
             tuple(Reach(reach.used - used, reach.latest, -1, False, None, None) for reach in front.reaches),
             front.not_before._replace(by=None),
         )
-        # The first ones are used up on every way; those that are open are none of them, since they began later.
+        # Every path has used the first unknown acquires. The open ones are not among them, because they began later.
         del self.unknown[:used]
         self.kept = [
             operation

@@ -1,13 +1,14 @@
-"""Decides whether the grants of one key can have been in force as its lock promises, where only their times are known.
+"""Decides whether the grants of one key satisfy the lock's sharing policy when no tokens give their order.
 
-Without tokens, two grants whose answers crossed may have been given in either order. But a grant that is still in force
-when its client hears of it can't have come before one that was heard of earlier, if the two exclude each other. So
-nearly all come in the order of their answers. Only a waiter whose lease was over before it heard of it may have come
-*early*: before some that were answered earlier. The pass keeps, for each set of those that came early, the ways to have
-let all of them in, by the moments at which there is room again (`checker.lock.sharing_policies`); each grant begins as
-early as it can, since it is over earlier then. There is mostly one such set, the empty one, and one way. In general the
-question is one of scheduling jobs with release times and deadlines, which is NP-hard, so there is a limit to the ways
-that are tried.
+Two grants whose replies crossed may have been made in either order. But a grant that is still in force when its reply
+arrives cannot precede a conflicting grant that was answered earlier, so nearly all grants come in reply order. The
+exception is a waiter whose lease expired before its reply arrived: it may have come *early*, before grants that were
+answered first.
+
+For each set of early grants, the search keeps the *ways* to schedule all grants so far. A way is described by the
+moments at which the lock's slots become free (`checker.lock.sharing_policies`). Each grant begins as early as possible,
+because it then ends earliest. Usually there is one set, the empty one, with one way. In general this is scheduling with
+release times and deadlines, which is NP-hard, so the number of ways tried is limited.
 """
 
 from __future__ import annotations
@@ -17,33 +18,34 @@ from collections.abc import Sequence
 from checker.lock.holds import Clash, Hold, Moment, Undecided
 from checker.lock.sharing_policies import ALONE, Places, SharingPolicy, no_later
 
-#: How many ways are looked at before the answer is that nobody knows.
+#: The number of ways to try before the result is `Undecided`.
 WAYS_MAX = 200_000
 
-#: By the set of those that came early, each by its place.
+#: The ways for each set of early grants, which are identified by their index in reply order.
 Ways = dict[frozenset[int], list[Places]]
 
 
-def in_any_order(holds: Sequence[Hold], room: SharingPolicy = ALONE) -> list[Clash] | Undecided:
-    """The contradictions among grants of which only the times are known."""
+def in_any_order(holds: Sequence[Hold], policy: SharingPolicy = ALONE) -> list[Clash] | Undecided:
+    """Return the overlaps among grants whose order is unknown."""
     holds = sorted(holds, key=lambda hold: hold.shown)
     early = [place for place, hold in enumerate(holds) if hold.over(hold.asked) < hold.shown]
-    found = _Search(holds, room, ()).run()
-    return _Search(holds, room, early).run() if found and early else found
+    found = _Search(holds, policy, ()).run()
+    return _Search(holds, policy, early).run() if found and early else found
 
 
 class _Search:
-    """`holds` in the order in which they were shown; `early` are those that may have come before their turn."""
+    """One search. `holds` are in reply order, and `early` indexes those that may have been granted out of that
+    order."""
 
-    def __init__(self, holds: Sequence[Hold], room: SharingPolicy, early: Sequence[int]) -> None:
+    def __init__(self, holds: Sequence[Hold], policy: SharingPolicy, early: Sequence[int]) -> None:
         self._holds = holds
-        self._room = room
+        self._policy = policy
         self._early = sorted(early, key=lambda place: holds[place].asked)
         self._tried = 0
 
     def run(self) -> list[Clash] | Undecided:
         clashes: list[Clash] = []
-        ways: Ways = {frozenset(): [self._room.empty]}
+        ways: Ways = {frozenset(): [self._policy.empty]}
         waiting: list[int] = []
         following = 0
         for place, hold in enumerate(self._holds):
@@ -51,20 +53,21 @@ class _Search:
                 waiting.append(self._early[following])
                 following += 1
             waiting = [other for other in waiting if other > place]
-            self._tried -= 1  # one way for each grant is no search
+            self._tried -= 1  # one way per grant does not count as searching
             before = self._with_early(ways, waiting, hold.shown)
             if self._tried > WAYS_MAX:
                 return Undecided(self._tried)
             ways = self._then(place, before)
             if not ways:
                 best = min((way for several in before.values() for way in several), key=_moments)
-                clash, forced = self._room.force(best, hold)
+                clash, forced = self._policy.force(best, hold)
                 clashes.append(clash)
                 ways = {frozenset[int]().union(*before) - {place}: [forced]}
         return clashes
 
     def _with_early(self, ways: Ways, waiting: Sequence[int], shown: Moment) -> Ways:
-        """All ways to let some who were shown later come before the one that is shown next."""
+        """Return all ways to schedule some of the `waiting` grants before the next one, which is observed at
+        `shown`."""
         reached: Ways = {}
         left = [(came, way) for came, several in ways.items() for way in several]
         while left:
@@ -76,25 +79,25 @@ class _Search:
                 break
             for place in waiting:
                 if place not in came:
-                    entered = self._room.enter(way, self._holds[place])
+                    entered = self._policy.enter(way, self._holds[place])
                     left += [(came | {place}, after) for over, after in entered if over < shown]
         return reached
 
     def _then(self, place: int, before: Ways) -> Ways:
-        """The ways on which the grant at this place comes next, or has come."""
+        """Return the ways in which the grant at index `place` comes next, or has already come early."""
         ways: Ways = {}
         for came, several in before.items():
             for way in several:
                 if place in came:
                     _add(ways, came - {place}, way)
                     continue
-                for _, after in self._room.enter(way, self._holds[place]):
+                for _, after in self._policy.enter(way, self._holds[place]):
                     _add(ways, came, after)
         return ways
 
 
 def _add(ways: Ways, came: frozenset[int], way: Places) -> bool:
-    """Unless a way is known that is as good; those that are no better than this one are dropped."""
+    """Add the way unless a known one dominates it, and drop those that it dominates. Return whether it was added."""
     known = ways.setdefault(came, [])
     if any(no_later(one, way) for one in known):
         return False

@@ -1,19 +1,19 @@
-"""Decides whether the history of one key fits a lock whose tokens leave no gaps: each grant takes the next number.
+"""Decides whether one key's history is linearizable as a lock with dense tokens: each grant takes the next number.
 
-Between two tokens that the history shows lie those that nobody saw, and as many of the key's acquires of unknown
-outcome were granted them. So the sweep of `checker.lock.sweep` goes on as ever, with three differences:
+Every token between two shown ones was granted to one of the key's acquires of unknown outcome. The sweep of
+`checker.lock.sweep` applies, with three differences:
 
-* A token between two that are shown is a token like these, of which the history says only who found that it did not
-  hold the key (a refusal that names it). It was granted to an unknown acquire, as a shown one that no ok acquire owns.
-* No unobserved grants lie between shown tokens, since no number is left for them.
-* Before the first shown token t may lie any number m of unobserved grants (the history need not begin with the
-  service): these are the tokens t - m to t - 1. Every m is tried, until more can't let `enter t` be later. After the
-  last one, unobserved ones follow as the sweep needs them; the k-th has the token last + k.
+* A token between two shown ones is treated like a shown token without a successful acquire: it needs an unknown
+  acquire. The only evidence about it is the refusals that name it.
+* No unobserved grant lies between shown tokens, because no number is left for it.
+* The history need not start with the service, so any number m of unobserved grants may precede the first shown token t,
+  with the tokens t - m to t - 1. Every m is tried until a larger one cannot delay `enter t` further. After the last
+  shown token, unobserved grants follow as the sweep needs them; the k-th has the token last + k.
 
-Who finds that a token did not hold the key now contradicts the unobserved grant that has this number, which without
-counting could always have had another one. As in the sweep, later moments and fewer unknown acquires are never worse,
-so for each number of them one latest moment tells all, and the verdict is exact. It rests on the promise alone that
-every acquire of the key is in the history: a grant to somebody who did not record it leaves a gap.
+A refusal that names a token now contradicts the unobserved grant with that number, which could otherwise have had
+another token. As in the sweep, later moments and fewer unknown acquires are never worse, so one latest moment per
+number of unknown acquires suffices, and the verdict is exact. It assumes that the history contains every acquire of the
+key: an unrecorded grant leaves a gap.
 """
 
 from __future__ import annotations
@@ -29,21 +29,23 @@ from checker.operations import OPEN, Operation
 
 
 def decide(operations: Sequence[Operation]) -> Duplicate | Refusal | None:
-    """None when the history of the key (operations in the order of their invokes) fits; else the reason why not."""
+    """Return why one key's operations, given in invocation order, are not linearizable; None if they are."""
     facts = Facts.of(operations)
     return facts.duplicate or sweep_of(facts).run()
 
 
 def sweep_of(facts: Facts) -> Sweep:
     if not facts.token_evidence:
-        # No number is known, so none can be missing.
+        # No token is known, so none can be missing.
         return Sweep(facts)
     return _Dense(replace(facts, token_evidence=list(_filled(facts))))
 
 
 def _filled(facts: Facts) -> Iterator[TokenEvidence]:
-    """All tokens from the first shown one to the last; no more of those between than can be refused for want of
-    somebody who was granted them."""
+    """Yield every token from the first shown one to the last.
+
+    Gaps are filled with at most one token more than there are unknown acquires, which is enough to refuse the history.
+    """
     left = len(facts.unknown) + 1
     for one, other in pairwise(facts.token_evidence):
         yield one
@@ -73,7 +75,7 @@ class _Dense(Sweep):
         return candidates
 
     def _before_all(self, reach: Reach, count: int, candidates: list[Reach]) -> None:
-        """The first grant that is shown, after so many that are not."""
+        """Add to `candidates` the entry of the first shown grant after `count` unobserved ones."""
         limit = self.limits[0].gap
         for token in range(self.token_evidence[0].token - count, self.token_evidence[0].token):
             unobserved = self._numbered(reach, token, 0, limit)
@@ -83,7 +85,7 @@ class _Dense(Sweep):
         keep(candidates, advance(reach, 0, self._saw_held.leave(reach.latest), limit))
 
     def _after_all(self, reach: Reach, moment: int) -> Iterator[Reach]:
-        """The ends of the last free interval, with ever more grants after the last one that is shown."""
+        """Yield the ends of the last free interval after 0, 1, 2, ... unobserved grants."""
         token = self.token_evidence[-1].token
         entry: Reach | None = reach
         while entry is not None:
@@ -95,8 +97,8 @@ class _Dense(Sweep):
             entry = self._numbered(entry, token, moment, OPEN)
 
     def _numbered(self, reach: Reach, token: int, moment: int, limit: int) -> Reach | None:
-        """An unobserved grant under this token, entered and left as late as can be; None where nobody can have been
-        granted it."""
+        """Enter and exit an unobserved grant of `token` as late as possible; None if no unknown acquire can have
+        received it."""
         if reach.used + 1 >= len(self._unknown):
             return None
         taken = advance(reach, moment, self._saw_held.leave(reach.latest), limit)

@@ -1,4 +1,4 @@
-"""What the operations of one key say about its lock, sorted by what the sweep asks for."""
+"""Indexes the operations of one key by what they show about its lock, for the queries of `checker.lock.sweep`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from checker.operations import OPEN, Operation
 
 
 class Exit(NamedTuple):
-    """The last gap at which an interval may be left, and the observation that it would otherwise contradict."""
+    """The last gap at which an interval may be exited, and the observation that a later exit would contradict."""
 
     gap: int
     by: Operation | None
@@ -22,12 +22,13 @@ NEVER_LEFT = Exit(OPEN, None)
 
 
 class Observations:
-    """Observations that contradict one state, asked for the first completion among those invoked after a gap."""
+    """The observations that contradict one state, indexed for the earliest completion among those invoked after a
+    gap."""
 
     __slots__ = ("_exits", "_invokes")
 
     def __init__(self, operations: Sequence[Operation]) -> None:
-        """`operations` must be in the order of their invokes."""
+        """`operations` must be in invocation order."""
         self._invokes = [operation.index for operation in operations]
         exits: list[Exit] = []
         best = NEVER_LEFT
@@ -39,16 +40,16 @@ class Observations:
         self._exits = exits
 
     def leave(self, entered: int) -> Exit:
-        """When a state that is entered in gap `entered` must be left at the latest."""
+        """Return the latest exit from the state if it is entered in gap `entered`."""
         first = bisect_right(self._invokes, entered)
         return self._exits[first] if first < len(self._exits) else NEVER_LEFT
 
 
 class TokenEvidence(msgspec.Struct):
-    """What the history says about one token.
+    """What the history shows about one token.
 
-    `first_shown` is the proof of its grant that completed first, `last_held` the proof that it still held the key that
-    was invoked last; `refusals` are the operations that found it not holding the key.
+    `first_shown` is the earliest-completed proof of its grant, and `last_held` the latest-invoked proof that it still
+    held the key. `refusals` are the operations that found it not holding the key.
     """
 
     token: int
@@ -59,7 +60,8 @@ class TokenEvidence(msgspec.Struct):
     refusals: list[Operation] | None = None
 
     def show(self, operation: Operation) -> Duplicate | None:
-        """Take in a proof that the token was granted; they must come in the order of their invokes."""
+        """Add a proof that the token was granted, in invocation order. Return the conflict if it is a second grant or
+        release."""
         if self.first_shown is None or operation.end < self.first_shown.end:
             self.first_shown = operation
         if operation.f == "acquire":
@@ -76,7 +78,7 @@ class TokenEvidence(msgspec.Struct):
 
 
 class Duplicate(msgspec.Struct, frozen=True):
-    """Two operations of which only one can have happened: both were granted, or both released, the same token."""
+    """Two operations that both acquired, or both released, the same token."""
 
     token: int
     first: Operation
@@ -84,11 +86,11 @@ class Duplicate(msgspec.Struct, frozen=True):
 
 
 class Facts(msgspec.Struct, frozen=True):
-    """The operations of one key.
+    """The operations of one key, by what they show.
 
-    `token_evidence` are those of the shown tokens, in their order. `saw_held` were refused since somebody held the
-    lock, `saw_free` found it free, `unknown` are the acquires of unknown outcome: each in the order of their invokes.
-    `refused` are those that found a token not holding the key which nothing shows to have held it ever.
+    `token_evidence` covers the shown tokens, in token order. `saw_held` are the acquires refused because the lock was
+    held, `saw_free` the inspects that found it free, and `unknown` the acquires of unknown outcome, each in invocation
+    order. `refused` has the "not-held" failures of tokens that were never shown.
     """
 
     token_evidence: list[TokenEvidence]
@@ -100,7 +102,7 @@ class Facts(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, operations: Sequence[Operation]) -> Facts:
-        """`operations`: those of one key, in the order of their invokes; the guarded resource's are passed over."""
+        """Index one key's operations, given in invocation order. Operations on the guarded resource are ignored."""
         token_evidence: dict[int, TokenEvidence] = {}
         saw_held: list[Operation] = []
         saw_free: list[Operation] = []

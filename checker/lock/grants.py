@@ -28,7 +28,7 @@ def _never(_: Operation) -> Moment:
 
 
 class Terms(msgspec.Struct, frozen=True):
-    """How long a lock lasts that is not given up: its lease, within `clock_error`, or for ever if it is `endless`.
+    """How long an unreleased grant lasts: its lease, within `clock_error`, or forever if the lock is `endless`.
 
     `ends` returns the first moment at which a fault may have ended a grant. A grant that is never released outlasts an
     acquire nested in it only before the position `nests_until`; later its client is taken to have abandoned it.

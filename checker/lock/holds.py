@@ -1,24 +1,18 @@
-"""Decides whether the grants of one key can have been in force one after the other.
+"""Decides whether the grants of one key, in a known order, can have been in force one at a time.
 
-The problem
-===========
+A grant began at some moment between the invoke of its acquire and the first event that shows it. It is in force until
+its lease, counted from that moment, expires or its client gives it up. Two grants overlap if both were in force at once
+for every choice of these moments.
 
-A grant began at some moment between the invoke of its acquire and the event that first shows it. It is in force until
-its lease is over, counted from that moment, or until its client gives it up, whichever is earlier. Two holders at once
-are two grants of which both were in force at one moment, however the moments are chosen.
+A moment is a time plus the position of the event that it follows, so that it is ordered against every event, even those
+with the same time. An expiry precedes all events of its time.
 
-A moment is a time and the position of the event that it follows, so that it lies on one side of each event, also among
-events of one time. What ends by itself does so before all events of that time.
+Increasing tokens give the order of the grants. Each grant is then taken to begin as early as possible: once it was
+requested and its predecessor has ended. This is best for all later grants, because a grant that begins earlier ends
+earlier. A grant that was shown before it can have begun is a violation; if there is none, the chosen moments are a
+valid schedule. One pass is therefore exact. It also starts a waiter's lease at its grant, not during its wait.
 
-In a known order
-================
-
-Tokens grow, so they give the order of the grants. Then each begins as early as it can: once it was asked for, and the
-one before it is over. That is best for all that follow, since a grant that begins earlier is over earlier. One that was
-shown before it can have begun is a contradiction, and if there is none, the moments found are an explanation. So one
-pass decides, and it is exact. It also tells when the lease of a waiter begins: not while it waits.
-
-Without tokens, or where several may hold the lock, `checker.lock.any_order` decides.
+`checker.lock.any_order` handles locks without tokens and locks with several holders.
 """
 
 from __future__ import annotations
@@ -34,10 +28,12 @@ NEVER: Moment = (1 << 62, 0)
 
 
 class Hold(NamedTuple):
-    """A grant: `asked` for from one moment on, and `shown` by an event. `given_up` is when its client stopped believing
-    in it. `leases` are those of which one was the last: from when on it can count, if not from the grant, and for how
-    many nanoseconds. Without any, only `given_up` ends it. `grant` and `proof` are the caller's names of its acquire
-    (-1: nobody knows it) and of the operation that shows it. `shared`: it was only asked for beside others."""
+    """One grant. It was requested at `asked`, first observed at `shown`, and `given_up` by its client at that moment.
+
+    `leases` has each lease that may have been the last, as (earliest start, length in ns); none starts before the
+    grant. Without leases, only `given_up` ends the hold. `grant` and `proof` are the caller's indexes of the acquire
+    (-1 if unknown) and of the operation that shows it. `shared`: it is a read lock.
+    """
 
     asked: Moment
     shown: Moment
@@ -48,7 +44,7 @@ class Hold(NamedTuple):
     shared: bool = False
 
     def over(self, begun: Moment) -> Moment:
-        """The earliest moment at which it can be over."""
+        """Return the earliest moment at which the hold can end, if it began at `begun`."""
         end = self.given_up
         for since, length in self.leases:
             start = max(since, begun)
@@ -57,9 +53,11 @@ class Hold(NamedTuple):
 
 
 class Clash(NamedTuple):
-    """`second` was shown while `first` was in force, which had `begun` then at the earliest, and lasted `until` then at
-    least. `waited_for` are those before it that did not let it begin earlier, the latest one first. `beside`: others
-    that were in force as well, of a lock that so many may have."""
+    """An overlap: `second` was shown while `first` was in force.
+
+    `first` began no earlier than `begun` and lasted at least `until`. `waited_for` are the predecessors that delayed
+    its start, latest first. `beside` are the other holders of a semaphore at that time.
+    """
 
     first: Hold
     second: Hold
@@ -70,16 +68,15 @@ class Clash(NamedTuple):
 
 
 class Undecided(NamedTuple):
-    """So many sets were looked at, and more are left."""
+    """The search gave up after examining this many schedules."""
 
     sets: int
 
 
 def in_order(holds: Sequence[Hold]) -> Iterator[Clash]:
-    """The contradictions among grants that came in this order. Each grant is the first of one at most: whoever was
-    overtaken has nothing more to say."""
+    """Yield the overlaps among grants that were made in this order. Each grant is `first` in at most one overlap."""
     free = since = START
-    holders: list[Hold] = []  # the last to hold, behind those that it had to wait for
+    holders: list[Hold] = []  # the latest holder, preceded by those that it waited for
     for hold in holds:
         if free >= hold.shown:
             yield Clash(holders[-1], hold, since, free, tuple(holders[-2::-1]))
@@ -89,6 +86,6 @@ def in_order(holds: Sequence[Hold]) -> Iterator[Clash]:
         if over == free:
             continue
         if begun == hold.asked or over == hold.over(hold.asked):
-            holders = []  # it is over then, whoever came before
+            holders = []  # its end does not depend on its predecessors
         holders.append(hold)
         since, free = begun, over

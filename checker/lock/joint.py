@@ -1,41 +1,36 @@
-"""Decides whether moments fit that depend on each other across keys, or on the time that a lease lasts.
+"""Decides linearizability under constraints that link moments: one token order across keys, or lease lengths.
 
-Two promises reach beyond what `checker.lock.sweep` decides for a key by itself:
+Two promises go beyond what `checker.lock.sweep` decides for a single key:
 
-* *one order of tokens over all keys*: a larger token was granted later, whatever its key;
-* *leases*: what an ok acquire was granted does not end, unless it is released, before its lease can be over.
-
-Both say how two moments lie to each other. `enter 5 <= enter 7`, though 5 and 7 are tokens of different keys. And
-`enter 5 + lease <= exit 5`, of which more below.
+* *One token order across all keys*: a larger token was granted later, whatever its key. So `enter 5 <= enter 7`, even
+  if 5 and 7 belong to different keys.
+* *Leases*: an acknowledged grant does not end before its lease can have expired, unless it is released. So `enter 5 +
+  lease <= exit 5`; `checker.lock.timed` has the details.
 
 Greatest moments
 ================
 
-All that a sweep knows about moments has one of these forms: a bound from below, a bound from above, or `later <=
-f(earlier)` where f grows (leave before somebody sees what can't be seen). The two promises add `earlier <= g(later)`,
-where g grows too. Take two solutions of such constraints and of each moment the later one of the two: that is a
-solution again. So there is a greatest one, in which each moment is as late as it is in any, and it is found by going
-down from the upper bounds: sweep each key, with the upper bounds as they are; lower the bounds of all moments that the
-promises put before the ones that turned out to be earlier; sweep again the keys to which this makes a difference. What
-is refused on the way is impossible, and where nothing changes any more the greatest solution is found.
+Every constraint of the sweep is a lower bound, an upper bound, or `later <= f(earlier)` with a monotonic f (exit a
+state before an observation contradicts it). The two promises add `earlier <= g(later)`, with g monotonic too. The
+pointwise maximum of two solutions of such constraints is again a solution, so there is a greatest one, in which every
+moment is as late as in any solution. It is found by descending from the upper bounds: sweep each key with the current
+bounds; lower the bounds of all moments that must precede a moment that moved earlier; and sweep the affected keys
+again. A refusal on the way is final, and the fixed point is the greatest solution.
 
 Unknown acquires
 ================
 
-The sweep keeps several ways to a moment if more unknown acquires let it be later. The greatest moment over all ways is
-an upper bound for it in any solution, so what is refused is still impossible. But the greatest moments of several keys
-need not go together: being late here may take an unknown acquire that is needed there. So of each key one way is taken,
-that of the fewest unknown acquires. Mostly its moments keep the promises, and are the solution. If `enter 5` comes
-after `enter 7` in it, `enter 7` is at m now and could be later by another way. Either it is not after m in a solution
-or it is: both cases are tried, each with one more bound. Each shuts out a way, so this ends.
+The sweep keeps several paths ("ways") to a moment if using more unknown acquires lets it be later. The latest moment
+over all paths bounds it in any solution, so a refusal is still final. But the latest moments need not be compatible:
+being late here may use an unknown acquire that is needed there. So one path is taken for each key, the one with the
+fewest unknown acquires. Usually these paths keep the promises and are the solution. Suppose instead that `enter 5`
+comes after `enter 7`, which is at m but could be later on another path. In a solution, `enter 7` is either after m or
+not, so both cases are tried, each with one more bound. Each case excludes a path, so the search terminates.
 
-It may end late, though. To choose which keys spend their unknown acquires such that all the others need not is hard in
-general: a token of key b that is late makes one of b's unknown acquires necessary, an early one makes it necessary for
-each of a, c and d to spend one of theirs; choosing for many such tokens, with so many unknown acquires for each key, is
-a packing of sets, which is NP-hard. So there is a limit to how many cases are tried, and then the answer is that nobody
-knows. Without unknown acquires there is nothing to choose and a single pass of bounds decides.
-
-Of leases `checker.lock.timed` says what they ask for.
+It may take long, though. A late token of key b may use up one of b's unknown acquires, while an early one makes each of
+a, c and d use one of theirs. Choosing for many such tokens, with a limited number of unknown acquires per key, is set
+packing, which is NP-hard. The number of cases is therefore limited, and the result beyond it is `Undecided`. Without
+unknown acquires there is no choice, and a single pass of bounds decides.
 """
 
 from __future__ import annotations
@@ -51,20 +46,22 @@ from checker.lock.sweep import NO_LIMIT, NOT_BEFORE_START, START, Bound, Later, 
 from checker.lock.timed import Timed
 from checker.operations import Operation
 
-#: How many cases are tried before the answer is that nobody knows.
+#: The number of cases to try before the result is `Undecided`.
 CASES_MAX = 200
 
 
 class Undecided(NamedTuple):
-    """So many cases were tried, and more are left."""
+    """The search gave up after this many cases."""
 
     cases: int
 
 
 class Shortage(msgspec.Struct, frozen=True):
-    """Without gaps, so many tokens that no ok acquire got were granted from the first that the history shows to the one
-    that `shown_by` shows, which was by gap `latest`, but only so many acquires of unknown outcome had been invoked by
-    then."""
+    """Too few acquires for dense tokens.
+
+    From the first shown token to that of `shown_by`, which was granted by gap `latest`, `needed` tokens have no
+    successful acquire. Only `available` acquires of unknown outcome had been invoked by then.
+    """
 
     shown_by: Operation
     latest: int
@@ -73,8 +70,11 @@ class Shortage(msgspec.Struct, frozen=True):
 
 
 class Split(msgspec.Struct, frozen=True):
-    """Two cases: a moment of `key` ("enter" or "exit", of a token) is not after the gap, or it is later. Each is None
-    where it is impossible, or falls into two again."""
+    """A case split on a moment of `key`, given as ("enter" or "exit", token).
+
+    In the case `until` the moment is no later than `gap`, and in the case `later` it is after it. Each is None if that
+    case is impossible, or else splits again.
+    """
 
     key: str
     moment: tuple[str, int]
@@ -83,7 +83,8 @@ class Split(msgspec.Struct, frozen=True):
     later: Split | None
 
     def to_dict(self, placed: Callable[[int], tuple[int, int]] | None = None) -> dict[str, Any]:
-        """Its data. Where moments are numbered by time, `placed` says of one its gap and its time."""
+        """Return the split as plain data. If moments are numbered by time, `placed` maps one to its gap and its
+        time."""
         gap, time = (self.gap, None) if placed is None else placed(self.gap)
         halves = {"until": self.until, "later": self.later}
         return {
@@ -96,10 +97,10 @@ class Split(msgspec.Struct, frozen=True):
 
 
 class Refused(msgspec.Struct, frozen=True):
-    """Why the keys don't fit together: of `key`, no gap is left for a moment, or two operations exclude each other, or
-    too few acquires can have been granted the tokens that nobody saw.
+    """Why the keys have no joint solution.
 
-    `cases` is how many ways to use unknown acquires had to be told apart for it, by `split`; 1 if `reason` says it all.
+    `reason` is a moment of `key` that cannot be placed, a duplicate token, or a shortage of acquires. `cases` is the
+    number of cases in `split`; 1 if `reason` alone suffices.
     """
 
     key: str
@@ -109,7 +110,7 @@ class Refused(msgspec.Struct, frozen=True):
 
 
 class Fits(msgspec.Struct, frozen=True):
-    """For each key its moments, enter and exit by turns, and the way to them; found in so many cases."""
+    """A solution, found after `cases` cases: each key's moments, enter and exit alternating, and the path to them."""
 
     moments: Mapping[str, Sequence[int]]
     ways: Mapping[str, Reach]
@@ -117,10 +118,10 @@ class Fits(msgspec.Struct, frozen=True):
 
 
 def decide(keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = False) -> Refused | Fits | Undecided:
-    """Whether the keys fit under one order of tokens; `keys` are their operations, each in the order of its invokes.
+    """Decide whether the keys are linearizable under one token order. Each key's operations are in invocation order.
 
-    With `tokens_dense` all numbers between two tokens were granted too, of whichever key: what is refused for it is
-    impossible, but not all that is impossible is refused."""
+    `tokens_dense`: every number between two tokens was granted too, on some key. That check is sound but not complete.
+    """
     facts = {key: Facts.of(operations) for key, operations in keys.items()}
     owner: dict[int, tuple[str, TokenEvidence]] = {}
     for key, of_key in facts.items():
@@ -138,7 +139,7 @@ def decide(keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = Fals
 
 
 def decide_timed(key: str, timed: Timed) -> Refused | Fits | Undecided:
-    """Whether the history of one key fits if its leases last. The operations in a refusal are numbered by time."""
+    """Decide whether one key is linearizable with its leases honoured. A refusal's operations are numbered by time."""
     facts = Facts.of(timed.operations)
     if facts.duplicate is not None:
         return Refused(key, facts.duplicate)
@@ -146,7 +147,7 @@ def decide_timed(key: str, timed: Timed) -> Refused | Fits | Undecided:
 
 
 class _Key:
-    """One key: what bounds its moments, and the last sweep over it."""
+    """One key's facts and leases, and its latest sweep."""
 
     def __init__(self, name: str, facts: Facts, timed: Timed | None = None) -> None:
         self.name = name
@@ -156,8 +157,10 @@ class _Key:
 
 
 class _Case(NamedTuple):
-    """Bounds of some moments beside those of all cases: (place of the key, moment) -> limit. `number` as in a binary
-    tree: 1, and then 2n where the moment of case n is not after the gap, 2n + 1 where it is later."""
+    """The extra bounds of one case, as (key index, moment) -> limit.
+
+    `number` is its position in a binary tree: the root is 1, and case n splits into 2n (not after the gap) and 2n + 1.
+    """
 
     upper: dict[tuple[int, int], Bound]
     lower: dict[tuple[int, int], int]
@@ -168,7 +171,7 @@ class _Search:
     def __init__(self, keys: Sequence[_Key], *, tokens_dense: bool = False) -> None:
         self._keys = keys
         self._dense = tokens_dense
-        #: All tokens in their order: the places of their keys, and of the tokens among those of the key.
+        #: All tokens in order, each as (key index, index among that key's tokens).
         self._order = [
             (place, number)
             for _, place, number in sorted(
@@ -222,7 +225,7 @@ class _Search:
         return Split(key.name, point, gap, self._split(splits, 2 * case), self._split(splits, 2 * case + 1))
 
     def _short(self) -> Refused | None:
-        """A token by whose grant more acquires of unknown outcome must have been granted one than had been invoked."""
+        """Return a refusal if some grant needs more acquires of unknown outcome than had been invoked by then."""
         invokes = sorted(operation.index for key in self._keys for operation in key.facts.unknown)
         needed = 0
         last: int | None = None
@@ -242,8 +245,10 @@ class _Search:
     def _cut(
         self, upper: dict[tuple[int, int], Bound], floors: Sequence[Sequence[Bound]], ways: list[list[int]]
     ) -> list[list[int]]:
-        """Try to keep to the ways that were taken: let no moment be later than they are. Mostly this works out, and
-        then it spares telling cases apart; empty if it does not."""
+        """Look for a solution in which no moment is later than on the chosen paths; empty if there is none.
+
+        This usually succeeds, and then avoids a case split.
+        """
         while self._broken(ways) is not None:
             for place, (way, key) in enumerate(zip(ways, self._keys, strict=True)):
                 for moment, (gap, limit) in enumerate(zip(way, key.sweep.limits, strict=True)):
@@ -260,7 +265,7 @@ class _Search:
         return [self._way(place) for place in range(len(self._keys))]
 
     def _way(self, place: int) -> list[int]:
-        """The moments of a key on the way that was found."""
+        """Return a key's moments on the path that its sweep found."""
         key = self._keys[place]
         moments = [0] * (2 * len(key.facts.token_evidence) + 1)
         reach: Reach | None = key.sweep.ended
@@ -271,7 +276,8 @@ class _Search:
         return moments
 
     def _broken(self, ways: Sequence[Sequence[int]]) -> tuple[int, int] | None:
-        """A moment that is so early that another one would have to be earlier than it is."""
+        """Return (key index, moment) of a moment that is too early for one that must precede it; None if there is
+        none."""
         least: tuple[int, tuple[int, int]] | None = None
         for place, number in reversed(self._order):
             key = self._keys[place]
@@ -285,7 +291,7 @@ class _Search:
         return None
 
     def _tighten(self, upper: dict[tuple[int, int], Bound], floors: Sequence[Sequence[Bound]]) -> Refused | None:
-        """Sweep until no sweep lowers a bound of another moment any more; `upper` are the bounds that are found."""
+        """Sweep until no bound changes, recording the new bounds in `upper`. Return the refusal, if any."""
         limits = self._limits(upper)
         crossed = self._crossed(limits, floors)
         if crossed is not None:
@@ -307,7 +313,7 @@ class _Search:
             limits = self._limits(upper)
 
     def _crossed(self, limits: Sequence[Sequence[Bound]], floors: Sequence[Sequence[Bound]]) -> Refused | None:
-        """A grant whose bounds cross before any sweep, if there is one."""
+        """Return a refusal for a grant whose bounds cross before any sweep, if there is one."""
         for place, number in self._order:
             limit, floor = limits[place][2 * number], floors[place][2 * number]
             if limit.gap < floor.gap:
@@ -319,7 +325,7 @@ class _Search:
         return None
 
     def _lowered(self, place: int, found: dict[tuple[int, int], Bound]) -> None:
-        """Take down the bounds that follow from how late the moments of a key can be."""
+        """Record in `found` the upper bounds that follow from the latest possible moments of one key."""
         key = self._keys[place]
         sweep = key.sweep
         for moment, (top, limit) in enumerate(zip(sweep.tops, sweep.limits, strict=False)):
@@ -335,7 +341,7 @@ class _Search:
                 found[place, 2 * number] = Bound(gap, Later(sweep, top, key.timed.leases[evidence.token].grant))
 
     def _limits(self, found: Mapping[tuple[int, int], Bound]) -> list[list[Bound]]:
-        """For each moment of each key the smallest upper bound among its own and those of all that it is not after."""
+        """Return each moment's tightest upper bound, among its own and those of the moments that must follow it."""
         limits = [[NO_LIMIT] * (2 * len(key.facts.token_evidence) + 1) for key in self._keys]
         of_key = [NO_LIMIT] * len(self._keys)
         of_all = NO_LIMIT
@@ -355,7 +361,7 @@ class _Search:
         return limits
 
     def _floors(self, case: _Case) -> list[list[Bound]]:
-        """For each moment the largest lower bound among its own and those of all that are not after it."""
+        """Return each moment's tightest lower bound, among its own and those of the moments that must precede it."""
         floors = [[NOT_BEFORE_START] * (2 * len(key.facts.token_evidence)) for key in self._keys]
         of_key = [NOT_BEFORE_START] * len(self._keys)
         of_all = NOT_BEFORE_START
@@ -376,7 +382,7 @@ class _Search:
 
 
 def _first_lower(limits: Sequence[Bound], sweep: Sweep) -> int | None:
-    """The first moment that was found to be later than it may be, or was not looked at; None without any."""
+    """Return the first moment that exceeds its limit or has not been swept yet; None if there is none."""
     for moment, (limit, top) in enumerate(zip(limits, sweep.tops, strict=False)):
         if limit.gap < top.latest:
             return moment

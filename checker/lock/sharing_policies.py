@@ -1,8 +1,8 @@
-"""Who may hold a lock beside whom: nobody, so many, or readers.
+"""Sharing policies: how many clients may hold a lock at once, for mutexes, semaphores and read-write locks.
 
-A room says what is left of it when a grant comes in. All that matters then are the moments from which on there is room
-again: a few `places`, each taken until some moment. Of two ways to have come so far, the one whose places are all free
-no later is the better one, whoever comes next.
+A policy maps the lock's state and a new grant to the next state. The state is a tuple of slots (`Places`), each
+occupied until some moment. One state dominates another if none of its slots becomes free later, whatever grant comes
+next.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from checker.lock.holds import START, Clash, Hold, Moment
 
 
 class Slot(NamedTuple):
-    """Taken by the holder `since` one moment, and free again from another one on."""
+    """A slot that `holder` occupies from `since` until `free`."""
 
     free: Moment = START
     holder: Hold | None = None
     since: Moment = START
 
     def then(self, hold: Hold) -> Slot:
-        """The place when this one has it next, as early as it can."""
+        """Return the slot after `hold` has taken it as early as possible."""
         begun = max(hold.asked, self.free)
         over = hold.over(begun)
         return self if over == self.free else Slot(over, hold, begun)
@@ -35,22 +35,21 @@ class SharingPolicy(Protocol):
     def empty(self) -> Places: ...
 
     def enter(self, places: Places, hold: Hold) -> Iterator[tuple[Moment, Places]]:
-        """The ways to let a grant in before it is shown: when it is over then, and what is left of the room. None that
-        is no better than another."""
+        """Yield (end of the hold, new state) for each non-dominated way to admit the grant before it is shown."""
 
     def force(self, places: Places, hold: Hold) -> tuple[Clash, Places]:
-        """The contradiction if there is none, and the room as if the grant had come all the same."""
+        """Return the overlap for a grant that cannot be admitted, and the state as if it had been."""
 
 
 class Permits:
-    """So many may have the lock at once. There is a place for each, and the first is the one that is free first."""
+    """A semaphore: one slot per permit, sorted by the moment at which it becomes free."""
 
     def __init__(self, count: int) -> None:
         self.empty: Places = (Slot(),) * count
 
     def enter(self, places: Places, hold: Hold) -> Iterator[tuple[Moment, Places]]:
-        """A place that was free before the grant was asked for is of most use to it if it was free last. One that was
-        free earlier is only better if the grant is over earlier there."""
+        """Try the slots from the last to become free. An earlier slot is worth taking only if the hold ends earlier
+        there."""
         best: Moment | None = None
         for number in reversed(range(len(places))):
             if places[number].free >= hold.shown:
@@ -71,8 +70,7 @@ class Permits:
 
 
 class ReadersAndWriters:
-    """Who writes has the lock alone, readers share it. The places are those of the last writer, and of whoever has the
-    lock longest."""
+    """A read-write lock. Its two slots are those of the last writer and of the holder that ends last."""
 
     empty: Places = (Slot(), Slot())
 
@@ -97,9 +95,9 @@ def _free(place: Slot) -> Moment:
 
 
 def no_later(one: Places, other: Places) -> bool:
-    """Whether there is room again as early everywhere."""
+    """Return whether every slot of `one` becomes free no later than the same slot of `other`."""
     return all(mine.free <= theirs.free for mine, theirs in zip(one, other, strict=True))
 
 
-#: For a lock that nobody shares.
+#: The policy of an exclusive lock.
 ALONE = Permits(1)

@@ -1,82 +1,81 @@
-"""Decides, exactly and in O(n log n), whether the history of one key fits a fenced lease lock.
+"""Decides, exactly and in O(n log n), whether one key's history is linearizable as a fenced lease lock.
 
-The problem
-===========
+The model
+=========
 
-A lock is `free` or `held t`; tokens grow from grant to grant. A client sees it through operations, each of which takes
-effect at one moment between its invoke and its completion:
+A lock is `free` or `held t`, and tokens increase from grant to grant. Each operation takes effect at one moment between
+its invoke and its completion:
 
-* `acquire ok t` finds it free and makes it `held t`; `acquire fail held` finds it held, by anyone.
-* `release t ok` finds `held t` and makes it free; `release t fail not-held` and `renew t fail not-held` find anything
+* `acquire ok t` finds the lock free and makes it `held t`. `acquire fail held` finds it held, by any client.
+* `release t ok` finds `held t` and makes it free. `release t fail not-held` and `renew t fail not-held` find any state
   but `held t`.
-* `inspect ok t` and `renew t ok` find `held t`; `inspect ok null` finds it free.
-* an operation whose outcome is unknown takes effect at any later moment, or never. So an unknown acquire may have been
-  one grant, under any token that no other acquire owns. An unknown release frees what could have expired as well.
-* every other failure, every unknown inspect and every unknown renew says nothing.
-* a lease may end at any moment, unseen: `held t` becomes free. (How early it may end is the business of other claims.)
+* `inspect ok t` and `renew t ok` find `held t`. `inspect ok null` finds it free.
+* An operation of unknown outcome takes effect at any later moment, or never. So an unknown acquire may be one grant,
+  under any token that no other acquire owns. An unknown release does nothing that an expiry could not do.
+* Other failures, unknown inspects and unknown renewals carry no information.
+* A lease may expire unobserved at any moment: `held t` becomes free. (Other claims check how early it does.)
 
-The history fits when one moment can be chosen for each operation such that all of this holds. A search for it doubles
-with every operation of unknown outcome; but tokens give the order of the grants, and that makes it easy.
+The history *fits*, or is linearizable, if a moment can be chosen for each operation such that all of this holds. A
+general search doubles with every operation of unknown outcome, but tokens give the order of the grants, which makes the
+problem easy.
 
 Moments
 =======
 
-A moment lies between two events. Only the gap matters: gap g is the one that follows event g, and gap -1 comes before
-the history. An operation with its invoke at i and its completion at c takes effect in a gap from i to c - 1. Within a
-gap moments can be ordered at will, so "not after" between moments is `<=` between gaps.
+A moment lies between two events, and only that *gap* matters. Gap g follows event g, and gap -1 precedes the history.
+An operation invoked at i and completed at c takes effect in a gap from i to c - 1, its *window*. Moments within a gap
+can be ordered freely, so "not after" between moments is `<=` between gaps.
 
-The shape
-=========
+Constraints
+===========
 
-A token is *shown* when something proves that it was granted: an ok acquire, release, renew or inspect. (A release that
-is open or unknown, and a not-held, name a token but prove no grant.) Since tokens grow, the shown ones t1 < t2 < ...
-were held in this order, so the history of the key is: free, held t1, free, held t2, ..., and all that is left to choose
-are the moments `enter t1 <= exit t1 <= enter t2 <= ...`. What the operations say about them is of three kinds.
+A token is *shown* if a successful acquire, release, renew or inspect proves that it was granted. (An open or unknown
+release, or a not-held failure, names a token but proves no grant.) The shown tokens t1 < t2 < ... were held in this
+order, so the key's states are free, held t1, free, held t2, ... It remains to choose the moments `enter t1 <= exit t1
+<= enter t2 <= ...`, under three kinds of constraint:
 
-1. *Bounds.* `acquire ok t` puts `enter t` into its window, `release t ok` puts `exit t` into its own; `inspect t` and
-   `renew t ok` say that `enter t` is not after their window and `exit t` not before it. (Two ok acquires, or two ok
-   releases, of one token can't both be.)
-2. *Must leave.* An observation is refuted only if the lock stayed in one state, which it contradicts, during its whole
-   window: if anything changes in its window it may be on either side of that, and the two sides differ. `inspect null`
-   must not lie inside a held interval, `acquire fail held` not inside a free one, `not-held t` not inside t's own.
-   So whoever enters an interval at gap m must leave it before the completion of each observation that contradicts it
-   and was invoked after gap m.
-3. *Who was granted.* A shown token without an ok acquire took one of the unknown acquires.
+1. *Bounds.* `enter t` lies in the window of `acquire ok t`, and `exit t` in that of `release t ok`. `inspect t` and
+   `renew t ok` require `enter t` not after their window and `exit t` not before it. (Two successful acquires, or two
+   successful releases, of one token are a violation.)
+2. *Must leave.* An observation is refuted only if the lock stayed in one contradicting state for its whole window. If
+   the state changes within the window, the observation can lie on either side, and the two sides differ. `inspect null`
+   must not lie inside a held interval, `acquire fail held` inside a free one, or `not-held t` inside t's. So an
+   interval entered at gap m must be exited before the completion of every contradicting observation that was invoked
+   after gap m.
+3. *Ownership.* A shown token without a successful acquire uses up one unknown acquire.
 
 The sweep
 =========
 
-Go through the moments in order. For each keep the set of gaps at which it can lie such that everything before is
+Visit the moments in order, and keep for each the set of gaps at which it can lie with all earlier constraints
 satisfied. That set is always a range `lo..hi`:
 
-* `leave(m)`, the last gap at which an interval entered at m may be left, grows with m: entering later leaves fewer
-  observations inside. It is later than m itself, since an observation invoked after m completes even later. So with
-  entries `lo..hi` the exits are `max(lo, lower bound) .. min(leave(hi), upper bound)`, all of them: exit x is reached
-  from the entry min(hi, x).
-* hence `lo` is simply the largest lower bound so far, and `hi` is found with one look into a suffix minimum of the
-  completions of the contradicting observations, sorted by their invokes.
+* `leave(m)`, the last gap at which an interval entered at m may be exited, is monotonic in m, because a later entry
+  leaves fewer observations inside. It is later than m, because an observation invoked after m completes later still. So
+  entries `lo..hi` allow exactly the exits `max(lo, lower bound) .. min(leave(hi), upper bound)`: exit x is reached from
+  the entry min(hi, x).
+* Hence `lo` is the largest lower bound so far. `hi` takes one lookup in the suffix minima of the completions of the
+  contradicting observations, sorted by invoke.
 
-The history is refused when a range is empty, or when the last free interval would have to be left as nothing follows.
+The history is *refused* if a range is empty, or if the last free interval must be exited although no grant follows.
 
 Unknown acquires
 ================
 
-They never run out of time, so they may be used in the order of their invokes: the g-th one that is used needs its grant
-not before the g-th invoke among them, and (by Hall's theorem) no more than that. There are two uses: a shown token that
-nothing else explains must take one; and a free interval that would have to be left too early may be interrupted by a
-grant that is *unobserved*: held under a token that nobody saw, left by the same rule (only `inspect null` contradicts
-it). Tokens are only compared here, never counted: between any two there may be one that nobody saw.
+They have no deadline, so they can be used in invocation order: the g-th one used needs a grant no earlier than the g-th
+of their invokes, and by Hall's theorem nothing more. They have two uses. A shown token that nothing else explains must
+take one. And a free interval that would have to be exited too early may be interrupted by an *unobserved* grant, whose
+token no operation showed and which is exited by the same rule (only `inspect null` contradicts it). Tokens are compared
+but never counted, so an unobserved token may lie between any two.
 
-So keep a range for each number g of unknown acquires used so far. All ways to use g of them up to the same moment have
-the same `lo`, namely the larger of the largest lower bound and the g-th invoke, so their union is again a range and one
-number, `hi`, describes it. Using fewer leaves more for later, so a g whose `hi` is not beyond that of a smaller one is
-dropped. And no moment can lie beyond the upper bounds of *later* moments: with `hi` cut to the smallest of these, no
-unobserved grant is tried that would only postpone what cannot be postponed further, and few numbers g are alive at a
-time.
+The sweep therefore keeps one range for each number g of unknown acquires used so far. All paths that use g of them up
+to the same moment share their `lo`, the larger of the largest lower bound and the g-th invoke, so their union is again
+a range, described by `hi` alone. Using fewer leaves more for later, so a g is dropped unless its `hi` exceeds that of
+every smaller g. Also, no moment can lie beyond the upper bound of a *later* moment. With `hi` capped at the smallest of
+these, no unobserved grant is tried that could not delay anything, and few values of g are alive at once.
 
-Why this refuses nothing that fits and accepts nothing that doesn't: the ranges stand for every choice of moments and
-uses, by the arguments above, and a range is non-empty only if some choice leads there. The tests compare it with a
-search that knows nothing of all this.
+The procedure is sound and complete: by the arguments above, the ranges cover every choice of moments and uses, and a
+range is non-empty only if some choice leads to it. The tests compare it with an independent exhaustive search.
 """
 
 from __future__ import annotations
@@ -96,7 +95,7 @@ START = -1
 
 
 class Bound(NamedTuple):
-    """A limit for a moment, and the operation that sets it, or the moment that it must not be after (see `Later`)."""
+    """A bound on a moment, and its source: an operation, or another moment that must follow it (see `Later`)."""
 
     gap: int
     by: Operation | Later | None
@@ -107,8 +106,10 @@ NO_LIMIT = Bound(OPEN, None)
 
 
 class Later(NamedTuple):
-    """Another moment that sets a limit: `reach` is how late it can be at the most, found by `sweep`. `lease` is the
-    grant whose lease lies between the two, None where they are grants of different keys."""
+    """A moment that bounds an earlier one from above. `reach` is its latest position, as found by `sweep`.
+
+    `lease` is the grant whose lease separates the two moments; None if they are grants of different keys.
+    """
 
     sweep: Sweep
     reach: Reach
@@ -116,11 +117,11 @@ class Later(NamedTuple):
 
 
 class Reach(NamedTuple):
-    """A moment as the sweep reached it: the latest gap at which it can lie, and how that came about.
+    """One path of the sweep to a moment: the `latest` gap at which the moment can lie, and the step `before` it.
 
-    `used` unknown acquires are used up to it. `moment` is the position in enter t1, exit t1, enter t2, ...; an
-    unobserved grant's two moments come before the moment of the same number. `forced_by` is the observation that forced
-    it, None where the upper bound of this or a later moment was the limit.
+    `used` counts the unknown acquires on the path. `moment` is the index in enter t1, exit t1, enter t2, ...; the two
+    moments of an `unobserved` grant share the index of the moment that they precede. `forced_by` is the observation
+    that limits it; None if the upper bound of this or a later moment does.
     """
 
     used: int
@@ -132,26 +133,26 @@ class Reach(NamedTuple):
 
 
 class Front(NamedTuple):
-    """All the ways to a moment, and the lower bound of all that follow."""
+    """All paths to a moment, and the lower bound on every later moment."""
 
     reaches: tuple[Reach, ...]
     not_before: Bound
 
 
 class UnknownAcquires(msgspec.Struct, frozen=True):
-    """The acquires of unknown outcome: the positions of their invokes, and each as a whole."""
+    """The acquires of unknown outcome: their invoke positions, and a function that returns the n-th of them."""
 
     invokes: Sequence[int]
     operation: Callable[[int], Operation]
 
 
 class Refusal(msgspec.Struct, frozen=True):
-    """No gap is left for a moment.
+    """A moment that cannot be placed in any gap.
 
-    `moment` as in `Reach`, and beyond the last one when the final free interval must be left and nothing follows.
-    `not_before` is the lower limit; `candidates` are the ways to get there, none of which is late enough.
-    `token_evidence` may be those of some tokens in a row: whether they start and end with the first and the last one,
-    `starts` and `ends` say. Those in `owned` were got by an ok acquire.
+    `moment` is an index as in `Reach`. It is past the last token if the final free interval must be exited although no
+    grant follows. `not_before` is its lower bound, and `candidates` are the paths to it, all too early.
+    `token_evidence` may be a slice of the key's tokens; `starts` and `ends` say whether it includes the first and the
+    last. `owned` are the tokens of successful acquires.
     """
 
     token_evidence: Sequence[TokenEvidence]
@@ -166,14 +167,17 @@ class Refusal(msgspec.Struct, frozen=True):
 
 
 def decide(operations: Sequence[Operation]) -> Duplicate | Refusal | None:
-    """None when the history of the key (operations in the order of their invokes) fits; else the reason why not."""
+    """Return why one key's operations, given in invocation order, are not linearizable; None if they are."""
     facts = Facts.of(operations)
     return facts.duplicate or Sweep(facts).run()
 
 
 class Sweep:
-    """One pass. `fronts` are the possible ends of each token's interval, with the lower bound there, in their order;
-    `tops` the latest that each moment can be; `ended` is the way to the end of the history, if there is one."""
+    """One pass over a key.
+
+    `fronts` has the paths to each token's exit, in token order. `tops` has the latest path to each moment. `ended` is
+    the path to the end of the history, if there is one.
+    """
 
     def __init__(
         self,
@@ -184,16 +188,18 @@ class Sweep:
         limits: Sequence[Bound] | None = None,
         floors: Sequence[Bound] | None = None,
     ) -> None:
-        """From the start of the history, or from `start` on; then `unknown` are the invokes of all unknown acquires.
+        """Prepare a sweep from the start of the history, or from `start`.
 
-        `limits` and `floors` are bounds for each moment (those of later and earlier ones included), if there are more
-        than the operations of the key give."""
+        With `start`, `unknown` has the invoke positions of all unknown acquires. `limits` and `floors` are upper and
+        lower bounds for each moment, already propagated between moments, for constraints beyond the key's own
+        operations.
+        """
         self._facts = facts
         self._start = start or Front((Reach(0, START, -1, False, None, None),), NOT_BEFORE_START)
         self.fronts: list[Front] = []
         self._saw_held = Observations(facts.saw_held)
         self._saw_free = Observations(facts.saw_free)
-        # The g-th used comes not before the g-th invoke; none used: no limit.
+        # The g-th unknown acquire cannot be used before the g-th invoke. Index 0 means that none is used.
         self._unknown = [START, *(unknown or (operation.index for operation in facts.unknown))]
         self.limits: Sequence[Bound] = _limits(facts.token_evidence) if limits is None else limits
         self._floors = floors
@@ -203,14 +209,14 @@ class Sweep:
         self.ended: Reach | None = None
 
     def again(self, limits: Sequence[Bound], first: int) -> Sweep:
-        """One like this under smaller limits, which make no difference before the token of that number."""
+        """Return a copy with tighter `limits`, which keeps the results for the tokens before index `first`."""
         other = copy(self)
         other.limits = limits
         other.fronts, other.tops, other.ended = self.fronts[:first], self.tops[: 2 * first], None
         return other
 
     def run(self) -> Refusal | None:
-        """Sweep from where `fronts` end."""
+        """Continue the sweep from the end of `fronts`. Return the refusal, if any."""
         first = len(self.fronts)
         front = self.fronts[-1] if self.fronts else self._start
         reaches, self._not_before = list(front.reaches), front.not_before
@@ -232,7 +238,7 @@ class Sweep:
         return self.refusal(moment, candidates, self._not_before)
 
     def _possible(self, candidates: list[Reach]) -> list[Reach]:
-        """Those whose range is not empty."""
+        """Return the candidates whose range is not empty."""
         lowest, unknown = self._not_before.gap, self._unknown
         return [reach for reach in candidates if lowest <= reach.latest and unknown[reach.used] <= reach.latest]
 
@@ -261,8 +267,8 @@ class Sweep:
         return candidates
 
     def _stay_free(self, reaches: list[Reach], moment: int) -> list[Reach]:
-        """From the entries into a free interval to its end at `moment`, with as many unobserved grants between as can
-        help."""
+        """Extend the paths into a free interval to its end at `moment`, inserting unobserved grants where they delay
+        it."""
         limit = self.limits[moment].gap
         candidates: list[Reach] = []
         next_entry: Reach | None = None
@@ -283,14 +289,14 @@ class Sweep:
         return candidates
 
     def _unobserved(self, entry: Reach, end: Reach, moment: int, limit: int) -> Reach | None:
-        """Take the key at the last gap at which the free interval may end, and leave it again as late as can be."""
+        """Enter an unobserved grant at the last possible end of the free interval, and exit it as late as possible."""
         if self._unknown[entry.used + 1] > end.latest:
             return None
         taken = Reach(entry.used + 1, end.latest, moment, True, end.forced_by, entry)
         return advance(taken, moment, self._saw_free.leave(taken.latest), limit, unobserved=True)
 
     def _raise(self, operation: Operation) -> None:
-        """No moment from here on is before the invoke of `operation`."""
+        """Raise the lower bound of all further moments to the invoke of `operation`."""
         if operation.index > self._not_before.gap:
             self._not_before = Bound(operation.index, operation)
 
@@ -302,7 +308,7 @@ class Sweep:
 
 
 def _limits(token_evidence: Sequence[TokenEvidence]) -> list[Bound]:
-    """For each moment the smallest upper bound among its own and those of all later moments."""
+    """Return each moment's tightest upper bound, among its own and those of all later moments."""
     limit = NO_LIMIT
     limits = [limit]
     for evidence in reversed(token_evidence):
@@ -321,7 +327,7 @@ def advance(reach: Reach, moment: int, leave: Exit, limit: int, *, unobserved: b
 
 
 def keep(candidates: list[Reach], reach: Reach) -> bool:
-    """Append `reach` unless one that used fewer unknown acquires comes as far."""
+    """Append `reach`, unless a path with fewer unknown acquires is at least as late. Return whether it was appended."""
     if candidates and candidates[-1].latest >= reach.latest:
         return False
     candidates.append(reach)

@@ -1,16 +1,18 @@
-"""What leases say about the moments of a key: no grant ends, unless it is released, before its lease can be over.
+"""Expresses leases as constraints on a key's moments: an unreleased grant does not end before its lease can expire.
 
-Time makes gaps too coarse: two moments in one gap may be seconds apart. So events are numbered anew: the k-th event of
-the key, at time T, gets the number T + k. A gap between such numbers stands for one nanosecond of one gap, moments of
-one gap follow each other, and all that `checker.lock.sweep` says of gaps goes on as before.
+Gaps are too coarse for this, because two moments in one gap may be seconds apart. So the events are renumbered: the
+key's k-th event, at time T, gets the number T + k. Each gap between these numbers stands for one nanosecond of one
+original gap, the order of moments is preserved, and `checker.lock.sweep` applies unchanged.
 
-A lease that began at `enter` ends at `enter + length * (1 - e)` at the earliest, where e is the declared error of the
-clocks; a renewal at r replaces this by `r + length * (1 - e)` of its own, and it may take effect as early as it was
-invoked. Of renewals that were open at once any may have been the last one, and one of unknown outcome may always have
-been, so the least of these ends counts. A release of unknown outcome may end a grant from its invoke on. An ok release
-ended it, so then nothing is asked of its lease. What remains is `earliest end(enter) <= exit` with an end that grows
-with `enter`: the same as `enter <= g(exit)`. A grant to an acquire of unknown outcome has no lease to be kept: its
-client was never told, so the service may have taken it back.
+A lease that begins at `enter` ends no earlier than `enter + length * (1 - e)`, where e is the declared clock error. A
+renewal at r replaces this with `r + length * (1 - e)` for its own length, and r may be as early as its invoke. Any of
+several concurrent renewals may have been the last, as may any renewal of unknown outcome, so the earliest of their ends
+counts. A release of unknown outcome may end the grant at any time after its invoke. A successful release did end it, so
+its lease adds no constraint.
+
+What remains is `earliest end(enter) <= exit`, which is monotonic in `enter` and so equivalent to `enter <= g(exit)`. A
+grant to an acquire of unknown outcome has no lease to honour: its client was never told, so the service may have
+revoked it.
 """
 
 from __future__ import annotations
@@ -24,14 +26,16 @@ import msgspec
 from checker.lock.facts import Facts
 from checker.operations import OPEN, Operation
 
-#: No moment at all.
+#: A bound that no moment satisfies.
 NEVER_BEFORE = -2
 
 
 class Lease(NamedTuple):
-    """What a grant's exit says about its enter. `ends` are (not before, length): of each lease that may have been the
-    last one, where in the history it begins at the earliest, if not with the grant, and how long it is in nanoseconds.
-    From `released` on the grant may have been released."""
+    """The constraint between a grant's enter and its exit.
+
+    `ends` has each lease that may have been the last, as (earliest start position, length in ns); none starts before
+    the grant. From the position `released` on, the grant may have been released.
+    """
 
     grant: Operation
     ends: tuple[tuple[int, int], ...]
@@ -39,7 +43,7 @@ class Lease(NamedTuple):
 
 
 class Clock(NamedTuple):
-    """The positions of a key's events, and the numbers in which each stands for a nanosecond of a gap."""
+    """Converts between the history `positions` of a key's events and their time-based `numbers`."""
 
     positions: Sequence[int]
     numbers: Sequence[int]
@@ -48,7 +52,7 @@ class Clock(NamedTuple):
         return moment - (bisect_right(self.numbers, moment) - 1)
 
     def last_at(self, time: int) -> int:
-        """The last moment at that time."""
+        """Return the last moment at `time`."""
         low, high = 0, len(self.numbers)
         while low < high:
             middle = (low + high) // 2
@@ -59,18 +63,19 @@ class Clock(NamedTuple):
         return time + low - 1
 
     def start(self, time: int) -> int:
-        """A number after all moments before that time, and before all events from then on."""
+        """Return a number after all moments before `time`, and before all events from `time` on."""
         return self.last_at(time - 1) + 1
 
     def placed(self, moment: int, times: Sequence[int]) -> tuple[int, int]:
-        """The last gap between events of all keys, at these times, in which the moment can lie, and its own time."""
+        """Return the last gap of the whole history in which the moment can lie, and its time. `times` covers all
+        events."""
         time, place = self.time(moment), bisect_right(self.numbers, moment)
         following = self.positions[place] if place < len(self.positions) else OPEN
         return min(bisect_right(times, time), following) - 1, time
 
 
 class Timed(msgspec.Struct, frozen=True):
-    """The operations of one key, their ends numbered by time, and by their tokens the leases that must be kept."""
+    """The operations of one key, renumbered by time, and the leases to honour, by token."""
 
     operations: Sequence[Operation]
     clock: Clock
@@ -83,13 +88,16 @@ class Timed(msgspec.Struct, frozen=True):
         clock_error: float,
         trusted: Callable[[Operation, int], bool] = lambda _, __: True,
     ) -> Timed:
-        """Leases of None promise nothing, nor do those of grants that are not `trusted` up to the position of the event
-        by which a later token was shown (OPEN without any)."""
+        """Renumber the operations and collect their leases.
+
+        A lease of unknown length is no constraint. Neither is that of a grant for which `trusted(grant, position)` is
+        false, where `position` is the event that shows the next token, or OPEN.
+        """
         numbered, clock = _numbered(operations)
         return cls(numbered, clock, _leases(numbered, clock_error, trusted))
 
     def latest_enter(self, token: int, left: int) -> int:
-        """The last moment at which a grant can begin that ends at the moment `left` at the latest."""
+        """Return the last moment at which the token's grant can begin if it has ended by the moment `left`."""
         lease = self.leases.get(token)
         if lease is None or left >= lease.released or left >= OPEN:
             return OPEN
@@ -113,7 +121,7 @@ def _numbered(operations: Sequence[Operation]) -> tuple[list[Operation], Clock]:
     numbers = [time + place for place, (_, time) in enumerate(events)]
 
     def numbered(position: int) -> int:
-        # What was settled may end between the events of its key.
+        # A settled operation may end between two events of its key.
         place = bisect_left(positions, position)
         return numbers[place] if place < len(numbers) else OPEN
 
@@ -127,7 +135,7 @@ def _numbered(operations: Sequence[Operation]) -> tuple[list[Operation], Clock]:
 def _leases(
     operations: Sequence[Operation], clock_error: float, trusted: Callable[[Operation, int], bool]
 ) -> dict[int, Lease]:
-    """For each token that an ok acquire got and no ok release ended, what its lease demands."""
+    """Return the lease of each token that has a successful acquire but no successful release."""
     moves: dict[int, list[Operation]] = {}
     for operation in operations:
         if operation.f in ("release", "renew") and operation.outcome != "fail" and operation.token is not None:
@@ -148,7 +156,7 @@ def _leases(
 
 
 def lease_of(grant: Operation, moves: Sequence[Operation], clock_error: float) -> Lease:
-    """What a grant demands if these are the releases and renewals of it that may have happened."""
+    """Return the grant's lease, given `moves`: its releases and renewals that may have taken effect."""
     released = min((move.index for move in moves if move.f == "release"), default=OPEN)
     renewals = [move for move in moves if move.f == "renew" and move.outcome == "ok"]
     unknown = [move for move in moves if move.f == "renew" and move.outcome != "ok"]
@@ -158,7 +166,7 @@ def lease_of(grant: Operation, moves: Sequence[Operation], clock_error: float) -
     ends: list[tuple[int, int]] = []
     for begins, length in last:
         if length is None:
-            # Whoever knows no length knows no end.
+            # A lease of unknown length may end at any time.
             released = min(released, begins)
         else:
             ends.append((begins, int(length * (1 - clock_error))))

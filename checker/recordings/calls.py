@@ -28,9 +28,9 @@ class Call(msgspec.Struct, gc=False):
     error: str | None = None
     grant: str | None = None
     lease_s: float | None = None
-    #: Of a grant: the last time at which its holder showed that it was working.
+    #: For a grant: the last time at which its holder showed that it was working.
     last_seen: int | None = None
-    #: Of a grant without a release: the time by which it was over, if that is known.
+    #: For a grant without a release: the time by which it was over, if that is known.
     over: int | None = None
 
 
@@ -55,7 +55,7 @@ class Clock:
 
 @dataclass(frozen=True, slots=True)
 class Recording:
-    """`calls` are in any order."""
+    """The calls of all writers, in any order, with their clocks."""
 
     writers: Sequence[Writer]
     calls: Sequence[Call]
@@ -65,7 +65,7 @@ class Recording:
     incomplete: str | None = None
     #: What the reader could not follow. Any doubt rules out the verdict `valid`.
     doubts: tuple[str, ...] = ()
-    #: Of logs: the number of lines that each rule matched.
+    #: For logs: the number of lines that each rule matched.
     matched: Mapping[str, int] = field(default_factory=dict)
 
     def to_wall(self, writer: int) -> int:

@@ -1,11 +1,11 @@
 """Merges the calls of all writers into one history, and derives the time that each client worked under each grant.
 
-Processes of one host share a clock. Hosts are merged by wall-clock time, and claims allow for the difference.
-A process in the history makes one call at a time, so overlapping calls of one thread become several processes.
+Processes of one host share a clock. Hosts are merged by wall-clock time, and claims allow for the difference. A process
+in the history makes one call at a time, so overlapping calls of one thread become several processes.
 
 A grant without a release has two ends. Its holder certainly worked until it was last seen, or, with a known lease,
 until the lease or its process's last call, whichever came first. It may have worked until its lease was over, its
-process exited or it was granted the lock again; without any of these, for ever.
+process exited or it was granted the lock again; without any of these, forever.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Linearizability of any object that a model describes, by search, under hard budgets.
+"""Checks linearizability against any model by search, within hard time and memory budgets.
 
     verdict = search.check(calls, "reentrant-mutex", Budget(seconds=60, megabytes=2000))
 
-The exact lock checker needs tokens; this doesn't, but the problem is NP-complete: a search may have to give up, and
-then says `unknown`, why, and how far it came.
+Unlike the lock checker, it needs no tokens. But the problem is NP-complete, so a search may give up; it then reports
+`unknown`, with the reason and its progress.
 """
 
 from checker.search.budget import Budget, check

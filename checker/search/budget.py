@@ -1,9 +1,9 @@
-"""Searches under hard budgets of time and memory, in a process of their own that is killed when it exceeds them.
+"""Runs searches within hard time and memory budgets, in a subprocess that is killed when it exceeds them.
 
-What a rule decides needs no search, and what a few steps decide no process. For the rest, a search that is out of
-memory can't be trusted to notice, and one within a single step of somebody's model can't be interrupted: so the limits
-are the operating system's. The process reports how far it is; what it had reported last is what is known when it is
-gone. The first violation ends everything: the history is refused, whatever the other keys say.
+Keys that a rule decides need no search, and easy searches need no subprocess. The others need the operating system's
+limits: a search may not notice that it is out of memory, and a step of a user's model cannot be interrupted. The
+subprocess reports its progress, so the last report is known even if it dies. The first violation ends all searches,
+because the other keys cannot change the verdict.
 """
 
 from __future__ import annotations
@@ -27,21 +27,21 @@ from checker.search.rounds import Report, in_turns
 from checker.search.wgl import Found
 from checker.verdict import ClaimResult, Finding, Verdict
 
-#: Seconds in which all keys are tried without a process, which takes longer to start.
+#: How long all keys are searched in this process first. Starting a subprocess takes longer.
 AT_ONCE_S = 0.2
 
-#: Findings that are told; the numbers count them all.
+#: The most findings that are reported. `numbers` counts them all.
 FINDINGS_MAX = 10
 
 NOTHING = Found(None, (), None, None, 0)
 
-#: Calls of a key that are searched here, whatever the model: to start a process would take longer.
+#: Keys with at most this many calls are searched in this process even with a user's model.
 SMALL = 12
 
 
 @dataclass(frozen=True, slots=True)
 class Budget:
-    """For all keys together: seconds by the clock, and megabytes of address space."""
+    """The limits for all keys together: wall-clock seconds, and megabytes of address space."""
 
     seconds: float = 60.0
     megabytes: int = 2000
@@ -54,16 +54,16 @@ class Budget:
 def check(
     calls: Sequence[Call], model: str, budget: Budget | None = None, settings: Mapping[str, Any] | None = None
 ) -> ClaimResult:
-    """Whether the history of each key fits the model (a name, or `module:Class`), which is made with `settings`.
+    """Check that each key's history is linearizable under the model. Raises ModelError.
 
-    Raises ModelError.
+    `model` is a built-in name or `module:Class`, and `settings` are the arguments of its constructor.
     """
     budget = budget or Budget()
     deadline = time.monotonic() + budget.seconds
     known = create(model, settings)
     state = _State(by_key(known.considered(calls)))
     state.decide_by_rule(known)
-    # A model of the user's own may take for ever over a step, and one of a program's main module is known here alone.
+    # A user's model may never return from a step. But one defined in `__main__` can run only in this process.
     if model in MODELS or all(len(state.keys[number]) <= SMALL for number in state.open):
         state.try_at_once(known)
     if not state.violations and state.open:
@@ -82,12 +82,12 @@ def check(
 
 @dataclass(slots=True)
 class _State:
-    """What is known of each key, by its number."""
+    """The progress of the check. Keys are identified by their index."""
 
     by_key: Mapping[Any, Sequence[Call]]
     keys: list[Sequence[Call]] = field(init=False)
     names: list[Any] = field(init=False)
-    #: How far the searches are that are not decided.
+    #: The progress of each undecided key.
     open: dict[int, Found] = field(init=False)
     findings: list[Finding] = field(default_factory=list)
     by_rule: int = 0
@@ -111,7 +111,7 @@ class _State:
                 self.findings.append(of_contradiction(self.names[number], calls, fits))
 
     def try_at_once(self, model: Model) -> None:
-        """The easy ones, a turn for each."""
+        """Search the open keys in turns for up to `AT_ONCE_S`, to decide the easy ones."""
         end = time.monotonic() + AT_ONCE_S
         numbers = list(self.open)
         for report in in_turns([self.keys[number] for number in numbers], model):
@@ -121,7 +121,7 @@ class _State:
                 return
 
     def take(self, report: Report, reason: str) -> None:
-        """Keep what was reported; without anything found, the search was ended for this reason."""
+        """Record a report. If it has no result, the key's search was aborted for `reason`."""
         number, found = report
         if found is None:
             self.give_up(number, reason)
@@ -158,7 +158,7 @@ def _is_unknown(finding: Finding) -> bool:
 
 
 class _Worker:
-    """The process that searches. `reason` says why it was ended, after `run`."""
+    """The search subprocess. After `run`, `reason` says why it ended."""
 
     def __init__(self, budget: Budget, deadline: float) -> None:
         self._budget = budget
@@ -166,14 +166,14 @@ class _Worker:
         self.reason = f"the {budget.seconds:g} s were used up"
 
     def run(self, task: Any) -> Iterator[Report]:
-        """Its reports, until it ends or the time is over."""
+        """Start the subprocess, and yield its reports until it exits or the deadline passes."""
         if self._deadline <= time.monotonic():
             return
         path = os.pathsep.join(filter(None, [str(Path(__file__).parents[2]), os.environ.get("PYTHONPATH")]))
         reports, other_end = os.pipe()
         try:
             worker = subprocess.Popen(
-                # -P: a folder called `checker` where the user happens to stand must not be taken for ours.
+                # -P: a directory named `checker` in the working directory must not shadow this package.
                 [sys.executable, "-P", "-m", "checker.search.worker", str(other_end)],
                 env={**os.environ, "PYTHONPATH": path},
                 stdin=subprocess.PIPE,
@@ -190,7 +190,7 @@ class _Worker:
                 worker.wait()
 
     def _converse(self, worker: subprocess.Popen[bytes], reports: Connection, task: Any) -> Iterator[Report]:
-        gone = f"the process that searches ended by itself; {self._budget.megabytes} MB may be too little"
+        gone = f"the search process exited unexpectedly; {self._budget.megabytes} MB may be too little"
         assert worker.stdin is not None
         try:
             with worker.stdin:

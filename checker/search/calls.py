@@ -1,4 +1,4 @@
-"""Operations as the search sees them: of any object, not only of locks with tokens."""
+"""The search's representation of operations, on any kind of object."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-#: The end of a call whose outcome nobody knows. Larger than any position.
+#: The end of a call of unknown outcome. Larger than any position.
 OPEN = 1 << 62
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One operation: `f(value)` by `process`, from event `start` to event `end`, which gave `result`.
+    """One operation: `process` called `f(value)` at position `start`, and got `result` at position `end`.
 
-    `outcome` is "ok", "fail" (with the reason in `error`) or "info": then it may have taken effect at any time after
-    its start or never, and nobody knows its result. `line` is where it was invoked in the file that it came from.
+    `outcome` is "ok", "fail" (with the reason in `error`) or "info". An "info" call may have taken effect at any time
+    after its start, or never, and its result is unknown. `line` is the line of its invoke in the source file.
     """
 
     process: int | str
@@ -31,21 +31,21 @@ class Call:
 
     @property
     def owner(self) -> Any:
-        """Whom a lock takes for its holder: the client that the value names, else the process."""
+        """The identity that owns a lock: the client that the value names, or else the process."""
         if isinstance(self.value, Mapping) and "client" in self.value:
             return self.value["client"]
         return self.process
 
     def brief(self) -> str:
-        """Who did what, within a sentence."""
+        """Describe the call for use within a sentence: `write(1) of process 3`."""
         named = "" if self.value is None else f"({_shown(self.value)})"
         shown = f" -> {_shown(self.result)}" if self.result is not None and self.result != self.value else ""
         return f"{self.f}{named}{shown} of process {self.process}"
 
     def words(self) -> str:
-        """One line: `process 3 acquire, [12-15] ok`."""
+        """Describe the call in one line: `process 3 acquire, [12-15] ok`."""
         named = "" if self.value is None else f"({_shown(self.value)})"
-        until = "on, unknown outcome" if self.end == OPEN else f"{self.end}] {self.outcome}"
+        until = "?] unknown outcome" if self.end == OPEN else f"{self.end}] {self.outcome}"
         tells = self.outcome == "ok" and self.result is not None and self.result != self.value
         shown = f" {_shown(self.result)}" if tells else ""
         shown += f" {self.error}" if self.error else ""
@@ -53,7 +53,7 @@ class Call:
         return f"process {self.process} {self.f}{named}, [{self.start}-{until}{shown}{where}"
 
 
-#: Characters of a value that words show: its beginning and its end.
+#: The most characters of a value to show. A longer one is cut in the middle.
 SHOWN_MAX = 80
 
 
@@ -63,7 +63,7 @@ def _shown(value: Any) -> str:
 
 
 def by_key(calls: Iterable[Call]) -> dict[Any, list[Call]]:
-    """The calls of each key, in the order of their starts."""
+    """Group the calls by key, sorted by start."""
     found: dict[Any, list[Call]] = {}
     for call in sorted(calls, key=lambda call: call.start):
         found.setdefault(call.key, []).append(call)

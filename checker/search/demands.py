@@ -1,6 +1,6 @@
-"""Which state a call needs and which one it makes, for models whose state is one value.
+"""Finds the state that each call needs and the state that it produces, for models whose state is a single value.
 
-A search can tell by it that a state must not be left: somebody will need it, and nobody can make it again in time.
+The search prunes with this: a state must not be left if a call still needs it and no call can restore it in time.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from checker.search.models import BLANK, CasRegister, Model, Mutex, OwnerMutex, 
 
 
 class Any(Enum):
-    """In place of a state: any will do, or none is made."""
+    """Used in place of a state: the call accepts any state, or produces none."""
 
     ANY = "any"
 
@@ -24,26 +24,26 @@ ANY = Any.ANY
 
 @dataclass(frozen=True, slots=True)
 class Demands:
-    """By the calls' numbers. `needed` are all states that some call needs."""
+    """The state that each call `needs` and `makes`, by call index. `needed` is the set of all needed states."""
 
     needs: Sequence[Hashable]
     makes: Sequence[Hashable]
     needed: frozenset[Hashable]
 
     def left(self, state: Hashable, after: Hashable) -> Iterable[Hashable]:
-        """The states that are gone when `after` follows `state`, as far as anybody needs them."""
+        """Return the needed states that are lost when `state` changes to `after`."""
         gone = BLANK if state is Unread.UNREAD else (state,)
         return [one for one in gone if one in self.needed and one != after]
 
 
 def demands(calls: Sequence[Call], model: Model) -> Demands | None:
-    """None for a model whose state says more."""
+    """Return the calls' demands; None if the model's state is not a single value."""
     of_call = _OF.get(type(model))
     if of_call is None:
         return None
     found = [of_call(call, model) for call in calls]
     needs = [needed for needed, _ in found]
-    # Who leaves what was there makes nothing.
+    # A call that leaves the state unchanged produces nothing.
     makes = [ANY if made == needed else made for needed, made in found]
     return Demands(needs, makes, frozenset(needs) - {ANY})
 
@@ -68,7 +68,7 @@ def _of_owner_mutex(call: Call, _: Model) -> tuple[Hashable, Hashable]:
     return (None, call.owner) if call.f == "acquire" else (call.owner, None)
 
 
-# Only these very classes: what somebody has made of them may take other steps.
+# Only these exact classes qualify, because a subclass may override `step`.
 _OF: dict[type[Model], Callable[[Call, Model], tuple[Hashable, Hashable]]] = {
     Register: _of_register,
     CasRegister: _of_register,

@@ -1,4 +1,4 @@
-"""What a search has to say of a key, in words and as data."""
+"""Builds the findings of the model search."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CITED_MAX = 8
 
 
 def of_contradiction(key: Any, calls: Sequence[Call], contradiction: Contradiction) -> Finding:
-    """Of a key that a rule refused."""
+    """Return the finding for a key that a rule refuted."""
     lines = [f"{_of(key)}no order of the {len(calls)} operations fits the model: {contradiction.reason}"]
     lines += [f"- {call.words()}" for call in contradiction.calls[:CITED_MAX]]
     if more := contradiction.calls[CITED_MAX:]:
@@ -31,19 +31,19 @@ def of_contradiction(key: Any, calls: Sequence[Call], contradiction: Contradicti
 
 
 class Shown(str):
-    """Stands for a state that was left in another process, and reads as that does."""
+    """The repr of a state from the search subprocess. It prints like the state itself."""
 
     def __repr__(self) -> str:
         return str(self)
 
 
 def of_search(key: Any, calls: Sequence[Call], found: Found) -> Finding:
-    """Of a key for which a search found no order."""
+    """Return the finding for a key whose search found no valid order."""
     lines = [f"{_of(key)}no order of the {len(calls)} operations fits the model"]
     if found.stuck is not None:
         lines[0] += f"; the longest that was found has {len(found.order)}"
         lines += [f"- {calls[number].words()}: then" for number in found.order[1 - CITED_MAX :]]
-        lines.append(f"- {calls[found.stuck].words()}: has no place; the state was {found.state!r}")
+        lines.append(f"- {calls[found.stuck].words()}: cannot come next; the state was {found.state!r}")
     data = {
         "kind": "no-order",
         "stuck": None if found.stuck is None else calls[found.stuck].start,
@@ -53,7 +53,7 @@ def of_search(key: Any, calls: Sequence[Call], found: Found) -> Finding:
 
 
 def undecided(key: Any, calls: Sequence[Call], found: Found, reason: str) -> Finding:
-    """Of a key whose search was ended."""
+    """Return the finding for a key whose search ran out of budget."""
     message = (
         f"{_of(key)}not decided: {reason}. {found.configurations} configurations were tried;"
         f" the longest order that fits has {len(found.order)} of {len(calls)} operations"
@@ -67,5 +67,5 @@ def _finding(key: Any, verdict: Verdict, message: str, data: dict[str, Any]) -> 
 
 
 def _of(key: Any) -> str:
-    """How a message about one object begins; many histories have only one, without a name."""
+    """Return the prefix that names a message's key. Many histories have a single, unnamed object."""
     return "" if key is None else f"key {key!r}: "

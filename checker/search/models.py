@@ -1,8 +1,8 @@
-"""What objects do, one operation after the other: the models that the search knows, and the base of everybody's own.
+"""Sequential models for the search: the built-in ones, and the base class for custom ones.
 
-A model is a class with an initial state and a step. States must be hashable. `step` gives the states that a call can
-lead to, none where it can't have happened in that state as it is reported; of a call of unknown outcome it gives what
-it could have done. Write one in a module of your own and name it as `mypackage.mymodule:MyModel`:
+A model is a class with an initial state and a `step` method. States must be hashable. `step` yields the states that a
+call can lead to, and none if the call is impossible in that state. For a call of unknown outcome it yields whatever the
+call could have done. Define a custom model in your own module, and name it as `mypackage.mymodule:MyModel`:
 
     class Counter(Model):
         initial = 0
@@ -27,16 +27,19 @@ from checker.search.calls import Call
 
 
 class ModelError(ValueError):
-    """There is no such model, or it can't make sense of an operation; the message says which."""
+    """The model does not exist, or cannot interpret an operation."""
 
 
 class Model:
-    """`initial` is the state at the start. `functions` are the operations that the model knows, None for any.
+    """The sequential specification of an object.
 
-    `observes` names, for functions that can fail because of what they found, the `error`s that say so; a call that
-    failed for another reason never happened and is left out. `anonymous` models don't care which process calls, so that
-    of equal calls only one need be tried; `speechless` are functions whose result they don't look at either. `looks`
-    are functions that never change the state.
+    - `initial`: the initial state.
+    - `functions`: the operations that the model supports; None for any.
+    - `observes`: for each function, the errors that report the object's state. A call that failed with another error
+      had no effect and is ignored.
+    - `anonymous`: the model ignores which process calls, so only one of several equal calls needs to be tried.
+    - `speechless`: the functions whose results the model ignores.
+    - `looks`: the read-only functions.
     """
 
     initial: Hashable = None
@@ -47,14 +50,14 @@ class Model:
     looks: ClassVar[frozenset[str]] = frozenset()
 
     def only_looks(self, call: Call) -> bool:
-        """Whether this call changes nothing, whatever the state."""
+        """Return whether the call is read-only in every state."""
         return call.f in self.looks
 
     def step(self, state: Any, call: Call) -> Iterable[Hashable]:
         raise NotImplementedError
 
     def considered(self, calls: Iterable[Call]) -> list[Call]:
-        """Those that can matter. Raises ModelError for an operation that the model doesn't know."""
+        """Return the calls that can affect the verdict. Raises ModelError for an unsupported operation."""
         found = []
         calls = list(calls)
         for call in calls:
@@ -62,7 +65,7 @@ class Model:
                 where = f"line {call.line}: " if call.line else ""
                 known = ", ".join(sorted(self.functions))
                 other = advice({call.f for call in calls})
-                raise ModelError(f"{where}{call.f!r} is no operation of this model; it knows {known}{other}")
+                raise ModelError(f"{where}{call.f!r} is not an operation of this model; it knows {known}{other}")
             if call.outcome != "fail" or call.error in self.observes.get(call.f, ()):
                 found.append(call)
         return found
@@ -72,12 +75,12 @@ def _unknown(call: Call) -> bool:
     return call.outcome == "info"
 
 
-#: What a register may hold at the start when nobody says what: nothing, or the blank values that people begin with.
+#: The values that a register may hold initially, unless its first value is given.
 BLANK: tuple[Hashable, ...] = (None, 0, "", False)
 
 
 class Unread(Enum):
-    """The state of a register whose first value nobody knows yet: one of `BLANK`, or any."""
+    """The state of a register whose initial value is still unknown: one of `BLANK`, or anything."""
 
     UNREAD = "unread"
     ANYTHING = "anything"
@@ -86,8 +89,8 @@ class Unread(Enum):
 class Register(Model):
     """`write v`, `read` -> v.
 
-    `first` is the value at the start; without it, the first read tells, which has to show one of `BLANK`. A read of
-    None says that nothing is there; with `nil_is_unknown`, that nobody knows what it saw.
+    `first` is the initial value. Without it, a read of the initial value must return one of `BLANK`. A read of None
+    means that the register is empty or, with `nil_is_unknown`, that the result is unknown.
     """
 
     initial: Hashable = Unread.UNREAD
@@ -101,11 +104,11 @@ class Register(Model):
         self._nil_is_unknown = nil_is_unknown
 
     def says_nothing(self, call: Call) -> bool:
-        """Whether a read is no evidence of any value."""
+        """Return whether the read's result is unknown."""
         return _unknown(call) or (self._nil_is_unknown and call.result is None)
 
     def from_anywhere(self) -> Register:
-        """The same at a moment before which nobody knows what happened."""
+        """Return the same model with an arbitrary initial value, for a window in the middle of a history."""
         return type(self)(Unread.ANYTHING, self._nil_is_unknown)
 
     def may_begin_with(self, value: Hashable) -> bool:
@@ -126,7 +129,7 @@ class Register(Model):
 
 
 class CasRegister(Register):
-    """A register with `cas [old, new]`, which succeeds where it finds the old value."""
+    """A register with `cas [old, new]`, which succeeds if it finds the old value."""
 
     functions = frozenset({"read", "write", "cas"})
 
@@ -146,9 +149,9 @@ class CasRegister(Register):
 
 
 class Mutex(Model):
-    """`acquire`, `release`, by anybody. The state is whether it is held.
+    """`acquire` and `release` by any process. The state is whether the mutex is held.
 
-    A refused release says nothing: `not-held` may mean that it is held by another, and who holds is not known here.
+    A failed release is ignored: `not-held` may mean that another process holds it, and this model has no owners.
     """
 
     initial = False
@@ -194,7 +197,7 @@ class OwnerMutex(Model):
 
 
 class LeasedMutex(OwnerMutex):
-    """An owner-aware mutex whose lease may end at any time, unseen."""
+    """An owner-aware mutex whose lease may expire unobserved at any time."""
 
     def only_looks(self, call: Call) -> bool:
         return False
@@ -225,7 +228,7 @@ class ReentrantMutex(Model):
 
 
 def _fence(call: Call) -> int | None:
-    """The fence that an acquire returned; None where it is unknown. Hazelcast says 0 for a fence that got lost."""
+    """Return the acquire's fencing token; None if it is unknown. Hazelcast reports a lost fence as 0."""
     result = call.result
     if isinstance(result, dict):
         result = result.get("fence", result.get("token"))
@@ -233,9 +236,9 @@ def _fence(call: Call) -> int | None:
 
 
 class FencedMutex(Model):
-    """An owner-aware mutex whose fences grow from holder to holder. The state is (holder, largest fence so far).
+    """An owner-aware mutex whose fences increase from holder to holder. The state is (holder, largest fence so far).
 
-    A fence may be unknown: then it is only known to be larger than those before, and smaller than those after it.
+    An unknown fence is assumed to lie between its neighbours.
     """
 
     initial = (None, 0)
@@ -255,7 +258,7 @@ class FencedMutex(Model):
 
 
 class ReentrantFencedMutex(Model):
-    """Both at once. A holder that acquires again is told the fence that it has.
+    """A reentrant, fenced mutex. A nested acquire returns the holder's current fence.
 
     The state is (holder, depth, the holder's fence or None, largest fence so far).
     """
@@ -280,14 +283,14 @@ class ReentrantFencedMutex(Model):
             if fence is None or fence == own:
                 yield holder, depth + 1, own, last
             elif own is None and fence > last:
-                # The first acquire lost its fence; it was this one.
+                # The outer acquire's fence was unknown; this reveals it.
                 yield holder, depth + 1, fence, fence
 
 
 class Semaphore(Model):
-    """`acquire n`, `release n` (1 without a value): at most `permits` are held in all, and each by its owner.
+    """`acquire n`, `release n` (default 1). At most `permits` are held in total, and only their owner releases them.
 
-    The state holds (owner, permits that it has), in a fixed order.
+    The state is a sorted tuple of (owner, permits held).
     """
 
     initial = ()
@@ -311,8 +314,10 @@ class Semaphore(Model):
 
 
 class ReadWriteLock(Model):
-    """`read-lock`, `read-unlock`, `write-lock`, `write-unlock`; who writes can't also read. The state is (writer,
-    readers)."""
+    """`read-lock`, `read-unlock`, `write-lock`, `write-unlock`. The writer cannot also read.
+
+    The state is (writer, readers).
+    """
 
     initial: Hashable = (None, frozenset())
     functions = frozenset({"read-lock", "read-unlock", "write-lock", "write-unlock"})
@@ -331,8 +336,10 @@ class ReadWriteLock(Model):
 
 
 class ReentrantReadWriteLock(Model):
-    """As `read-write-lock`, for locks whose owner may take them again, and whose writer may also read. The state is
-    (writer, how often, readers with how often)."""
+    """A reentrant `read-write-lock`, whose writer may also read.
+
+    The state is (writer, its depth, the set of (reader, depth)).
+    """
 
     initial: Hashable = (None, 0, frozenset())
     functions = ReadWriteLock.functions
@@ -353,7 +360,7 @@ class ReentrantReadWriteLock(Model):
 
 
 class FifoQueue(Model):
-    """`enqueue v`, `dequeue` -> v, or None where it was empty."""
+    """`enqueue v`, `dequeue` -> v, or None if the queue was empty."""
 
     initial = ()
     functions = frozenset({"enqueue", "dequeue"})
@@ -373,7 +380,7 @@ class FifoQueue(Model):
 
 
 class KeyValue(Model):
-    """`put v`, `append v`, `get` -> the whole text, of one key; it starts empty."""
+    """One key's string, initially empty: `put v`, `append v`, `get` -> the whole string."""
 
     initial = ""
     functions = frozenset({"get", "put", "append"})
@@ -408,7 +415,7 @@ class Set(Model):
             yield state
 
 
-#: The models by the names that the command line knows.
+#: The built-in models, by their `--model` names.
 MODELS: dict[str, Callable[[], Model]] = {
     "register": Register,
     "cas-register": CasRegister,
@@ -427,7 +434,7 @@ MODELS: dict[str, Callable[[], Model]] = {
 }
 
 
-#: For locks that may not be taken twice, those that may.
+#: The reentrant counterpart of each non-reentrant lock model.
 REENTRANT = {
     "mutex": "reentrant-mutex",
     "owner-mutex": "reentrant-mutex",
@@ -440,7 +447,7 @@ TRANSACTIONS = ("txn", "transaction", "transfer")
 
 
 def advice(functions: Collection[str]) -> str:
-    """What to check a history with that has these operations, as the end of a sentence."""
+    """Return a message suffix that suggests a model or tool for these operations; empty if none fits."""
     if any(f in TRANSACTIONS for f in functions):
         return "; transactions over several objects are not checked here, Elle does that"
     models = [name for name, model in MODELS.items() if set(functions) <= (model().functions or set())]
@@ -448,7 +455,7 @@ def advice(functions: Collection[str]) -> str:
 
 
 def create(name: str, settings: Mapping[str, Any] | None = None) -> Model:
-    """The model of this name, or the class `module:Class`, made with `settings`. Raises ModelError."""
+    """Instantiate a built-in model, or the class `module:Class`, with `settings`. Raises ModelError."""
     module, colon, attribute = name.partition(":")
     if name in MODELS:
         found: Any = MODELS[name]
@@ -463,10 +470,12 @@ def create(name: str, settings: Mapping[str, Any] | None = None) -> Model:
         try:
             inspect.signature(found).bind(**settings)
         except TypeError:
-            raise ModelError(f"model {name!r} takes no first value, and reads no nil; registers do") from None
+            raise ModelError(
+                f"model {name!r} has no settings for a first value or for nil reads; only registers do"
+            ) from None
     model = found(**settings or {}) if callable(found) else found
     if not isinstance(model, Model):
-        raise ModelError(f"model {name!r} is no checker.search.Model")
+        raise ModelError(f"model {name!r} is not a checker.search.Model")
     return model
 
 

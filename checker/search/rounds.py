@@ -1,4 +1,4 @@
-"""Several searches side by side in one process: each has its turn, so that a hard key keeps no other one waiting."""
+"""Runs the searches of several keys round-robin in one process, so that a hard key does not block the others."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from checker.search.models import Model
 from checker.search.wgl import Found, Search
 from checker.search.windows import refuse
 
-#: Seconds of a first turn. Each is twice as long as the one before.
+#: The length of a turn in the first round. It doubles with each round.
 TURN_S = 0.05
 
-#: Steps between two looks at the clock.
-STEPS_PER_LOOK = 1 << 6
+#: Search steps between two readings of the clock.
+STEPS_PER_CHECK = 1 << 6
 
 
 class Report(NamedTuple):
-    """How far the search of a key is (`number` counts keys); None: it used up the memory, and was ended."""
+    """The progress of the search of key `number`. `found` is None if the search ran out of memory and was aborted."""
 
     number: int
     found: Found | None
@@ -37,12 +37,12 @@ def in_turns(keys: Sequence[Sequence[Call]], model: Model) -> Iterator[Report]:
             search = search or Search(keys[number], model)
             end = time.monotonic() + turn_s
             try:
-                while (found := search.go_on(STEPS_PER_LOOK)).fits is None and time.monotonic() < end:
+                while (found := search.go_on(STEPS_PER_CHECK)).fits is None and time.monotonic() < end:
                     pass
                 if found.fits is None and found.stuck is not None and refuse(keys[number], model, found.stuck):
                     found = replace(found, fits=False)
             except MemoryError:
-                # The largest one has to go; this one was interrupted, and begins anew.
+                # Abort the largest search. If that is another one, this one was interrupted and restarts.
                 greedy = max([*waiting, (number, search)], key=_size)
                 if greedy[0] != number:
                     waiting.remove(greedy)

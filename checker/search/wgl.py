@@ -1,23 +1,22 @@
-"""The search: Wing and Gong's, with Lowe's memory of configurations.
+"""The linearizability search of Wing and Gong (1993), with Lowe's (2017) cache of configurations.
 
-The calls and returns of one key form a list in the order of the history. From its head on, any call may come first that
-comes before the first return; take one, take it and its return out of the list, go on from the new state, and come back
-where that leads nowhere. What makes it bearable is to remember every pair (calls taken, state) that was reached: to
-reach it once more is pointless. (Wing & Gong 1993; Lowe 2017.)
+The calls and returns of one key form a linked list in history order. Any call before the first return may be linearized
+next. The search takes one, removes it and its return from the list, continues from the new state, and backtracks at a
+dead end. It caches every configuration (calls taken, state) and never explores one twice.
 
-Five things keep it small, and lose nothing:
+Five optimisations keep it small without losing completeness:
 
-1. A call that only looks, and sees what is there, is taken at once: it changes nothing for the others, and who takes it
-   later could as well have taken it now.
-2. Of equal calls only the one that ends first is tried, since they can change places.
-3. The call that has to end first is tried first.
-4. Calls taken are remembered as a position, up to which all were, and the few beyond. So a long history costs no more a
-   step than a short one.
-5. A state is not left while a call still needs it that ends before anybody could make it again. To find that out only
-   when this call has to end would take all orders of the others until then.
+1. A read-only call that matches the current state is taken immediately. It affects no other call, so any order that
+   takes it later could take it now.
+2. Of equal calls, only the one that ends first is tried, because they are interchangeable.
+3. The call that ends first is tried first.
+4. The calls taken are stored as a prefix length plus a small bit set, so a step costs the same in a long history as in
+   a short one.
+5. A state is not left if a call needs it and ends before any call could restore it. Discovering this only at that
+   call's return would first try all orders of the other calls.
 
-Calls of unknown outcome have no return: they stay at hand for ever, which is what makes the problem hard, and need not
-be taken at all. So one that would change nothing is not taken.
+Calls of unknown outcome have no return. They remain candidates forever, which is what makes the problem hard, and need
+not be taken at all. So one that would change nothing is not taken.
 """
 
 from __future__ import annotations
@@ -30,18 +29,21 @@ from checker.search.calls import OPEN, Call
 from checker.search.demands import demands
 from checker.search.models import Model
 
-#: Steps at a time, of a search that nobody interrupts.
+#: The steps per batch of an uninterrupted search.
 STEPS = 1 << 16
 
-#: Calls and returns that are looked at to find out whether a state can be made again.
+#: How many list entries to look ahead for a call that can restore a state.
 AHEAD_MAX = 256
 
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """`fits` is None for a search that was not ended. `order` are the calls in an order that fits; of a history that
-    doesn't, or that is not decided, in the longest one that was found. `stuck` is the call that can come in none of the
-    places left to it after that, `state` the state there. `configurations` counts what was remembered."""
+    """The result or progress of a search.
+
+    `fits` is None while it is undecided. `order` has the call indexes of a valid order, or else of the longest valid
+    prefix found. `stuck` is the call that cannot be linearized after that prefix, and `state` the state there.
+    `configurations` is the size of the cache.
+    """
 
     fits: bool | None
     order: tuple[int, ...]
@@ -51,7 +53,7 @@ class Found:
 
 
 def search(calls: Sequence[Call], model: Model) -> Found:
-    """Look for an order of `calls` (of one key, in the order of their starts) that fits the model."""
+    """Search for an order of one key's calls, given sorted by start, that fits the model."""
     running = Search(calls, model)
     while (found := running.go_on(STEPS)).fits is None:
         pass
@@ -59,8 +61,11 @@ def search(calls: Sequence[Call], model: Model) -> Found:
 
 
 class _Taken(NamedTuple):
-    """Which calls were taken: all with a return before `upto`, of the later ones those whose bits are set in `beyond`,
-    and the ones without a return in `open`."""
+    """The set of calls taken.
+
+    Of the calls with a return: all before `upto`, and the later ones in the bit set `beyond`. `open` is the bit set of
+    those without a return.
+    """
 
     upto: int
     beyond: int
@@ -68,7 +73,8 @@ class _Taken(NamedTuple):
 
 
 class _Arrival(NamedTuple):
-    """A configuration that was come to; `before` calls had been taken when the way to it was chosen."""
+    """A configuration that the search has reached. `before` is the number of calls taken before the step that led to
+    it."""
 
     state: Hashable
     taken: _Taken
@@ -76,7 +82,7 @@ class _Arrival(NamedTuple):
 
 
 class _Choice(NamedTuple):
-    """A configuration that was looked at: what can still be tried from there, and the call that has to end first."""
+    """A backtracking point: a configuration, its untried steps, and the call that ends first."""
 
     at: _Arrival
     ways: Iterator[tuple[int, Hashable]]
@@ -84,7 +90,7 @@ class _Choice(NamedTuple):
 
 
 class Search:
-    """A search that can be interrupted: `go_on` until it has decided."""
+    """A resumable search. Call `go_on` until it has decided."""
 
     def __init__(self, calls: Sequence[Call], model: Model) -> None:
         self._calls = calls
@@ -101,7 +107,7 @@ class Search:
         chain = [2 * count, *(entry for _, entry in events)]
         for one, other in zip(chain, [*chain[1:], 2 * count], strict=True):
             self._next[one], self._previous[other] = other, one
-        # Numbers by which calls are remembered: those with a return, and those without, each by themselves.
+        # Each call's bit in `_Taken`. Calls with and without a return are numbered separately.
         self._bits: list[int] = []
         ended = unended = 0
         for call in calls:
@@ -119,16 +125,16 @@ class Search:
 
     @property
     def size(self) -> int:
-        """How much it remembers."""
+        """The number of cached configurations."""
         return len(self._seen)
 
     @property
     def progress(self) -> Found:
-        """The longest order so far."""
+        """The longest valid order so far."""
         return replace(self._best, configurations=len(self._seen))
 
     def go_on(self, steps: int) -> Found:
-        """Search until it is decided, for so many steps at most."""
+        """Continue the search for at most `steps` steps, and return its progress."""
         while steps and self._best.fits is None:
             steps -= 1
             if self._now is None:
@@ -138,7 +144,7 @@ class Search:
         return self.progress
 
     def _arrive(self, now: _Arrival) -> None:
-        """Look at a configuration: take what only looks, and find out what else can come first."""
+        """Expand a configuration: take the matching read-only calls, and collect the other candidates."""
         self._now = None
         calls, kinds, next_of, head = self._calls, self._kinds, self._next, 2 * self._count
         state, taken, before = now
@@ -165,7 +171,7 @@ class Search:
             self._choices.append(_Choice(at, self._ways(state, order), entry - self._count))
 
     def _choose(self) -> None:
-        """Take the next way from the last choice, or go back."""
+        """Take the next step from the latest choice, or backtrack."""
         if not self._choices:
             self._best = replace(self._best, fits=False)
             return
@@ -196,7 +202,8 @@ class Search:
                     self._best_known = self._known + (call.end < OPEN)
 
     def _stranded(self, number: int, state: Hashable, after: Hashable) -> int | None:
-        """A call that needs the state that `number` would leave, and ends before one begins that could make it."""
+        """Return a call that needs the state that call `number` would leave, and ends before any call can restore
+        it."""
         if self._demands is None:
             return None
         needs, makes, head = self._demands.needs, self._demands.makes, 2 * self._count
@@ -227,7 +234,7 @@ class Search:
         return _Taken(upto, beyond, open)
 
     def _drop_to(self, length: int) -> None:
-        """Put back what was taken last, until so many are left."""
+        """Undo the latest steps until `length` calls remain taken."""
         while len(self._order) > length:
             number = self._order.pop()
             for entry in reversed(self._entries(number)):
@@ -240,8 +247,7 @@ class Search:
 
 
 def _kinds(calls: Sequence[Call], model: Model) -> list[Any]:
-    """What is the same for calls that can change places: with a model that doesn't care who calls, those that are equal
-    in all that it sees."""
+    """Return an equivalence key for each call. Equal calls are interchangeable only if the model is anonymous."""
     if not model.anonymous:
         return list(range(len(calls)))
     return [

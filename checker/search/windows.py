@@ -1,9 +1,9 @@
-"""Refusing a long history for what a few of its calls say.
+"""Refutes a long register history from a small window of its calls.
 
-A search that comes to a contradiction near the end goes back, and tries all orders of what was before. That is in vain
-when the last calls contradict each other whatever was there before them. So they are searched by themselves, from any
-state: those that begin and end within a window have to take place in it, those that reach beyond it may. Whatever order
-fits the whole history has a part that fits the window, so a window that is refused refuses the history.
+A search that meets a contradiction near the end backtracks through all orders of the earlier calls. That is wasted if
+the last calls contradict each other from any starting state. So they are searched separately, from an arbitrary state:
+calls that lie within the window must take effect in it, and calls that extend beyond it may. Every valid order of the
+whole history contains a valid order of the window, so refuting a window refutes the history.
 """
 
 from __future__ import annotations
@@ -15,16 +15,18 @@ from checker.search.calls import OPEN, Call
 from checker.search.models import CasRegister, Model, Register
 from checker.search.wgl import Search
 
-#: Calls that have to be within a window: few at first.
+#: The window sizes to try, in calls.
 SIZES = (2, 4, 8, 16, 32, 64)
 
-#: Steps for each. A window that takes more is as hard as the history.
+#: The step limit per window. A window that needs more is as hard as the history.
 STEPS = 1_000
 
 
 def refuse(calls: Sequence[Call], model: Model, stuck: int) -> bool:
-    """Whether some window that ends with the call `stuck` fits no order; False says nothing. `calls` are of one key, in
-    the order of their starts."""
+    """Return whether some window that ends with the call `stuck` has no valid order. False is inconclusive.
+
+    `calls` belong to one key and are sorted by start.
+    """
     if type(model) not in (Register, CasRegister) or calls[stuck].end == OPEN:
         return False
     assert isinstance(model, Register)

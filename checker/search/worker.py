@@ -1,4 +1,4 @@
-"""The process that searches: a task on stdin, reports into a pipe. It limits its memory; its parent kills it."""
+"""The search subprocess: it reads a task from stdin, limits its own memory, and sends reports through a pipe."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def main() -> None:
         resource.setrlimit(resource.RLIMIT_AS, (megabytes << 20, megabytes << 20))
     try:
         for number, found in in_turns(keys, create(name, settings)):
-            # A state may be of a class that the parent doesn't know, and is only shown.
+            # The parent may be unable to import the state's class, and only needs its repr.
             reports.send(Report(number, None if found is None else replace(found, state=Shown(repr(found.state)))))
     except ModelError as problem:
         reports.send(problem)

@@ -1,16 +1,16 @@
-"""Verifies certificates: no code in common with what makes them, except for reading a history.
+"""Verifies certificates. It shares no code with the checker that writes them, except for reading a history.
 
-A verdict of the checker need not be believed; its certificate can be verified instead. It has a proof for each claim:
+A certificate lets a reader confirm a verdict without trusting the checker. It has a proof for each claim:
 
-- `linearizable`: when each key was held, which is replayed (`witness`); or a cycle of what must come before what, which
-  is verified edge by edge (`cycles`, `joint_cycles`). Where one has to count what acquires of unknown outcome can have
-  done, this is done again (`counting`), case by case if need be (`cases`)
-- `leases`: the same, with times (`clock`); or two operations that show how long a lock lived on
-- `fencing`, `resource`, `mutual-exclusion`, `ghosts`: a few operations that break a rule; or nothing, as one pass finds
-  that none do (`pairs`, `holders`, `ghosts`)
+- `linearizable`: the intervals in which each key was held, which are replayed (`witness`); or a precedence cycle, which
+  is verified edge by edge (`cycles`, `joint_cycles`). If it depends on the number of unknown acquires, the count is
+  repeated (`counting`), case by case if necessary (`cases`).
+- `leases`: the same, with times (`clock`); or two operations that show how long a lock outlived its lease.
+- `fencing`, `resource`, `mutual-exclusion`, `ghosts`: a few operations that break a rule; or nothing, because one pass
+  confirms that none do (`pairs`, `holders`, `ghosts`).
 
-The certificate is bound to the history by a digest and sealed by one of its own, so that no change to either file goes
-unnoticed, even one that would turn a proof into another proof.
+One digest binds the certificate to its history and another seals it, so any change to either file is detected, even one
+that would turn a proof into another valid proof.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ __all__ = [
     "verify",
 ]
 
-#: How the proofs of each claim are verified.
+#: The verifier of each claim.
 CLAIMS: dict[str, Callable[[History, Promises, Proof], None]] = {
     "linearizable": linearizable.verify,
     "leases": leases.verify,
@@ -65,13 +65,15 @@ CLAIMS: dict[str, Callable[[History, Promises, Proof], None]] = {
 }
 
 
-#: Claims on what the lock went through. The others are about what clients were told, whatever became of the rest.
+#: Claims about the lock's state, which use settled outcomes. The others concern only what clients were told.
 SETTLED_CLAIMS = ("linearizable", "leases", "mutual-exclusion")
 
 
 def verify(history_path: str | os.PathLike[str], certificate: Certificate) -> dict[str, str]:
-    """The verdicts that the certificate proves, by claim. Raises Rejected unless it proves all that it says, and
-    something; HistoryError for a bad history."""
+    """Return the proved verdicts by claim.
+
+    Raises Rejected if the certificate has no proof or any proof fails, and HistoryError for a malformed history.
+    """
     if certificate.format != FORMAT:
         raise Rejected(f"unknown format {certificate.format!r}; {FORMAT!r} is known")
     if sealed(certificate) != certificate.seal:
@@ -79,16 +81,16 @@ def verify(history_path: str | os.PathLike[str], certificate: Certificate) -> di
     if digest(history_path) != certificate.history:
         raise Rejected("the certificate is for another history, or the history was changed")
     if not certificate.proofs:
-        raise Rejected("there is no proof in it")
+        raise Rejected("the certificate contains no proof")
     verify_claims(read(history_path), certificate)
     return {claim: certificate.proofs[claim].verdict for claim in CLAIMS if claim in certificate.proofs}
 
 
 def verify_claims(history: History, certificate: Certificate) -> None:
-    """What `verify` does about the proofs alone."""
+    """Verify the proofs, without checking the seal or the history's digest. Raises Rejected."""
     promises = certificate.promises
     if not 0 <= promises.clock_error < 1 or (promises.late_s_max or 0) < 0:
-        raise Rejected("no clock errs so, and no lock lives past its lease for so long")
+        raise Rejected("clock_error must be at least 0 and below 1, and late_s_max must not be negative")
     settled = _settled(history, certificate.settled) if certificate.settled else history
     for claim, proof in certificate.proofs.items():
         holds = CLAIMS.get(claim)
@@ -103,7 +105,7 @@ def verify_claims(history: History, certificate: Certificate) -> None:
 
 
 def _settled(history: History, facts: Sequence[Settled]) -> History:
-    """The history with what became of operations whose clients were not told."""
+    """Return the history with the certificate's outcomes for operations of unknown outcome."""
     by_index = {one.index: one for one in history.operations}
     for fact in facts:
         if fact.operation not in by_index:
@@ -119,12 +121,14 @@ def _settled(history: History, facts: Sequence[Settled]) -> History:
 def _with(one: Operation, fact: Settled, events: Sequence[Event]) -> Operation:
     end = OPEN if fact.end is None else fact.end
     if one.outcome != "info" or one.f not in ("acquire", "release") or end <= one.index:
-        raise Rejected(f"nothing is to be settled about the {one.f} at {one.index}")
+        raise Rejected(f"the {one.f} at {one.index} cannot be settled")
     if fact.outcome == "fail":
         return msgspec.structs.replace(one, outcome="fail", error="no-effect", end=end)
     if fact.outcome != "ok" or fact.token is None or fact.end is None:
-        raise Rejected(f"that the {one.f} at {one.index} was settled as {fact.outcome!r} means nothing")
-    # Nobody was promised a lease.
+        raise Rejected(
+            f"the {one.f} at {one.index} was settled as {fact.outcome!r}, which is invalid or lacks a token or an end"
+        )
+    # A settled grant was never acknowledged, so it has no lease.
     return msgspec.structs.replace(
         one,
         outcome="ok",

@@ -1,8 +1,8 @@
-"""Verifies that a history is impossible case by case, where no single cycle says so.
+"""Verifies a proof by cases, for a violation that no single cycle shows.
 
-Where being late on one key uses up an acquire of unknown outcome that is needed later, each way to use them may fail
-for a reason of its own. Then a proof tells cases apart: some moment lies in a gap or before it, or it lies after it.
-Both must be impossible, as one finds by counting in each, or fall into two cases again.
+If a late moment on one key uses up an unknown acquire that is needed later, each assignment of the unknown acquires may
+fail for its own reason. The proof then splits: a moment is either no later than some gap, or after it. Each case must
+be impossible by counting, or split again.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from checker.verifier.counting import BEFORE_ALL, Bounds, Lock, count
 from checker.verifier.cycles import NEVER, InvalidEdgeError, Reach, words
 from checker.verifier.document import Split
 
-#: Cases that anybody would want to count.
+#: The most cases that a proof may have.
 CASES_MAX = 1000
 
 
 class Cases:
-    """`one_order`: a larger token was granted later, whatever its key. `dense`: and they leave no gaps."""
+    """Verifies case splits. `one_order`: tokens increase across all keys. `dense`: they are also consecutive."""
 
     def __init__(self, locks: Mapping[str, Lock], *, one_order: bool = False, dense: bool = False) -> None:
         self._locks = locks
@@ -29,7 +29,7 @@ class Cases:
         self._left = CASES_MAX
 
     def refute(self, split: Split | None) -> None:
-        """Raises InvalidEdgeError unless each of the cases is impossible."""
+        """Raise InvalidEdgeError unless every case is impossible."""
         self._refute(split, {}, {})
 
     def _refute(self, split: Split | None, latest: Bounds, earliest: Bounds) -> None:
@@ -49,8 +49,8 @@ class Cases:
         self._refute(split.later, latest, {**earliest, moment: max(earliest.get(moment, BEFORE_ALL), gap + 1)})
 
     def _short(self, found: Mapping[str, list[Reach]]) -> bool:
-        """Whether some token must have been granted before as many acquires of unknown outcome had been invoked as must
-        have got smaller ones."""
+        """Return whether some grant implies more unobserved smaller tokens than unknown acquires had been invoked by
+        then."""
         asked = sorted(invoke for lock in self._locks.values() for invoke in lock.unknown)
         granted = sorted(
             (reach.moment[1], max(reach.latest.values()), reach.moment[1] in self._locks[name].owned)

@@ -1,8 +1,8 @@
-"""Time in a history: how long a lease lasts, as far as the declared error of the clocks allows to say it.
+"""The verifier's model of time: how long a lease lasts within the declared clock error.
 
-A gap between two events may last for seconds, so that it is too coarse a moment. But event k at time T can be given the
-number T + k. The numbers between two events then stand for nanoseconds of the gap between them: for all that only asks
-what comes before what nothing changes, and each has a time.
+A gap between two events may last seconds, which is too coarse for a moment. So event k at time T gets the number T + k,
+and the numbers between two events stand for the nanoseconds of their gap. This preserves the order of events and gives
+every moment a time.
 """
 
 from __future__ import annotations
@@ -15,19 +15,19 @@ import msgspec
 from checker.history import OPEN, Event, Operation
 from checker.verifier import faults
 
-#: No moment at all.
+#: A bound that no moment satisfies.
 NEVER_BEFORE = -2
 
 
 class Clock:
-    """Numbers of events and moments, and the times that belong to them."""
+    """Converts between history positions, time-based numbers and times."""
 
     def __init__(self, events: Sequence[Event]) -> None:
         self._times = [event.time for event in events]
         self._numbers = [event.time + place for place, event in enumerate(events)]
 
     def number(self, event: int) -> int:
-        """What was settled may end behind the last event."""
+        """Return the number of the event at this position. A settled operation may end after the last event."""
         if event >= OPEN or not self._numbers:
             return OPEN
         return self._numbers[event] if event < len(self._numbers) else self._numbers[-1] + 1
@@ -36,7 +36,7 @@ class Clock:
         return moment - (bisect_right(self._numbers, moment) - 1)
 
     def last(self, time: int) -> int:
-        """The last moment at that time."""
+        """Return the last moment at `time`."""
         return time + bisect_right(self._times, time) - 1
 
     def numbered(self, operations: Sequence[Operation]) -> list[Operation]:
@@ -46,10 +46,11 @@ class Clock:
 
 
 class Lease:
-    """Of a grant: from when it can be over. `operations` are those on its token, in numbers.
+    """The earliest end of a grant. `operations` are the renumbered operations on its token.
 
-    The last lease counts. A renewal replaces the one before: if it was `ok` for certain, from its invoke on at the
-    earliest; else perhaps. Of renewals that were open at once, any may have been the last one."""
+    The last lease counts. A successful renewal replaces the previous lease, no earlier than its invoke; a renewal of
+    unknown outcome may have done so. Any of several concurrent renewals may have been the last.
+    """
 
     def __init__(self, grant: Operation, operations: Sequence[Operation], clock: Clock, clock_error: float) -> None:
         self.grant = grant
@@ -59,7 +60,7 @@ class Lease:
         since = max((one.index for one in renewed), default=grant.index)
         last = [(since, one.lease_ns) for one in renewed or [grant] if one.end > since]
         last += [(max(since, one.index), one.lease_ns) for one in renewals if one.outcome == "info"]
-        #: From when on it may have ended for other reasons: it was released, or nobody knows how long it was.
+        #: From this moment on the grant may have ended anyway: it was released, or its lease has an unknown length.
         self._free_from = min(
             [one.index for one in operations if one.f == "release" and one.outcome != "fail"]
             + [begins for begins, length in last if length is None],
@@ -68,7 +69,7 @@ class Lease:
         self._last = [(begins, int(length * (1 - clock_error))) for begins, length in last if length is not None]
 
     def granted_by(self, left: int) -> int:
-        """The last moment at which it can have been granted if it ended at the moment `left`."""
+        """Return the last moment at which the grant can have begun if it ended at the moment `left`."""
         if left >= self._free_from or left >= OPEN:
             return OPEN
         now = self._clock.time(left)
@@ -77,8 +78,7 @@ class Lease:
 
 
 def leases(operations: Sequence[Operation], clock: Clock, clock_error: float) -> dict[int, list[Lease]]:
-    """Those of a key, by the tokens that they are for: of each grant that its client was told of. (Of the same token
-    there is more than one only in histories that no lock can have.)"""
+    """Return the leases of a key's acknowledged grants, by token. Only an invalid history has several for one token."""
     moves: dict[int | None, list[Operation]] = {}
     for operation in operations:
         if operation.f in ("release", "renew"):
@@ -92,8 +92,10 @@ def leases(operations: Sequence[Operation], clock: Clock, clock_error: float) ->
 
 
 def unreliable(events: Sequence[Event]) -> Iterator[tuple[int, int]]:
-    """From which event to which a fault can have made clocks run faster than declared: one that slows them down, when
-    they are set right."""
+    """Yield the position ranges in which a fault can have made clocks run faster than declared.
+
+    A fault that slows clocks does so only when it is healed and they jump forward.
+    """
     for fault in faults.active(events):
         begins = fault.heals if fault.slow else fault.begins
         if "clock_error" in fault.breaks and begins < OPEN:

@@ -1,9 +1,8 @@
-"""Counts what acquires of unknown outcome can have done: a second implementation of the sweep, without explanations.
+"""An independent implementation of the sweep, without explanations, that accounts for acquires of unknown outcome.
 
-`checker.lock.sweep` says why this decides a history. For each moment, at which a token's interval is entered or left,
-it is found how late it can be for each number of unknown acquires used so far. `count` does so for keys whose moments
-depend on each other, by one order of their tokens or by the time that a lease lasts: what is found to be early makes
-others earlier, until nothing changes any more.
+`checker.lock.sweep` shows why this decides a history. For each moment at which a token's interval is entered or exited,
+it finds the latest possible gap for each number of unknown acquires used so far. `count` extends this to moments that
+are linked by a common token order or by leases: an early moment makes others earlier, until a fixed point is reached.
 """
 
 from __future__ import annotations
@@ -15,13 +14,13 @@ from itertools import pairwise
 from checker.history import OPEN, Operation
 from checker.verifier.cycles import NEVER, Point, Reach, observes, shows
 
-#: For each moment of a key a gap between events.
+#: A gap for each moment of a key.
 Gaps = dict[Point, int]
 
-#: From the last gap at which a token can have ended, the last at which it can have been granted.
+#: Maps the last gap at which a token can have ended to the last gap at which it can have been granted.
 Lease = Callable[[int], int]
 
-#: Of some moments, each with its key.
+#: Gaps for some moments, by (key, moment).
 Bounds = Mapping[tuple[str, Point], int]
 
 NO_BOUNDS: Bounds = {}
@@ -30,9 +29,10 @@ BEFORE_ALL = -1
 
 
 class Lock:
-    """What the operations of a key say: `latest` and `earliest` are bounds of its moments, each by itself.
+    """The constraints of one key. `latest` and `earliest` are each moment's own bounds.
 
-    `dense`: tokens leave no gaps. `leases` are those that have to be kept."""
+    `dense`: tokens are consecutive. `leases` are the leases to honour, by token.
+    """
 
     def __init__(
         self, operations: Sequence[Operation], *, dense: bool = False, leases: Mapping[int, Lease] | None = None
@@ -49,9 +49,11 @@ class Lock:
         self.owned = {token for token, own in shown.items() if any(o.f == "acquire" for o in own)}
         self.tokens = list(_without_gaps(sorted(shown), len(self.unknown))) if dense else sorted(shown)
         self._dense = dense and bool(shown)
-        self._saw_held = _Alarm(o for o in operations if observes(o) and o.f == "acquire")
-        self._saw_free = _Alarm(o for o in operations if o.f == "inspect" and o.outcome == "ok" and o.token is None)
-        self._refused = {token: _Alarm(found) for token, found in refused.items()}
+        self._saw_held = _Observations(o for o in operations if observes(o) and o.f == "acquire")
+        self._saw_free = _Observations(
+            o for o in operations if o.f == "inspect" and o.outcome == "ok" and o.token is None
+        )
+        self._refused = {token: _Observations(found) for token, found in refused.items()}
         self.latest: Gaps = {}
         self.earliest: Gaps = {}
         for token in self.tokens:
@@ -62,8 +64,10 @@ class Lock:
             self.earliest["exit", token] = max((o.index for o in own if o.f != "acquire"), default=BEFORE_ALL)
 
     def reaches(self, latest: Gaps, earliest: Gaps) -> Iterator[Reach]:
-        """The moments in their order within these bounds, up to the end of the last free interval or to the first
-        moment that has no place."""
+        """Yield the reach of each moment within these bounds, in order.
+
+        The last one is the end of the final free interval, or the first moment that cannot be placed.
+        """
         ways = {0: BEFORE_ALL}
         for place, token in enumerate(self.tokens):
             enter, left = ("enter", token), ("exit", token)
@@ -89,7 +93,7 @@ class Lock:
         yield Reach(NEVER, BEFORE_ALL, ends)
 
     def _possible(self, ways: Mapping[int, int], earliest: int) -> dict[int, int]:
-        """Those numbers of unknown acquires with which the moment has a place, none that only uses up more."""
+        """Keep the feasible entries of `ways` (unknown acquires used -> latest gap), and drop the dominated ones."""
         found: dict[int, int] = {}
         furthest = earliest - 1
         for used, gap in sorted(ways.items()):
@@ -99,16 +103,16 @@ class Lock:
         return found
 
     def _leave(self, gap: int, token: int | None = None) -> int:
-        """By when a token that was granted in this gap must end."""
+        """Return the last gap at which a token that was granted in `gap` can end."""
         refused = self._refused.get(token)
         return min(self._saw_free.by(gap), OPEN if refused is None else refused.by(gap))
 
     def _ghost(self, used: int, end: int) -> bool:
-        """Whether one more unknown acquire can have been granted something at the end of a free interval."""
+        """Return whether one more unknown acquire can have been granted by the gap `end`."""
         return used < len(self.unknown) and self.unknown[used] <= end
 
     def _free(self, ways: Mapping[int, int], limit: int) -> dict[int, int]:
-        """The ends of a free interval, from its entries; a grant that nobody saw may interrupt it, again and again."""
+        """Return the ends of a free interval, given its entries. Any number of unobserved grants may interrupt it."""
         found: dict[int, int] = {}
         entries = dict(ways)
         furthest = -2
@@ -123,7 +127,7 @@ class Lock:
         return found
 
     def _numbered_before(self, first: int, limit: int) -> dict[int, int]:
-        """The same before the first token that is shown, if grants that nobody saw had the numbers before it."""
+        """Like `_free`, before the first shown token, when the unobserved grants have the preceding token numbers."""
         found: dict[int, int] = {}
         for count in range(len(self.unknown) + 1):
             gap = BEFORE_ALL
@@ -138,7 +142,7 @@ class Lock:
         return found
 
     def _numbered_after(self, ways: Mapping[int, int]) -> dict[int, int]:
-        """And behind the last one."""
+        """Like `_free`, after the last shown token, when the unobserved grants have the following token numbers."""
         found: dict[int, int] = {}
         for before, entered in ways.items():
             used, gap, token = before, entered, self.tokens[-1]
@@ -153,7 +157,7 @@ class Lock:
 
 
 def _without_gaps(tokens: Sequence[int], unknown: int) -> Iterator[int]:
-    """The tokens and all numbers between; no more of these than enough to be too many for the unknown acquires."""
+    """Yield the tokens and the numbers between them, adding at most one more than there are unknown acquires."""
     left = unknown + 1
     for one, other in pairwise(tokens):
         yield one
@@ -163,8 +167,8 @@ def _without_gaps(tokens: Sequence[int], unknown: int) -> Iterator[int]:
     yield from tokens[-1:]
 
 
-class _Alarm:
-    """By when a state must be left that was entered in some gap, for operations that can't have seen only that."""
+class _Observations:
+    """Finds the latest exit from a state entered in a given gap, from the operations that contradict that state."""
 
     def __init__(self, operations: Iterable[Operation]) -> None:
         ordered = list(operations)
@@ -185,9 +189,10 @@ def count(
     latest: Bounds = NO_BOUNDS,
     earliest: Bounds = NO_BOUNDS,
 ) -> dict[str, list[Reach]]:
-    """For each key its reaches, when every moment is as late as it can be; up to the first key that has no place for
-    one of its moments. `one_order`: a larger token was granted later, whatever its key. `latest` and `earliest` are
-    further bounds."""
+    """Return each key's reaches with every moment as late as possible, stopping at the first key that has no solution.
+
+    `one_order`: tokens increase across all keys. `latest` and `earliest` are additional bounds.
+    """
     tops = {name: dict(lock.latest) for name, lock in locks.items()}
     floors = {name: dict(lock.earliest) for name, lock in locks.items()}
     for (name, moment), gap in latest.items():
@@ -213,7 +218,7 @@ def count(
 def _lower(
     order: Sequence[tuple[int, str]], tops: Mapping[str, Gaps], locks: Mapping[str, Lock], *, one_order: bool
 ) -> None:
-    """Let no moment be later than one that it is not after."""
+    """Propagate the upper bounds backwards, so that no moment is later than one that must follow it."""
     of_key: dict[str, int] = {}
     of_all = OPEN
     for token, name in reversed(order):
@@ -227,7 +232,7 @@ def _lower(
 
 
 def _raise(order: Sequence[tuple[int, str]], floors: Mapping[str, Gaps], *, one_order: bool) -> None:
-    """Let no moment be earlier than one that it is not before."""
+    """Propagate the lower bounds forwards, so that no moment is earlier than one that must precede it."""
     of_key: dict[str, int] = {}
     of_all = BEFORE_ALL
     for token, name in order:
@@ -240,7 +245,7 @@ def _raise(order: Sequence[tuple[int, str]], floors: Mapping[str, Gaps], *, one_
 
 
 def fits(operations: Sequence[Operation], *, dense: bool = False) -> bool:
-    """Whether all operations of a key fit the lock."""
+    """Return whether one key's operations are linearizable."""
     for f in ("acquire", "release"):
         tokens = [o.token for o in operations if o.f == f and o.outcome == "ok"]
         if len(tokens) != len(set(tokens)):

@@ -1,22 +1,21 @@
-"""Verifies, edge by edge, that operations of a key contradict each other.
+"""Verifies, edge by edge, a cycle that shows that operations of one key contradict each other.
 
-A cycle says of moments and events, each, that it comes before the next, and the last before the first. Moments are
-those at which a token's interval is entered and left; events are the ends of operations, and times. There is nothing to
-believe in an edge: it names the rule that makes it true, and the operations that the rule asks for are looked up in the
-history.
+The nodes are moments, at which a token's interval is entered or exited, and events, which are the ends of operations or
+times. Each edge states that one node precedes the next. No edge is trusted: it names the rule that justifies it, and
+the operations that the rule requires are looked up in the history.
 
-- `order`: an event, or a time in nanoseconds, comes before another one
-- `tokens`: tokens are held in their order, each entered before it is left
-- `effect`: an operation that was granted, released or saw a token bounds its moments
-- `once`: two operations that can't both have happened: each would have to end before the other
-- `nobody`: a token was shown by an operation before anybody had asked who can have been granted it
-- `leave`: an observation contradicts a state. Once that is entered before it began (`since`: the edges that say so) the
-  state must be left before it ends
-- `lease`: a grant that ended before some event (`since`: the edges that say so) was granted before another one, or its
-  lease can't have been over; clocks err by a declared share
-- `last`: nothing was shown after the last token, so what ends the last free interval comes after everything
-- `counted`: in whichever way acquires of unknown outcome are used, a moment comes before an event, or after it. That is
-  found by counting them, from the beginning of the history (`checker.verifier.counting`)
+- `order`: an event, or a time in nanoseconds, precedes another.
+- `tokens`: tokens are held in order, and each is entered before it is exited.
+- `effect`: an operation that acquired, released or saw a token bounds that token's moments.
+- `once`: two operations cannot both have happened, so each would have to end before the other.
+- `nobody`: an operation showed a token before any acquire that can have received it was invoked.
+- `leave`: an observation contradicts a state. If the state was entered before it began (the edges in `since` prove
+  that), the state must be exited before it ends.
+- `lease`: a grant that ended before some event (the edges in `since` prove that) began at least a lease earlier,
+  allowing for the declared clock error.
+- `last`: no token was shown after the last one, so the end of the last free interval follows everything.
+- `counted`: however the unknown acquires are assigned, a moment precedes or follows an event. This is recounted from
+  the start of the history (`checker.verifier.counting`).
 """
 
 from __future__ import annotations
@@ -31,17 +30,18 @@ import msgspec
 from checker.history import OPEN, Operation
 from checker.verifier.clock import Clock, Lease
 
-#: A moment ("enter", "exit", with a token; "never"), an event ("invoke", "end", with the operation's invoke) or a time.
+#: A moment ("enter" or "exit" with a token, or "never"), an event ("invoke" or "end" with an invoke position), or a
+#: time.
 Point = tuple[str, int]
 
 NEVER: Point = ("never", 0)
 
-#: Edges of a cycle, and of what each rests on, that anybody would want to read.
+#: The most edges that a cycle may have.
 EDGES_MAX = 100
 
 
 class InvalidEdgeError(Exception):
-    """An edge does not hold; the message says which, and why."""
+    """An edge of a proof does not hold. The message says which, and why."""
 
 
 class Step(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, frozen=True):
@@ -52,8 +52,11 @@ class Step(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, froze
 
 
 class Reach(NamedTuple):
-    """Where a moment can lie, by the number of unknown acquires used: from the invoke of the last one of these, and
-    from `earliest`, to `latest`. Nothing in `latest`: the moment has no place."""
+    """The gaps in which a moment can lie.
+
+    `latest` maps each number of unknown acquires used to the latest gap; it is empty if the moment cannot be placed.
+    The lower bound is the later of `earliest` and the invoke of the last unknown acquire used.
+    """
 
     moment: Point
     earliest: int
@@ -61,8 +64,11 @@ class Reach(NamedTuple):
 
 
 class Time(NamedTuple):
-    """What makes leases last: the clock in whose numbers the operations are, the leases that must be kept by their
-    tokens, and from when to when (in numbers) the declared error of the clocks was broken."""
+    """The timing constraints of a key.
+
+    `clock` numbers its operations, `leases` are the leases to honour by token, and `unreliable` has the ranges of
+    numbers in which the declared clock error was exceeded.
+    """
 
     clock: Clock
     leases: Mapping[int, Sequence[Lease]]
@@ -79,8 +85,11 @@ def verify(
     count: Count,
     time: Time | None = None,
 ) -> None:
-    """Raises InvalidEdgeError unless the cycle is closed and each edge of it holds. `operations` are all of the key,
-    `tokens` all that it was granted for certain. Without `time` leases may end whenever they like."""
+    """Raise InvalidEdgeError unless the cycle is closed and every edge holds.
+
+    `operations` are all of the key's, and `tokens` those that were certainly granted. Without `time`, leases may end at
+    any moment.
+    """
     closed(cycle)
     key = Key(operations, tokens, count, time=time)
     for step in cycle:
@@ -88,8 +97,7 @@ def verify(
 
 
 def closed(cycle: Sequence[Step]) -> None:
-    """Raises InvalidEdgeError unless each edge goes on where the one before it ends, and the first where the last
-    does."""
+    """Raise InvalidEdgeError unless each edge starts where the previous one ends, and the first where the last ends."""
     if not cycle or len(cycle) > EDGES_MAX:
         raise InvalidEdgeError(f"a cycle has 1 to {EDGES_MAX} edges, this one has {len(cycle)}")
     _follow(cycle, cycle[0].before)
@@ -98,7 +106,7 @@ def closed(cycle: Sequence[Step]) -> None:
 def _follow(path: Sequence[Step], end: Point) -> None:
     for one, other in pairwise(path):
         if one.after != other.before:
-            raise InvalidEdgeError(f"after {words(one.after)} it goes on with {words(other.before)}")
+            raise InvalidEdgeError(f"an edge ends at {words(one.after)}, but the next starts at {words(other.before)}")
     if path[-1].after != end:
         raise InvalidEdgeError(f"it ends at {words(path[-1].after)}, not at {words(end)}")
 
@@ -108,8 +116,11 @@ def words(point: Point) -> str:
 
 
 class Key:
-    """The edges between moments of one key, and events: of its own, or of all that are `known`. Those that an edge
-    rests on are left to `check`, if they may be of other keys."""
+    """Verifies the edges between one key's moments and events.
+
+    The events belong to its own operations, or to any in `known`. `check` verifies supporting edges, which may belong
+    to other keys.
+    """
 
     def __init__(
         self,
@@ -136,8 +147,8 @@ class Key:
         self._unknown = sorted(unknown)
         self._first: Point = ("enter", tokens[0]) if tokens else NEVER
         self._tokens = set(tokens)
-        #: What can end a free interval, by the token that was held before it. Where tokens leave no gaps it is the next
-        #: number; and if nobody can have been granted that, the next one that was shown.
+        #: The moments that can end the free interval after each token. With dense tokens that is the grant of the next
+        #: number or, if no acquire can have received it, of the next shown token.
         shown = sorted({one.token for one in operations if shows(one) and one.token is not None})
         self._following: set[tuple[int, Point]] = {
             (one, ("enter", other)) for ordered in (tokens, shown) for one, other in pairwise(ordered)
@@ -159,7 +170,7 @@ class Key:
         if holds is None:
             raise InvalidEdgeError(f"there is no rule {step.rule!r}")
         if step.since and step.rule not in ("leave", "lease"):
-            raise InvalidEdgeError(f"an edge by the rule {step.rule!r} rests on no others")
+            raise InvalidEdgeError(f"an edge by the rule {step.rule!r} cannot have supporting edges")
         if not holds(step):
             raise InvalidEdgeError(
                 f"{words(step.before)} need not come before {words(step.after)} by the rule {step.rule!r}"
@@ -170,11 +181,11 @@ class Key:
         if operation is None or point[0] != what:
             raise InvalidEdgeError(f"{words(point)} is not the {what} of an operation of the key")
         if what == "end" and operation.end == OPEN:
-            raise InvalidEdgeError(f"the operation that begins at {point[1]} has no end that is known")
+            raise InvalidEdgeError(f"the operation that begins at {point[1]} has no known end")
         return operation
 
     def _number(self, event: Point) -> int:
-        """The place of an event, or of a time, among all others."""
+        """Return the sort position of an event or a time."""
         if event[0] == "time" and self._time is not None:
             return self._time.clock.last(event[1] - 1) + 1
         if event[0] == "end":
@@ -189,20 +200,20 @@ class Key:
         return before is not None and after is not None and before < after
 
     def _place(self, moment: Point) -> tuple[float, bool] | None:
-        """What sorts the moments of the key."""
+        """Return the sort key of one of this key's moments; None if it is not one."""
         what, token = moment
         if moment == NEVER:
             return math.inf, False
         return (token, what == "exit") if what in ("enter", "exit") and token in self._tokens else None
 
     def _effect(self, step: Step) -> bool:
-        """The operation is on the one side, the moment that it bounds on the other."""
+        """Check an edge between one end of an operation and a moment that the operation bounds."""
         before = step.before[0] == "invoke"
         operation = self._operation(step.before, "invoke") if before else self._operation(step.after, "end")
         what, token = step.after if before else step.before
         if not shows(operation) or operation.token != token or what not in ("enter", "exit"):
             return False
-        # Whoever shows a token began before that was left, and ended after it was entered.
+        # An operation that shows a token began before its exit, and ended after its entry.
         return what == ("exit" if before else "enter") or operation.f == ("acquire" if before else "release")
 
     def _once(self, step: Step) -> bool:
@@ -230,7 +241,7 @@ class Key:
         return _contradicts(operation, entered) and not (operation.f == "acquire" and self._available(operation.end))
 
     def _next(self, entered: Point | None, left: Point) -> bool:
-        """Whether the state that is entered at the one moment, or at the start, is left at the other."""
+        """Return whether `left` exits the state that begins at `entered`, or at the start if that is None."""
         if entered is None:
             return left == self._first
         if entered[0] == "enter":
@@ -260,7 +271,7 @@ class Key:
         moment, event = (step.before, step.after) if first else (step.after, step.before)
         self._reaches = self._reaches or {reach.moment: reach for reach in self._count()}
         if any(not reach.latest for reach in self._reaches.values()):
-            # Some moment has no place at all, so nothing can be true of the others.
+            # Some moment cannot be placed at all, so any statement about the others holds vacuously.
             return True
         reach = self._reaches.get(moment)
         if reach is None:
@@ -273,7 +284,7 @@ class Key:
         return True
 
     def _available(self, end: int) -> bool:
-        """Whether an acquire of unknown outcome had been invoked by then."""
+        """Return whether an acquire of unknown outcome was invoked before the position `end`."""
         return bool(self._unknown) and self._unknown[0] < end
 
 
@@ -282,14 +293,16 @@ def shows(operation: Operation) -> bool:
 
 
 def observes(operation: Operation) -> bool:
-    """Whether it was refused for what it found."""
+    """Return whether the operation failed because of the lock's state."""
     found = {"acquire": "held", "release": "not-held", "renew": "not-held"}.get(operation.f)
     return operation.outcome == "fail" and operation.error is not None and operation.error == found
 
 
 def _contradicts(operation: Operation, entered: Point | None) -> bool:
-    """Whether it can't have happened wholly in the state that was entered then: free at the beginning (None) and after
-    an exit, else held."""
+    """Return whether the operation cannot lie entirely in the state that begins at `entered`.
+
+    That state is free at the start (None) and after an exit, and held after an enter.
+    """
     held = entered is not None and entered[0] == "enter"
     if operation.f == "inspect":
         return held and operation.outcome == "ok" and operation.token is None

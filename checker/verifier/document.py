@@ -1,4 +1,4 @@
-"""What a certificate looks like: one file with a proof for each claim, bound to its history and sealed."""
+"""The certificate format: one sealed file with a proof for each claim, bound to its history."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ FORMAT = "fencepost-certificate-3"
 
 
 class Rejected(Exception):
-    """The certificate proves nothing about this history; the message says why."""
+    """The certificate is not a valid proof for this history. The message gives the reason."""
 
 
 class Promises(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """What the service promises, and every verdict is about: see `checker.Options`."""
+    """The assumptions under which every verdict holds; see `checker.Options`."""
 
     clock_error: float = 0.0
     tokens_span_keys: bool = False
@@ -28,8 +28,10 @@ class Promises(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Settled(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """What the nodes' log says became of an operation whose client was not told: "ok", with the token, or "fail"; and
-    the position of the event by which that had happened. It is taken for granted."""
+    """The outcome that the nodes' log gives to an operation of unknown outcome. The verifier takes it on trust.
+
+    `outcome` is "ok", with the `token`, or "fail". `end` is the position by which it had taken effect.
+    """
 
     operation: int
     outcome: str
@@ -38,10 +40,11 @@ class Settled(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Witness(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """When a key was held: columns of one length. A token is None where nobody saw it, an exit where it never came.
+    """The intervals in which a key was held, as columns of equal length.
 
-    `enter` and `exit` are gaps: gap g follows event g. `acquire` holds the positions of the invokes of the acquires
-    that were granted. Where leases matter, `entered_ns` and `left_ns` say when that was.
+    A token is None if it was never observed, and an exit is None if the hold never ended. `enter` and `exit` are gaps:
+    gap g follows event g. `acquire` has the invoke positions of the granted acquires. For proofs about leases,
+    `entered_ns` and `left_ns` have the times of the moments.
     """
 
     token: list[int | None]
@@ -53,8 +56,10 @@ class Witness(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Split(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """Two cases: a moment of a key lies in this gap between events (where leases matter: until `ns`) or before it, or
-    later. None: the case is impossible as it is."""
+    """A case split on a moment of a key: it is no later than `gap` (and `ns`, for leases), or it is later.
+
+    A case that is None is impossible without further splitting.
+    """
 
     key: str
     moment: Point
@@ -65,11 +70,12 @@ class Split(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Proof(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """Why a claim holds, or does not.
+    """The proof of one verdict.
 
-    `witnesses`: for each key when it was held. `cycle`: what can't be, edge by edge; of `key`, None where it goes
-    through several. `split`: cases, each of which is impossible.
-    `operations`: a few that contradict each other by themselves, by the positions of their invokes."""
+    `witnesses` has each key's hold intervals. `cycle` is a contradiction, edge by edge, within `key`, or across keys if
+    that is None. `split` is a tree of cases that are all impossible. `operations` has the invoke positions of a few
+    operations that contradict each other directly.
+    """
 
     verdict: str
     witnesses: dict[str, Witness] = {}
@@ -80,10 +86,11 @@ class Proof(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Certificate(msgspec.Struct, forbid_unknown_fields=True):
-    """`history` and `seal` are SHA-256 digests in hexadecimal: of the history file, and of this without the seal.
+    """A certificate.
 
-    `settled`: facts about operations that the history does not have.
-    `unproved` says of the other claims that were checked why there is no proof."""
+    `history` and `seal` are hexadecimal SHA-256 digests, of the history file and of this object with an empty seal.
+    `settled` has outcomes that the history lacks. `unproved` gives the reason for each checked claim without a proof.
+    """
 
     format: str
     history: str
@@ -100,13 +107,13 @@ def digest(path: str | os.PathLike[str]) -> str:
 
 
 def sealed(certificate: Certificate) -> str:
-    """The seal that the certificate should have."""
+    """Compute the certificate's seal."""
     bare = msgspec.structs.replace(certificate, seal="")
     return hashlib.sha256(msgspec.json.encode(bare, order="deterministic")).hexdigest()
 
 
 def load(path: str | os.PathLike[str]) -> Certificate:
-    """Raises Rejected for what is no certificate."""
+    """Read a certificate. Raises Rejected if the file is unreadable or malformed."""
     try:
         data = Path(path).read_bytes()
         return msgspec.json.decode(data, type=Certificate)

@@ -1,4 +1,4 @@
-"""When faults were active, from what the nemesis told."""
+"""Reads the active periods of faults from the nemesis events."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from checker.history import NEMESIS, OPEN, Event
 
 
 class Active(NamedTuple):
-    """From one position of the history to another (OPEN: never healed), which assumptions it is known to break, and
-    whether it did so by slowing clocks down, which were set right from `heals` on."""
+    """A fault's period, in history positions; `ends` is OPEN if it was never healed.
+
+    `breaks` names the assumptions that it violates. `slow`: it only slows clocks, which are corrected from `heals` on.
+    """
 
     begins: int
     ends: int
@@ -20,7 +22,7 @@ class Active(NamedTuple):
 
 
 def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Active]:
-    """Those that took place; with `attempts` also those that were begun and then skipped."""
+    """Yield the faults that were injected; with `attempts`, also those that were started and then skipped."""
     faults: dict[str, dict[str, Event]] = {}
     for event in events:
         value = event.value or {}
@@ -38,7 +40,7 @@ def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Activ
 
 
 def _slow(value: dict[str, Any]) -> bool:
-    """A clock of leases never goes back: it stands still instead."""
+    """Return whether the fault only slows the lease clock. That clock is monotonic, so a step back pauses it."""
     match value.get("detail"):
         case {"strobe": _}:
             return False

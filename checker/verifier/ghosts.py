@@ -1,7 +1,7 @@
-"""Verifies verdicts on `ghosts`: in the last phase of a run, when its clients were done, every key could be had.
+"""Verifies verdicts on `ghosts`: in the final phase of a run, every key could be acquired.
 
-That one could not is proved by the last attempt to get it: it was refused, as were all others of the phase, though each
-lease under which somebody may have held the key was over by then. Otherwise one pass looks at all keys.
+A violation is proved by the last attempt on a key: it was refused, and no attempt of the phase succeeded, although the
+lease of every possible holder had expired. `valid` is confirmed by one pass over all keys.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from checker.history import NEMESIS, OPEN, History, Operation
 from checker.verifier import faults
 from checker.verifier.document import Promises, Proof, Rejected
 
-#: Faults under which a node may forget its clients; and the quiet time that it needs to clean up after one, in ns.
+#: Faults that may make a node forget its clients, and the fault-free time (ns) that it needs to clean up after one.
 FORGETFUL = (
     "kill", "stop", "crash-loop", "membership", "starve", "disk-full", "disk-error", "disk-lose-unsynced", "disk-flip",
     "disk-truncate", "disk-restore", "disk-wipe",
@@ -21,11 +21,11 @@ CLEAN_UP_NS = 3 * 10**9
 
 
 def verify(history: History, _: Promises, proof: Proof) -> None:
-    """Raises Rejected unless the verdict is proved."""
+    """Raise Rejected unless the verdict is proved."""
     phases = [event.index for event in history.events if event.process == NEMESIS and event.f == "phase"]
     final = [index for index in phases if (history.events[index].value or {}).get("name") == "final"]
     if not final:
-        raise Rejected("the history has no last phase")
+        raise Rejected("the history has no final phase")
     calm = _calm_from(history)
     last: dict[str, Operation] = {}
     had: set[str] = set()
@@ -38,28 +38,28 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
         refused = attempt is not None and attempt.outcome == "fail" and attempt.error in ("held", "timeout")
         if attempt is not None and refused and not _may_be_held(history, attempt, calm):
             return
-        raise Rejected("the operation that it names does not show that nobody could have a key")
+        raise Rejected("the cited operation does not show that a key could not be acquired")
     if not last or set(last) != set(history.by_key):
-        raise Rejected("not every key was tried in the last phase")
+        raise Rejected("not every key was tried in the final phase")
     for key in set(last) - had:
         if not _may_be_held(history, last[key], calm):
-            raise Rejected(f"key {key!r} could not be had")
+            raise Rejected(f"key {key!r} could not be acquired")
 
 
 def _calm_from(history: History) -> int:
-    """Behind the last fault and the last change of leaders, by position; never while a fault was not healed."""
+    """Return the position after the last fault and the last leader change; OPEN if a fault was never healed."""
     return max([0, *_changes(history), *(fault.ends for fault in faults.active(history.events, attempts=True))])
 
 
 def _changes(history: History) -> list[int]:
-    """Where another leader was seen, by position."""
+    """Return the positions of the leader changes."""
     leaders = [one for one in history.events if one.process == NEMESIS and one.f == "leader" and one.value]
     terms = [((one.value or {}).get("node"), (one.value or {}).get("term")) for one in leaders]
     return [leaders[at].index for at in range(1, len(leaders)) if terms[at] != terms[at - 1]]
 
 
 def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
-    """Whether the node of an acquire stayed up until it had had the time to release what came of it."""
+    """Return whether the acquire's node stayed up long enough to release an unacknowledged grant."""
     events = history.events
     spans: list[tuple[float, float, bool]] = [(events[at].time, events[at].time, False) for at in _changes(history)]
     for fault in faults.active(events, attempts=True):
@@ -82,21 +82,21 @@ def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
 
 
 def _may_be_held(history: History, attempt: Operation, calm: int) -> bool:
-    """Whether a lease may still have run when the attempt ended."""
+    """Return whether a possible holder's lease may still have been running when the attempt ended."""
     if attempt.completion is None:
         return False
     operations = history.by_key[attempt.key]
-    given_back = {
+    released = {
         one.token for one in operations if one.f == "release" and (one.outcome == "ok" or one.error == "not-held")
     }
     for one in operations:
-        if one.f != "acquire" or one.outcome == "fail" or one.index >= attempt.index or one.token in given_back:
+        if one.f != "acquire" or one.outcome == "fail" or one.index >= attempt.index or one.token in released:
             continue
-        # Whoever hung up as soon as it had asked can't have confirmed that it holds anything; that is known to a node
-        # or two, while these live.
+        # A client that disconnected right after asking cannot have acknowledged a grant. Only one or two nodes know
+        # that, and only while they stay up.
         if one.outcome == "info" and (one.invoke.value or {}).get("abandon_ms") == 0 and one.index >= calm:
             continue
-        # Nor does anybody hold a lock who says that it was told of none.
+        # A client that reports having received no token does not hold the lock either.
         if (
             one.outcome == "info"
             and one.completion is not None

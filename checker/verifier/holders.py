@@ -1,11 +1,12 @@
-"""Verifies verdicts on `mutual-exclusion`: whether the grants of a key can have been in force one after the other.
+"""Verifies verdicts on `mutual-exclusion`: whether the grants of a key can have been in force one at a time.
 
-It goes backwards: the last grant began as late as it can, just before it was shown; so the one before it had to be
-over by then, and can't have been granted later than its lease before that; and so on. Somebody who had to be granted
-before it was asked for is a contradiction. Tokens give the order. Where they can't be in order, all orders count: going
-back, a grant may be put off for earlier if its lease was over before it was shown.
+It works backwards. The last grant began as late as possible, just before it was shown. Its predecessor had to end by
+then, and so began at least a lease earlier, and so on. A grant that would have to begin before it was requested is a
+contradiction. Tokens give the order. If they are inconsistent, all orders count: a grant may be deferred to an earlier
+place if its lease can have expired before it was shown.
 
-A violation is proved by the few grants that can't have been in force so, the last one by any operation that shows it.
+A violation is proved by the few grants that admit no such schedule. The last of them may be represented by any
+operation that shows it.
 """
 
 from __future__ import annotations
@@ -19,15 +20,15 @@ from checker.verifier.clock import Clock, Lease, unreliable
 from checker.verifier.cycles import shows
 from checker.verifier.document import Promises, Proof, Rejected
 
-#: All orders of more grants are too many to try.
+#: The most grants whose permutations are tried.
 UNORDERED_MAX = 7
 WAYS_MAX = 100_000
 
-UNPROVABLE = "histories with nested acquires or client threads have no proof of it"
+UNPROVABLE = "it cannot be proved for histories with nested acquires or client threads"
 
 
 class Held(NamedTuple):
-    """What is known of one grant, in numbers of the clock. `lease` is None where nothing was promised."""
+    """One grant, in the numbers of `Clock`. `lease` is None if no lease was promised."""
 
     token: int | None
     asked: int
@@ -36,7 +37,7 @@ class Held(NamedTuple):
     lease: Lease | None
 
     def granted_by(self, left: int) -> int:
-        """The last moment at which it can have begun if the next one began at the moment `left`; it was shown later."""
+        """Return the last moment at which the grant can have begun, if its successor began at the moment `left`."""
         latest = min(left, self.shown - 1)
         if self.lease is None or left >= self.given_up:
             return latest
@@ -60,7 +61,7 @@ def provable(history: History) -> bool:
 
 
 def verify(history: History, promises: Promises, proof: Proof) -> None:
-    """Raises Rejected unless the verdict is proved."""
+    """Raise Rejected unless the verdict is proved."""
     if not provable(history):
         raise Rejected(UNPROVABLE)
     clock = Clock(history.events)
@@ -68,31 +69,31 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
         for name, operations in history.by_key.items():
             for one in operations:
                 if one.f == "acquire" and one.outcome == "ok" and one.lease_ns is None and one.settled is None:
-                    raise Rejected(f"nobody knows how long the lease of the acquire at {one.index} is")
+                    raise Rejected(f"the lease of the acquire at {one.index} is unknown")
             if not _fits(clock.numbered(operations), clock, promises.clock_error):
                 raise Rejected(f"key {name!r}: its grants can't have been in force one after the other")
         return
     by_index = {one.index: one for one in history.operations}
     named = [by_index[index] for index in dict.fromkeys(proof.operations) if index in by_index]
     if len(named) != len(proof.operations) or len(named) < 2 or len({one.key for one in named}) != 1:
-        raise Rejected("the operations that it names are not at odds")
+        raise Rejected("the cited operations do not contradict each other")
     first, last = min(one.index for one in named), max(one.end for one in named)
     shown = list(_grants(clock.numbered(history.by_key[named[0].key]), clock, promises.clock_error))
     held = {one.invoke.index: grant for one, grant in shown}
     seen = {one.token for one in named if one.f != "acquire"}
     if any(one.index not in held or (one.f == "acquire" and one.token in seen) for one in named):
-        raise Rejected("the operations that it names are not at odds")
+        raise Rejected("the cited operations do not contradict each other")
     if _possible([held[one.index] for one in named], in_order=_by_token(shown) is not None):
-        raise Rejected("the operations that it names are not at odds")
+        raise Rejected("the cited operations do not contradict each other")
     if any(start <= last and end >= first for start, end in unreliable(history.events)):
-        raise Rejected("a fault had broken the declared error of the clocks meanwhile")
+        raise Rejected("a fault exceeded the declared clock error during these operations")
 
 
 def _possible(grants: Sequence[Held], *, in_order: bool) -> bool:
     if in_order:
         return _one_after_the_other(sorted(grants, key=_token))
     if len(grants) > UNORDERED_MAX:
-        raise Rejected("it names too many operations to try all orders")
+        raise Rejected("the proof cites too many operations to try all orders")
     return any(map(_one_after_the_other, permutations(grants)))
 
 
@@ -114,7 +115,7 @@ def _fits(operations: Sequence[Operation], clock: Clock, clock_error: float) -> 
 
 
 def _by_token(shown: Sequence[tuple[Operation, Held]]) -> list[Held] | None:
-    """All tokens in their order; None if they can't have been granted in it."""
+    """Return one grant per token, in token order; None if they cannot have been made in that order."""
     found: dict[int, Held] = {}
     owned: set[int] = set()
     for one, grant in shown:
@@ -152,7 +153,7 @@ def _in_any_order(grants: Sequence[Held]) -> bool:
 
 
 def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict[frozenset[int], int]:
-    """All ways to let some of those that were put off come here."""
+    """Extend `ways` (deferred grants -> latest moment) with every way to place some of the deferred grants here."""
     found: dict[frozenset[int], int] = {}
     waiting = list(ways.items())
     while waiting:
@@ -161,7 +162,7 @@ def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict
             continue
         found[put_off] = left
         if len(found) > WAYS_MAX:
-            raise Rejected("there are too many orders in which the grants can have come")
+            raise Rejected("the grants have too many possible orders")
         for place in put_off:
             begun = ordered[place].granted_by(left)
             if begun >= ordered[place].asked:
@@ -170,7 +171,7 @@ def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict
 
 
 def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -> Iterator[tuple[Operation, Held]]:
-    """Each operation that shows a grant, with what it says of it. `operations` are numbered."""
+    """Yield each operation that shows a grant, with what it shows about that grant. `operations` are renumbered."""
     next_asked: dict[int, int] = {}
     again: dict[int, int] = {}
     for one in reversed(operations):
@@ -193,7 +194,7 @@ def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -
             yield one, Held(one.token, one.index if one.f == "acquire" else -1, one.end, -1, None)
             continue
         own = moves.get(one.index, [])
-        # Another process's failed release gives nothing up while the holder goes on using the grant.
+        # Another process's failed release does not end the grant while the holder keeps using it.
         used = max((move.index for move in own if move.process == one.process), default=-1)
         own = [
             move
@@ -206,8 +207,10 @@ def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -
 
 
 def _owners(move: Operation, grants: Sequence[Operation]) -> Sequence[Operation]:
-    """The grants that a release or renewal is about. Of one token there should be one; else it is one that was asked
-    for before, and its client's own."""
+    """Return the grants that a release or renewal refers to.
+
+    If its token was granted more than once, prefer the earlier grants, and among those the caller's own.
+    """
     if len(grants) < 2:
         return grants
     before = [grant for grant in grants if grant.index < move.index] or grants
@@ -215,7 +218,7 @@ def _owners(move: Operation, grants: Sequence[Operation]) -> Sequence[Operation]
 
 
 def _gave_up(release: Operation) -> bool:
-    """Unless it surely did nothing: who hears that the lock was not held any more had given it up as well."""
+    """Return whether the release ends its client's hold: it may have worked, or it found the lock not held."""
     return release.outcome != "fail" or release.error == "not-held"
 
 

@@ -1,15 +1,15 @@
-"""Verifies a cycle that goes through several keys, whose tokens have one order.
+"""Verifies a cycle across several keys that share one token order.
 
-What `checker.verifier.cycles` says of one key holds of each. Two rules are new, and some reach further:
+The rules of `checker.verifier.cycles` apply to each key. Two rules are added, and three are extended:
 
-- `grants`: a larger token was granted later, whatever its key
-- `gaps`: where tokens leave no gaps, one was shown before as many acquires of unknown outcome had been invoked as must
-  have been granted the smaller ones that no ok acquire got
-- `order`: operations of any keys
-- `once`: two keys that were granted one token, too
-- `counted`: as far as a key can tell when the moments of all others are as late as they can be
+- `grants`: a larger token was granted later, whatever its key.
+- `gaps`: with consecutive tokens, a token was shown before enough unknown acquires had been invoked to account for the
+  smaller tokens that have no successful acquire.
+- `order`: applies to operations of any keys.
+- `once`: also applies to one token granted on two keys.
+- `counted`: holds for a key when the moments of all other keys are as late as possible.
 
-A state is left, or a token granted to somebody, within its own key; what shows it may go through others.
+`leave` and `nobody` edges stay within one key, but their supporting edges may pass through others.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ Keys = Mapping[str, Sequence[Operation]]
 def verify(
     keys: Keys, cycle: Sequence[Step], count: Callable[[], Mapping[str, Sequence[Reach]]], *, dense: bool = False
 ) -> None:
-    """Raises InvalidEdgeError unless the cycle is closed and each edge of it holds."""
+    """Raise InvalidEdgeError unless the cycle is closed and every edge holds."""
     closed(cycle)
     joint = Joint(keys, count, dense=dense)
     for step in cycle:
@@ -42,7 +42,7 @@ class Joint:
         self._key_of: dict[int, str | None] = {}
         for operation in self._operations:
             if shows(operation) and operation.token is not None:
-                # A token that two keys show is granted at one moment, but is none of either's in particular.
+                # A token that two keys show has one grant moment, but belongs to neither key.
                 known = self._key_of.setdefault(operation.token, operation.key)
                 self._key_of[operation.token] = known if known == operation.key else None
         self._keys = {name: self._key(name, operations) for name, operations in keys.items()}
@@ -96,7 +96,8 @@ class Joint:
         return shown and one.token == other.token and one.key != other.key
 
     def _concerned(self, step: Step) -> str:
-        """The key whose edge it is: that of its token if it names one; of what an operation did or saw, that of it."""
+        """Return the key that an edge belongs to: its operation's for `leave` and `effect`, and otherwise its
+        token's."""
         points = (step.before, step.after)
         moments = [self._key_of.get(of) for what, of in points if what in ("enter", "exit")]
         events = [self._by_index[of].key for what, of in points if what in ("invoke", "end") and of in self._by_index]

@@ -1,11 +1,11 @@
-"""Verifies proofs about `leases`: no lock was lost before its lease could be over, and none lived on too long.
+"""Verifies proofs about `leases`: no grant ended before its lease could expire, and none outlived it by too much.
 
-That none was lost is proved by a witness, as that of `linearizable`, which also says when each moment was: in
-nanoseconds, such that every lease lasted. That one was lost is proved by a cycle, in which edges say how long leases
-last. Nobody knows anything of a lease during which a fault had broken the declared error of the clocks.
+The absence of early losses is proved by a witness like that of `linearizable`, with a time in nanoseconds for each
+moment such that every lease is honoured. An early loss is proved by a cycle with `lease` edges. A lease during which a
+fault exceeded the declared clock error proves nothing.
 
-A lock that lived on too LATE was shown to be held so long after its lease had begun, at the latest, and lasted: two
-operations prove it. That none did takes one pass.
+A late expiry is proved by two operations: the grant, and one that shows it held too long after the latest possible end
+of its lease. One pass confirms that there is none.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ NANOSECONDS = 1_000_000_000
 
 
 def verify(history: History, promises: Promises, proof: Proof) -> None:
-    """Raises Rejected unless the verdict is proved."""
+    """Raise Rejected unless the verdict is proved."""
     late = ((one, other) for one, other in _outlived(history) if _late(one, other, promises.late_s_max))
     if proof.verdict == "valid":
         for grant, shown in late:
-            raise Rejected(f"the {shown.f} at {shown.index} shows that the grant at {grant.index} lived on too long")
+            raise Rejected(f"the {shown.f} at {shown.index} shows that the grant at {grant.index} outlived its lease")
         clock = Clock(history.events)
         witness.replay(history.by_key, proof.witnesses)
         for name, operations in history.by_key.items():
@@ -37,19 +37,18 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
             _last(name, proof.witnesses[name], history, kept)
     elif proof.operations:
         if proof.operations not in ([one.index, other.index] for one, other in late):
-            raise Rejected("the operations that it names do not show that a lock lived on too long")
+            raise Rejected("the cited operations do not show that a lock outlived its lease")
     elif proof.key is None or proof.key not in history.by_key:
         raise Rejected(f"the history has no key {proof.key!r}")
     else:
         try:
             _lost(history, history.by_key[proof.key], promises.clock_error, proof)
         except cycles.InvalidEdgeError as problem:
-            raise Rejected(f"it is no contradiction: {problem}") from None
+            raise Rejected(f"the proof is not a contradiction: {problem}") from None
 
 
 def _last(name: str, held: Witness, history: History, kept: Mapping[int, Sequence[Lease]]) -> None:
-    """Raises Rejected unless the moments of a witness have times, in their order, between which leases can have been
-    over."""
+    """Raise Rejected unless the witness's moments have valid, ordered times that honour every lease."""
     if not len(held.token) == len(held.entered_ns) == len(held.left_ns):
         raise Rejected(f"key {name!r}: not every moment has a time")
     events, last = history.events, len(history.events) - 1
@@ -88,7 +87,7 @@ def _lost(history: History, recorded: Sequence[Operation], clock_error: float, p
 def _trusted(
     operations: Sequence[Operation], kept: Mapping[int, Sequence[Lease]], broken: Sequence[tuple[int, int]]
 ) -> Iterator[int]:
-    """The tokens whose leases were measured as declared, from their grants until the next one was shown."""
+    """Yield the tokens whose clocks kept the declared error from their grant until the next token was shown."""
     shown: dict[int, int] = {}
     for one in operations:
         if shows(one) and one.token is not None:
@@ -101,7 +100,7 @@ def _trusted(
 
 
 def _outlived(history: History) -> Iterator[tuple[Operation, Operation]]:
-    """Grants that were never to be renewed, each with the last operation that shows that its token held the key."""
+    """Yield each grant without renewals, with the last operation that shows its token holding the key."""
     renewed = {(one.key, one.token) for one in history.operations if one.f == "renew"}
     last = {
         (one.key, one.token): one

@@ -1,8 +1,7 @@
-"""Verifies proofs about `linearizable`: the history of each key fits the fenced lease lock, or can't.
+"""Verifies proofs about `linearizable`: whether each key's history is linearizable as a fenced lease lock.
 
-`valid` comes with a witness: for every key the intervals in which it was held, by whom, and in which gaps between
-events they were entered and left. `invalid` comes with a cycle of what must come before what, or, of all keys together,
-with cases each of which is impossible.
+`valid` comes with a witness: for every key, the intervals in which it was held, with their acquires and gaps. `invalid`
+comes with a precedence cycle or, across keys, with a set of cases that are all impossible.
 """
 
 from __future__ import annotations
@@ -17,12 +16,12 @@ from checker.verifier.document import Promises, Proof, Rejected
 
 
 def verify(history: History, promises: Promises, proof: Proof) -> None:
-    """Raises Rejected unless the verdict is proved."""
+    """Raise Rejected unless the verdict is proved."""
     keys = history.by_key
     spans, dense = promises.tokens_span_keys and len(keys) > 1, promises.tokens_dense
     if proof.verdict == "valid":
         if spans and dense:
-            raise Rejected("that tokens leave no gaps over all keys can't be proved")
+            raise Rejected("consecutive tokens across all keys cannot be proved")
         witness.replay(keys, proof.witnesses)
         if spans:
             witness.in_order(proof.witnesses)
@@ -33,7 +32,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
     try:
         if proof.key is None:
             if not spans:
-                raise Rejected("a contradiction between keys that share no order of tokens")
+                raise Rejected("the proof spans keys that share no token order")
             _refute_together(keys, proof, dense=dense)
         elif proof.key not in keys:
             raise Rejected(f"the history has no key {proof.key!r}")
@@ -42,7 +41,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
             lock = Lock(operations, dense=dense and not spans)
             cycles.verify(operations, lock.tokens, proof.cycle, lambda: count({"": lock})[""])
     except cycles.InvalidEdgeError as problem:
-        raise Rejected(f"it is no contradiction: {problem}") from None
+        raise Rejected(f"the proof is not a contradiction: {problem}") from None
 
 
 def _refute_together(keys: Mapping[str, Sequence[Operation]], proof: Proof, *, dense: bool) -> None:

@@ -1,12 +1,12 @@
-"""Verifies verdicts on claims that compare two operations at a time: `fencing` and `resource`.
+"""Verifies verdicts on the claims that compare two operations at a time: `fencing` and `resource`.
 
-That such a claim is violated is proved by two operations and a rule:
+A violation is proved by two operations:
 
-- `fencing`: both were granted one token; or the one had got the larger token before the other asked. They are of one
-  key, or of any where tokens grow over all of them
-- `resource`: the one shows that a token had been accepted before the other began, which shows a smaller one accepted
+- `fencing`: both were granted the same token, or the first received a larger token before the second was invoked. They
+  belong to one key, or to any keys if tokens increase across keys.
+- `resource`: the first shows a token accepted before the second began, and the second shows a smaller one accepted.
 
-That the claim holds needs no witness: one pass compares each operation with the one that could be at odds with it.
+`valid` needs no witness: one pass compares each operation with the one that could conflict with it.
 """
 
 from __future__ import annotations
@@ -28,33 +28,33 @@ def verify_fencing(history: History, promises: Promises, proof: Proof) -> None:
 
 
 def _ordered(promises: Promises) -> Callable[[Operation, Operation], bool]:
-    def at_odds(one: Operation, other: Operation) -> bool:
+    def conflicts(one: Operation, other: Operation) -> bool:
         grants = one.f == other.f == "acquire" and one.outcome == other.outcome == "ok"
         if not grants or one is other or not (one.key == other.key or promises.tokens_span_keys):
             return False
         return one.token == other.token or (one.end < other.index and _token(one) > _token(other))
 
-    return at_odds
+    return conflicts
 
 
 def verify_resource(history: History, _: Promises, proof: Proof) -> None:
     accepted = _by_key([one for one in history.operations if _accepted(one)])
 
-    def at_odds(one: Operation, other: Operation) -> bool:
+    def conflicts(one: Operation, other: Operation) -> bool:
         both = _accepted(one) and _accepted(other) and one.key == other.key
         return both and one.end < other.index and _token(one) > _token(other)
 
-    _verify(history, proof, (pair for of_key in accepted.values() for pair in _backwards(of_key)), at_odds)
+    _verify(history, proof, (pair for of_key in accepted.values() for pair in _backwards(of_key)), conflicts)
 
 
 def _accepted(one: Operation) -> bool:
-    """Whether it shows that the guarded resource had accepted its token."""
+    """Return whether the operation shows that the guarded resource accepted its token."""
     guarded = one.f in ("write", "read") and (one.invoke.value or {}).get("guarded") is not False
     return guarded and one.outcome == "ok" and one.token is not None
 
 
 def _backwards(operations: Sequence[Operation], *, once: bool = False) -> Iterator[Pair]:
-    """Operations with a smaller token than one that had ended before they began; with `once`, or with the same."""
+    """Yield (earlier, later) where the later operation has a smaller token; with `once`, also where it has the same."""
     ended = sorted(operations, key=lambda one: one.end)
     owner: dict[int, Operation] = {}
     place, largest = 0, None
@@ -70,18 +70,18 @@ def _backwards(operations: Sequence[Operation], *, once: bool = False) -> Iterat
 
 
 def _verify(
-    history: History, proof: Proof, suspects: Iterator[Pair], at_odds: Callable[[Operation, Operation], bool]
+    history: History, proof: Proof, suspects: Iterator[Pair], conflicts: Callable[[Operation, Operation], bool]
 ) -> None:
-    """Raises Rejected unless no pair is at odds, or the one that is named."""
+    """Raise Rejected unless no pair conflicts (for `valid`) or the cited pair does (for `invalid`)."""
     if proof.verdict == "valid":
         for one, other in suspects:
-            if at_odds(one, other):
-                raise Rejected(f"the {one.f} at {one.index} and the {other.f} at {other.index} are at odds")
+            if conflicts(one, other):
+                raise Rejected(f"the {one.f} at {one.index} and the {other.f} at {other.index} contradict each other")
         return
     by_index = {operation.index: operation for operation in history.operations}
     named = [by_index.get(index) for index in proof.operations]
-    if len(named) != 2 or named[0] is None or named[1] is None or not at_odds(named[0], named[1]):
-        raise Rejected("the operations that it names are not at odds")
+    if len(named) != 2 or named[0] is None or named[1] is None or not conflicts(named[0], named[1]):
+        raise Rejected("the cited operations do not contradict each other")
 
 
 def _by_key(operations: Sequence[Operation]) -> Mapping[str, list[Operation]]:

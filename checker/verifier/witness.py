@@ -1,4 +1,4 @@
-"""Replays a witness: whether the operations of each key can have seen what they report if it was held so."""
+"""Replays a witness: checks that every operation's result is consistent with the given hold intervals."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ Keys = Mapping[str, Sequence[Operation]]
 
 
 def replay(keys: Keys, witnesses: Mapping[str, Witness]) -> None:
-    """Raises Rejected unless each key fits its witness."""
+    """Raise Rejected unless each key's operations fit its witness."""
     if set(witnesses) != set(keys):
         raise Rejected("the witnesses are not about the keys of the history")
     for name, operations in keys.items():
@@ -40,7 +40,7 @@ def _replay(operations: Sequence[Operation], witness: Witness) -> None:
         raise Rejected("a token was released twice")
     place_of = {token: place for place, token in enumerate(witness.token) if token is not None}
     for operation in operations:
-        # The states through which the key went meanwhile: 0 is free, 1 held under the first token, 2 free again, ...
+        # The states during the operation: 0 is free, 1 held under the first token, 2 free again, and so on.
         first, last = bisect_left(moments, operation.index), bisect_left(moments, operation.end)
         place = None if operation.token is None else place_of.get(operation.token)
         if not _seen(operation, first, last, place, witness):
@@ -48,7 +48,7 @@ def _replay(operations: Sequence[Operation], witness: Witness) -> None:
 
 
 def _granted(operations: Sequence[Operation], witness: Witness) -> None:
-    """Each interval was got by an acquire of its own, which was open then and got no other token."""
+    """Raise Rejected unless each interval has its own acquire, which was open at its start and got no other token."""
     acquires = {one.index: one for one in operations if one.f == "acquire" and one.outcome != "fail"}
     if len(set(witness.acquire)) != len(witness.acquire):
         raise Rejected("an acquire was granted twice")
@@ -63,8 +63,10 @@ def _granted(operations: Sequence[Operation], witness: Witness) -> None:
 
 
 def _seen(operation: Operation, first: int, last: int, place: int | None, witness: Witness) -> bool:
-    """Whether the operation can have seen what it reports in the states from `first` to `last`; `place` is that of the
-    interval of its token."""
+    """Return whether the operation's result is possible in the states from `first` to `last`.
+
+    `place` is the index of its token's interval.
+    """
     held = None if place is None else 2 * place + 1
     if shows(operation):
         if operation.f == "inspect" and operation.token is None:
@@ -74,7 +76,7 @@ def _seen(operation: Operation, first: int, last: int, place: int | None, witnes
         if operation.f == "acquire":
             return witness.acquire[place] == operation.index
         if operation.f == "release":
-            # Its moment is the one at which the key is left; nobody else's can be.
+            # A release takes effect exactly at the interval's exit.
             left = witness.exit[place]
             return left is not None and operation.index <= left < operation.end
         return first <= held <= last
@@ -86,7 +88,7 @@ def _seen(operation: Operation, first: int, last: int, place: int | None, witnes
 
 
 def in_order(witnesses: Mapping[str, Witness]) -> None:
-    """Raises Rejected unless grants of all keys come in the order of their tokens."""
+    """Raise Rejected unless the grants of all keys are in token order."""
     grants = sorted(
         (token, enter)
         for witness in witnesses.values()
@@ -101,7 +103,7 @@ def in_order(witnesses: Mapping[str, Witness]) -> None:
 
 
 def without_gaps(witness: Witness) -> None:
-    """Raises Rejected unless each token is its predecessor's successor."""
+    """Raise Rejected unless the tokens are consecutive."""
     for one, other in pairwise(witness.token):
         if one is None or other is None or other != one + 1:
-            raise Rejected(f"tokens leave no gaps, but {other} follows on {one}")
+            raise Rejected(f"tokens leave no gaps, but {other} follows {one}")

@@ -35,10 +35,10 @@ OPERATIONS_MAX = 8
 #: Why there may be no proof.
 UNPROVED = (
     "the verdict is unknown",
-    "histories with nested acquires",
-    "the history has nothing that it is about",
-    "whether tokens can have left no gaps over all keys",
-    "no lock at all fits key",
+    "it cannot be proved for histories with nested acquires",
+    "the history does not exercise it",
+    "consecutive tokens across all keys",
+    "the history is not linearizable",
 )
 
 

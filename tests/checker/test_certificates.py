@@ -245,14 +245,14 @@ def test_an_opposite_verdict_is_not_believed() -> None:
     refute(HELD, Proof("valid"), "not about the keys")
     refute(HELD, Proof("invalid", key="a"), "a cycle has 1 to")
     refute(HELD, Proof("invalid", key="b"), "no key 'b'")
-    refute(HELD, Proof("invalid"), "share no order of tokens")
+    refute(HELD, Proof("invalid"), "share no token order")
     refute(HELD, Proof("unknown"), "the verdict is 'unknown'")
     refute(HELD, Proof("valid"), "'beliefs' can't be proved", "beliefs")
     for operations in ([], [0], [0, 2], [2, 0], [0, 0], [0, 99]):
-        refute(HELD, Proof("invalid", operations=operations), "not at odds", "fencing")
-        refute(HELD, Proof("invalid", operations=operations), "not at odds", "resource")
-        refute(HELD, Proof("invalid", operations=operations), "not at odds", "mutual-exclusion")
-    refute(HELD, Proof("valid"), "no clock errs so", "mutual-exclusion", clock_error=-1.0)
+        refute(HELD, Proof("invalid", operations=operations), "do not contradict each other", "fencing")
+        refute(HELD, Proof("invalid", operations=operations), "do not contradict each other", "resource")
+        refute(HELD, Proof("invalid", operations=operations), "do not contradict each other", "mutual-exclusion")
+    refute(HELD, Proof("valid"), "clock_error must be", "mutual-exclusion", clock_error=-1.0)
 
 
 def witness(text: str, **columns: Any) -> None:

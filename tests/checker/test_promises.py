@@ -26,7 +26,10 @@ def test_promises_come_from_plain_values_and_go_back() -> None:
         ({"fair": "yes"}, "fair is 'yes'; true or false is needed"),
         ({"shared": 1}, "shared is 1; true or false is needed"),
         ({"permits": 0}, "permits is 0; a whole number from 1 to 1000 is needed"),
-        ({"permits": 2, "shared": True}, "a lock has permits, or readers and writers; found both"),
+        (
+            {"permits": 2, "shared": True},
+            "a lock is either a semaphore (permits) or a read-write lock (shared); found both",
+        ),
         ({"fast": True}, "unknown promise 'fast'; known are tokens, lease, survives, fair"),
     ],
 )

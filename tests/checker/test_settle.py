@@ -133,7 +133,7 @@ def test_certificates_say_what_was_settled(tmp_path: Path) -> None:
     path = write(tmp_path / "history.jsonl", REFUSED)
     certificate = certified(path, Options(evidence=HELD_BY_NOBODY), claims)
     assert verifier.verify(path, certificate)["linearizable"] == "invalid"
-    with pytest.raises(verifier.Rejected, match="it is no contradiction"):
+    with pytest.raises(verifier.Rejected, match="not a contradiction"):
         verifier.verify(path, seal(msgspec.structs.replace(certificate, settled=[])))
     for fact in (Settled(4, "fail"), Settled(0, "ok"), Settled(0, "gone"), Settled(9, "fail")):
         with pytest.raises(verifier.Rejected, match=r"nothing|no operation"):

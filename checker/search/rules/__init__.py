@@ -1,9 +1,9 @@
-"""Polynomial deciders for histories in which every value is written only once.
+"""Polynomial-time deciders for histories in which every value is written only once.
 
-Which write a read saw, or which enqueue a dequeue answers, is then no question, and what is left are comparisons of
-windows. Each decider gives None where it does not apply (a value written twice, an operation that it does not know);
-then the search decides. A call of unknown outcome counts where a result proves that it took effect, with a window that
-ends with the first proof; where nothing does, leaving it out is never wrong.
+It is then known which write each read saw, or which enqueue each dequeue answers, and only comparisons of intervals
+remain. A decider returns None if it does not apply (a value written twice, an unsupported operation), and the search
+takes over. A call of unknown outcome counts only if a result proves that it took effect, and then ends at the first
+such proof. Otherwise it is safe to omit.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ __all__ = ["Contradiction", "decide"]
 
 
 def decide(calls: Sequence[Call], model: Model) -> bool | Contradiction | None:
-    """Whether the calls of one key fit: True, or why they don't; None where only a search can tell."""
+    """Return True if one key's calls are linearizable, a Contradiction if they are not, or None if a search is
+    needed."""
     decider = _DECIDERS.get(type(model))
     return None if decider is None else decider(calls, model)
 

@@ -1,4 +1,4 @@
-"""Why a history fits no order, by a few of its calls."""
+"""The result of a rule that refutes a history."""
 
 from __future__ import annotations
 
@@ -9,8 +9,7 @@ from checker.search.calls import Call
 
 @dataclass(frozen=True, slots=True)
 class Contradiction:
-    """`reason` says in words what `calls` (in the order of their starts) cannot have done. Together with the calls that
-    wrote what they show they are refused by themselves."""
+    """Why `calls`, sorted by start, cannot be linearized. With the writes of their values, they fail on their own."""
 
     reason: str
     calls: tuple[Call, ...]

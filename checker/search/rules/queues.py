@@ -1,13 +1,13 @@
-"""Queues whose values were all enqueued once.
+"""Decides linearizability of a FIFO queue whose values were each enqueued once.
 
-A queue is right if and only if (Henzinger, Sezgin & Vafeiadis 2013; Bouajjani, Emmi, Enea & Hamza 2015):
+The history is linearizable if and only if (Henzinger, Sezgin & Vafeiadis 2013; Bouajjani, Emmi, Enea & Hamza 2015):
 
-1. each value is dequeued once at most, and not before it was enqueued;
-2. no value is overtaken: enqueued clearly before another one, and dequeued clearly after it, or never;
-3. whoever found the queue empty had a moment at which no value was surely in it: enqueued, and not yet dequeued.
+1. each value is dequeued at most once, and not before it was enqueued;
+2. no value is overtaken: enqueued strictly before another one, but dequeued strictly after it or never;
+3. each dequeue that found the queue empty contains a moment at which no value was certainly in the queue.
 
-A dequeue whose result nobody knows can have taken a value that stayed. So what rests on a value that was never dequeued
-is then left to the search.
+A dequeue of unknown outcome may have removed a value that seems to remain. If there is one, contradictions that depend
+on a value that was never dequeued are left to the search.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ from checker.search.rules.contradiction import Contradiction
 
 
 class _Stay(NamedTuple):
-    """From the end of a value's enqueue to the start of its dequeue it is surely in the queue."""
+    """The interval in which a value is certainly in the queue: from the end of its enqueue to the start of its
+    dequeue."""
 
     since: int
     until: int
@@ -30,7 +31,7 @@ class _Stay(NamedTuple):
 
 
 def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
-    """As `checker.search.rules.decide` does."""
+    """Decide a queue's history; see `checker.search.rules.decide`."""
     enqueues: dict[Any, Call] = {}
     dequeues: dict[Any, Call] = {}
     empty: list[Call] = []
@@ -73,7 +74,7 @@ def _stayed(enqueue: Call, dequeues: dict[Any, Call]) -> bool:
 
 
 def _overtaken(stays: Sequence[_Stay], enqueues: dict[Any, Call], dequeues: dict[Any, Call]) -> Contradiction | None:
-    """Of those who were surely there before a value came, the one that left last must not have left after it."""
+    """Apply rule 2: compare each dequeue with the last to leave of the values that were enqueued before its own."""
     last: _Stay | None = None
     place = 0
     for value, dequeue in sorted(dequeues.items(), key=lambda item: enqueues[item[0]].start):
@@ -87,7 +88,7 @@ def _overtaken(stays: Sequence[_Stay], enqueues: dict[Any, Call], dequeues: dict
 
 
 def _never_empty(stays: Sequence[_Stay], empty: Sequence[Call]) -> Contradiction | None:
-    """Whether one that found nothing has no moment for it: stays that follow one another without a gap cover it."""
+    """Apply rule 3: find an empty dequeue that is entirely covered by overlapping stays."""
     place, since, until = 0, OPEN, -1
     covering: list[_Stay] = []
     for call in sorted(empty, key=_start):
@@ -101,7 +102,7 @@ def _never_empty(stays: Sequence[_Stay], empty: Sequence[Call]) -> Contradiction
             elif stay.until > until:
                 until = stay.until
                 covering.append(stay)
-        # Those that come during the call may go on from there.
+        # Stays that begin during the call may extend the cover.
         end, more, at = until, list(covering), place
         while end < call.end and at < len(stays) and stays[at].since < end:
             if stays[at].until > end:

@@ -1,4 +1,4 @@
-"""Registers, with or without cas, whose values were all written once."""
+"""Decides linearizability of a register, with or without cas, whose values were each written once."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ from checker.search.rules.reigns import Reign, judge
 
 
 def decide(calls: Sequence[Call], model: Model) -> bool | Contradiction | None:
-    """As `checker.search.rules.decide` does. A value that may have been there at the start and was written as well
-    counts as written: if that fits it fits, and if it doesn't, nobody knows."""
+    """Decide a register's history; see `checker.search.rules.decide`.
+
+    A value that may be the initial one and was also written is treated as written. A failure is then inconclusive.
+    """
     assert isinstance(model, Register)
     makers: dict[Any, Call] = {}
     for call in calls:
@@ -37,7 +39,7 @@ def _made(call: Call) -> Any:
 
 
 def _decide(makers: dict[Any, Call], reads: dict[Any, list[Call]], model: Register) -> bool | Contradiction:
-    # What took effect: by its own word, or since its value was seen. Each value with a call that proves it.
+    # The values that were certainly present, because they were read or their write succeeded, each with its proof.
     seen = {value: of_value[0] for value, of_value in reads.items()}
     seen |= {value: call for value, call in makers.items() if call.outcome == "ok" and value not in seen}
     proofs = dict(seen)
@@ -51,16 +53,16 @@ def _decide(makers: dict[Any, Call], reads: dict[Any, list[Call]], model: Regist
         maker = present[value] = makers.get(value)
         if maker is None:
             if not model.may_begin_with(value):
-                return Contradiction.of(f"{value!r} was seen, and nobody wrote it", *_proof(value, proofs))
+                return Contradiction.of(f"{value!r} was read, but never written", *_proof(value, proofs))
             began.append(value)
             if len(began) > 1:
                 by = [call for one in began for call in _proof(one, proofs)]
-                return Contradiction.of(f"{began[0]!r} and {began[1]!r} were seen, and nobody wrote either", *by)
+                return Contradiction.of(f"{began[0]!r} and {began[1]!r} were read, but neither was written", *by)
         elif maker.f == "cas":
             old = hashable(maker.value[0])
             if next_of.setdefault(old, maker) is not maker:
                 by = [*_proof(_made(next_of[old]), proofs), *_proof(value, proofs)]
-                return Contradiction.of(f"{old!r} was replaced twice, and was there once", next_of[old], maker, *by)
+                return Contradiction.of(f"{old!r} was replaced twice, but present only once", next_of[old], maker, *by)
             proofs.setdefault(old, maker)
             seen.setdefault(old, maker)
     reigns = []
@@ -79,14 +81,14 @@ def _decide(makers: dict[Any, Call], reads: dict[Any, list[Call]], model: Regist
                 at = _made(next_of[at])
             reigns.append(reign)
     if placed < len(present):
-        # What is left goes in circles.
+        # The remaining values form a cycle of cas operations.
         circle = next(iter(present.keys() - _placed(reigns, present)))
         return _circle(circle, next_of, proofs)
     return judge(reigns)
 
 
 def _proof(value: Any, proofs: dict[Any, Call]) -> list[Call]:
-    """The calls that prove that a value was there: one that is known to have happened, and what follows from it."""
+    """Return the chain of calls that proves that a value was present. It ends with a successful call."""
     found = [proofs[value]]
     while found[-1].outcome != "ok":
         found.append(proofs[_made(found[-1])])

@@ -1,20 +1,20 @@
-"""Objects with one value at a time: whether each value can have had its own time.
+"""Decides, for an object that holds one value at a time, whether each value can have had its own period.
 
-A *reign* is the time from one overwriting write to the next. It begins with that write, or with the history, and goes
-through versions: a cas or an append makes the next one out of the last. Who reads a version, or makes the next one,
-belongs to the reign. Where every value is written once, all of that is known, and two questions are left:
+A *reign* lasts from one overwriting write, or the start of the history, to the next. It passes through versions: a cas
+or an append derives each from the previous one. The calls that read a version or produce the next belong to the reign.
+If every value is written once, all of this is known, and two conditions remain:
 
-1. Within a reign the versions have an order. No call may end before one starts that comes earlier in it.
-2. Reigns do not overlap. So of two reigns not both can have a call that ended before one of the other's started.
+1. The versions of a reign are ordered. No call may end before the start of a call that precedes it in that order.
+2. Reigns do not overlap: two reigns cannot each have a call that ended before one of the other's started.
 
-That is all (Gibbons & Korach 1997, for registers, whose reigns have one version). Let a reign's first end be that of
-the call that ended first, and its last start likewise. Every window of the reign reaches into the span between
-the two, so all calls can take place there, in any order that question 1 allows. If the first end comes before the last
-start, the reign must fill that span; else it fits into a single moment between the last start and the first end. Spans
-that do not overlap can be sorted, and each moment finds a place outside all spans unless its range lies within one.
+These conditions suffice (Gibbons & Korach 1997, for registers, whose reigns have one version). Take the earliest end
+and the latest start among a reign's calls. Every call of the reign reaches into the span between the two, so all can
+take effect there, in any order that condition 1 allows. If the earliest end precedes the latest start, the reign must
+fill that span; otherwise it fits into a single moment between them. Disjoint spans can be sorted, and each single
+moment can be placed outside all spans unless its range lies within one.
 
-An append that no read shows has to come when nobody reads the text any more: at the end of a reign, which is every
-moment outside the spans. So it is judged like a reign of its own.
+An append that no read shows must come after the last read of a reign, that is, at any moment outside the spans. It is
+therefore treated as a reign of its own.
 """
 
 from __future__ import annotations
@@ -26,15 +26,17 @@ from itertools import pairwise
 from checker.search.calls import Call
 from checker.search.rules.contradiction import Contradiction
 
-#: Before every history; what was there at the start counts as written then.
+#: A position before the history, at which the initial value counts as written.
 START = -1
 
 
 @dataclass(slots=True)
 class Reign:
-    """`blocks` are its calls in their order; within a block any order will do. `initial`: it began with the history.
-    `witness` shows that the writes belong to it, where they don't say so themselves. `unseen`: it is a write that no
-    read shows."""
+    """One reign. `blocks` are its calls in order; the calls within a block are unordered.
+
+    `initial`: it began with the history. `witness` is a read that shows that the writes belong to this reign, if they
+    do not show it themselves. `unseen`: it is a single write that no read shows.
+    """
 
     name: str
     blocks: list[list[Call]] = field(default_factory=list)
@@ -43,13 +45,13 @@ class Reign:
     unseen: bool = False
 
     def shown(self, *calls: Call | None) -> list[Call | None]:
-        """The calls, with the witness that there are writes among them."""
+        """Return the calls to cite, with the witness if any of them is a write."""
         return [*calls, self.witness] if any(call and call.result is None for call in calls) else [*calls]
 
 
 @dataclass(slots=True)
 class _Span:
-    """Of one reign: the call that ended first and the one that started last."""
+    """The interval between a reign's earliest end and latest start. `fills`: the reign occupies all of it."""
 
     reign: Reign
     low: int
@@ -58,7 +60,7 @@ class _Span:
 
 
 def judge(reigns: Sequence[Reign]) -> bool | Contradiction:
-    """Whether the reigns can follow one another; `True`, or what contradicts it."""
+    """Return True if the reigns can follow one another, or else the contradiction."""
     spans = []
     for reign in reigns:
         wrong = _disorder(reign)
@@ -100,7 +102,7 @@ def _disorder(reign: Reign) -> Contradiction | None:
 
 
 def _overlap(one: Reign, other: Reign) -> Contradiction:
-    """Two reigns that each have a call before one of the other's: the fewest calls that show it, reads if possible."""
+    """Explain the overlap of two reigns with the fewest calls, preferring reads."""
     if other.initial:
         one, other = other, one
     ones, others = ([call for block in reign.blocks for call in block] for reign in (one, other))
@@ -109,10 +111,10 @@ def _overlap(one: Reign, other: Reign) -> Contradiction:
         last = max(call.start for call in outer)
         amid = [call for call in inner if first < call.start and call.end < last]
         if amid:
-            # One call of theirs between two of the others.
-            call = max(amid, key=_tells)
-            before = max((one for one in outer if one.end < call.start), key=_tells, default=None)
-            after = min((one for one in outer if one.start > call.end), key=_hides)
+            # One call of one reign lies between two calls of the other.
+            call = max(amid, key=_latest_read)
+            before = max((one for one in outer if one.end < call.start), key=_latest_read, default=None)
+            after = min((one for one in outer if one.start > call.end), key=_earliest_read)
             return Contradiction.of(_words(around, between), *around.shown(before, after), *between.shown(call))
     calls = [
         *one.shown(min(ones, key=_end), max(ones, key=_start)),
@@ -123,17 +125,17 @@ def _overlap(one: Reign, other: Reign) -> Contradiction:
 
 def _words(around: Reign, between: Reign) -> str:
     if between.unseen:
-        return f"{between.name} took effect, and what was read later doesn't show it"
+        return f"{between.name} took effect, but a later read doesn't show it"
     since = "there at the start" if around.initial else "written once"
     return f"{around.name} was {since}, and was read before and after {between.name}"
 
 
-def _tells(call: Call) -> tuple[bool, int]:
-    """Reads tell more than writes, later ones more than earlier ones."""
+def _latest_read(call: Call) -> tuple[bool, int]:
+    """Rank calls for citing: reads above writes, and later calls above earlier ones."""
     return call.result is not None, call.start
 
 
-def _hides(call: Call) -> tuple[bool, int]:
+def _earliest_read(call: Call) -> tuple[bool, int]:
     return call.result is None, call.start
 
 

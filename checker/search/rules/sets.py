@@ -1,7 +1,7 @@
-"""Sets that only grow, and whose values were all added once.
+"""Decides linearizability of a grow-only set whose values were each added once.
 
-Their reads show growing sets, so they come in the order of their sizes; what is new in one was added between. No call
-may then end before one starts that comes earlier in this order.
+Reads show growing sets, so they are ordered by size, and a read's new values were added since the previous read. No
+call may end before the start of a call that precedes it in this order.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from checker.search.rules.contradiction import Contradiction
 
 
 def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
-    """As `checker.search.rules.decide` does."""
+    """Decide a set's history; see `checker.search.rules.decide`."""
     adds: dict[Any, Call] = {}
     for call in calls:
         if call.f == "add":
@@ -45,7 +45,7 @@ def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
 
 
 def _late(block: Sequence[Call], latest: Call | None, *witnesses: Call | None) -> Contradiction | None:
-    """A call that ended before the latest start of those that come earlier, with the reads that show the order."""
+    """Return the contradiction if a call of `block` ended before `latest`, which must precede it, started."""
     for call in block:
         if latest is not None and call.end < latest.start:
             reason = f"{latest.brief()} comes first by the values, and began only after {call.brief()} had ended"

@@ -1,12 +1,12 @@
-"""Texts that are put and appended to: what a read shows tells the order of the appends.
+"""Decides linearizability of a string with put and append, where each read reveals the order of the appends.
 
-Where no piece begins with another one, a text can be cut into its pieces in one way only. The first one is the put that
-it grew from, the rest are appends. So all reads of one reign show beginnings of the longest of them, and the pieces of
-that one are the versions of the reign.
+If no written piece is a prefix of another, a string splits into pieces in only one way. The first piece is the put that
+it grew from, and the rest are appends. All reads of one reign (`checker.search.rules.reigns`) are therefore prefixes of
+the longest, whose pieces are the reign's versions.
 
-Pieces that were written more than once, as clients do that count for themselves, may each be of any of their writers.
-Reads alone show most violations: so the writers of such pieces are left out at first. Then each piece is tried by
-itself, which leaves few ways, and at last those together.
+A piece that was written more than once, as happens when clients keep their own counters, may come from any of its
+writers. Reads alone show most violations, so those writers are ignored at first. Then each such piece is tried alone,
+which leaves few assignments, and finally all of them together.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from checker.search.models import Model
 from checker.search.rules.contradiction import Contradiction
 from checker.search.rules.reigns import Reign, judge
 
-#: Ways to tell the writers of equal pieces apart that are tried, for one piece and for all together.
+#: The most assignments of writers to equal pieces that are tried, for one piece and for all together.
 WAYS_MAX = 64
 
 #: Characters of a piece that a reason shows.
@@ -30,7 +30,8 @@ SHOWN_MAX = 40
 
 @dataclass(slots=True)
 class _Growth:
-    """The reads of one reign, from the put `root` or from the start, and the pieces that the longest one shows."""
+    """The reads of one reign, which starts at the put `root` or with the history, and the pieces of the longest
+    read."""
 
     root: Call | None
     reads: list[Call] = field(default_factory=list)
@@ -39,12 +40,12 @@ class _Growth:
     shown: list[list[Call]] = field(default_factory=list)
 
 
-#: A place in a text: the number of the growth, and of its piece.
+#: An occurrence of a piece: the index of its `_Growth`, and its index there.
 Place = tuple[int, int]
 
 
 def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
-    """As `checker.search.rules.decide` does."""
+    """Decide a string's history; see `checker.search.rules.decide`."""
     writers: dict[str, list[Call]] = {}
     reads: list[Call] = []
     for call in calls:
@@ -57,7 +58,7 @@ def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
     texts = _Texts(writers, frozenset())
     found = texts.decide(reads)
     if isinstance(found, Contradiction) and texts.doubtful:
-        # Some texts may have grown from an equal append to the empty one; or some of their reads, which is not tried.
+        # A first piece may be an append to the empty string instead of an equal put. Mixed cases are not tried.
         others = islice(_subsets(sorted(texts.doubtful)), 1, WAYS_MAX)
         return True if any(_Texts(writers, some).decide(reads) is True for some in others) else None
     return found
@@ -68,31 +69,31 @@ def _subsets(pieces: Sequence[str]) -> Iterator[frozenset[str]]:
 
 
 def _all_of(refused: Sequence[Contradiction], among: Sequence[Call] = ()) -> Contradiction:
-    """Each of the ways to tell the writers apart failed: what contradicts the first, with the calls of all."""
+    """Combine the contradictions of all assignments of writers: the first one's reason, with the calls of all."""
     if len(refused) == 1:
         return refused[0]
     calls = [call for one in refused for call in one.calls]
-    return Contradiction.of(f"{refused[0].reason}, whoever wrote what was written twice", *calls, *among)
+    return Contradiction.of(f"{refused[0].reason}, whichever call wrote each repeated piece", *calls, *among)
 
 
 class _Texts:
     def __init__(self, writers: Mapping[str, list[Call]], grown_from_empty: frozenset[str]) -> None:
         self._writers = writers
         self._from_empty = grown_from_empty
-        #: Pieces that a text begins with, and that were put as well as appended.
+        #: First pieces that were both put and appended.
         self.doubtful: set[str] = set()
         self._lengths = sorted({len(text) for text in writers})
         self._grown = [_Growth(None)]
         self._places: dict[str, list[Place]] = {}
 
     def decide(self, reads: Sequence[Call]) -> bool | Contradiction | None:
-        """As above; `grown_from_empty` are pieces that a text begins with by an append."""
+        """Decide the reads, taking the first pieces in `grown_from_empty` as appends to the empty string."""
         if any(len(_puts(calls)) > 1 for calls in self._writers.values()):
             return None
         return self._read(reads) or self._judge_all()
 
     def _read(self, reads: Sequence[Call]) -> Contradiction | None:
-        """Sort the reads into reigns, and cut their texts."""
+        """Group the reads into reigns, and split their strings into pieces."""
         by_root: dict[str, _Growth] = {}
         for call in reads:
             text = call.result or ""
@@ -116,7 +117,7 @@ class _Texts:
         return None
 
     def _piece(self, text: str, start: int) -> str | None:
-        """The piece that the text goes on with from `start` on."""
+        """Return the written piece that occurs in `text` at offset `start`, if any."""
         parts = (text[start : start + length] for length in self._lengths)
         return next((part for part in parts if part in self._writers), None)
 
@@ -152,7 +153,7 @@ class _Texts:
         return None
 
     def _judge_all(self) -> bool | Contradiction | None:
-        """Whether the reigns fit, whoever wrote what."""
+        """Decide whether the reigns fit under some assignment of writers to repeated pieces; None if undecided."""
         known: dict[Place, Call] = {}
         unseen: list[Call] = []
         doubtful: list[str] = []
@@ -195,7 +196,7 @@ class _Texts:
         return any(growth.root is put for growth in self._grown)
 
     def _ways(self, piece: str) -> Iterator[tuple[dict[Place, Call], list[Call]]]:
-        """Who can have written which, and whose append nobody saw then."""
+        """Yield each assignment of appends to the piece's occurrences, with the appends that remain unobserved."""
         appends = [call for call in self._writers[piece] if call.f == "append"]
         places = self._places[piece]
         for chosen in permutations(appends, len(places)):
@@ -213,7 +214,7 @@ class _Texts:
                 name = f"the text that began with {str(growth.root.value)[:SHOWN_MAX]!r}"
             witness = growth.reads[-1] if growth.reads else None
             reigns.append(Reign(name, [block for block in blocks if block], growth.root is None, witness))
-        # An append of unknown outcome that nobody saw need not have happened.
+        # An unobserved append of unknown outcome need not have happened.
         reigns += [Reign(call.brief(), [[call]], unseen=True) for call in unseen if call.outcome == "ok"]
         return judge(reigns)
 

@@ -168,7 +168,7 @@ TWO = "1 acquire a\n1 ok 1\n1 release a 1\n1 ok\n2 acquire a\n2 ok 2\n3 inspect 
         ([Step(("invoke", 0), ("end", 0), "order")], "it ends at end 0, not at invoke 0"),
         (
             [Step(("invoke", 0), ("end", 0), "order"), Step(("invoke", 2), ("invoke", 0), "order")],
-            "after end 0 it goes on with invoke 2",
+            "an edge ends at end 0, but the next starts at invoke 2",
         ),
         ([Step(("end", 2), ("end", 2), "once")], "end 2 need not come before end 2 by the rule 'once'"),
         ([Step(("exit", 1), ("exit", 1), "tokens")], "need not come before"),
@@ -176,7 +176,7 @@ TWO = "1 acquire a\n1 ok 1\n1 release a 1\n1 ok\n2 acquire a\n2 ok 2\n3 inspect 
         ([Step(("end", 7), ("end", 7), "order")], "end 7 is not the end of an operation of the key"),
         ([Step(("end", 1), ("end", 1), "once")], "end 1 is not the end of an operation of the key"),
         ([Step(("enter", 9), ("enter", 9), "counted")], "nothing is known of enter 9"),
-        ([Step(NEVER, NEVER, "last", (Step(NEVER, NEVER, "last"),))], "rests on no others"),
+        ([Step(NEVER, NEVER, "last", (Step(NEVER, NEVER, "last"),))], "cannot have supporting edges"),
     ],
 )
 def test_a_broken_cycle_is_refused(steps: list[Step], words: str) -> None:

@@ -62,7 +62,7 @@ class TestEdn:
             ("1\n}", 2, "closes nothing"),
             ("1\n{:a {", 2, "never closed"),
             ('1\n"abc', 2, "without an end"),
-            ("1\n\n1x", 3, "is no number"),
+            ("1\n\n1x", 3, "is not a number"),
             ("\n\\", 2, "unexpected"),
         ],
     )
@@ -251,7 +251,7 @@ class TestMapping:
     @pytest.mark.parametrize(
         ("text", "problem"),
         [
-            ("{:type :invoke :f :seize :process 1}", "'seize' is no operation of a lock; --map seize=acquire"),
+            ("{:type :invoke :f :seize :process 1}", "'seize' is not a lock operation; --map seize=acquire"),
             ("{:type :invoke :f :release :process 1}", "'release' names no token, and 1 was granted none"),
             (
                 "{:type :invoke :f :acquire :process 1}\n{:type :ok :f :acquire :process 1 :value nil}",

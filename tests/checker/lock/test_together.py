@@ -178,7 +178,7 @@ def test_a_certificate_of_each_key_proves_nothing_of_all_together(tmp_path: Path
     with pytest.raises(verifier.Rejected, match="token 2 was granted before token 1"):
         verifier.verify(path, seal(msgspec.structs.replace(alone, promises=Promises(tokens_span_keys=True))))
     refused = certified(path, SPANNING, ("linearizable",))
-    with pytest.raises(verifier.Rejected, match="share no order of tokens"):
+    with pytest.raises(verifier.Rejected, match="share no token order"):
         verifier.verify(path, seal(msgspec.structs.replace(refused, promises=Promises())))
 
 

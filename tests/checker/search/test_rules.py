@@ -135,17 +135,17 @@ def one_after_another(*calls: tuple[str, Any, Any]) -> list[Call]:
 @pytest.mark.parametrize(
     ("name", "calls", "reason"),
     [
-        ("register", [("write", 1, None), ("read", None, 7)], "7 was seen, and nobody wrote it"),
+        ("register", [("write", 1, None), ("read", None, 7)], "7 was read, but never written"),
         (
             "register",
             [("write", 1, None), ("write", 2, None), ("read", None, 1), ("read", None, 2), ("read", None, 1)],
             "1 was written once, and was read before and after 2",
         ),
-        ("cas-register", [("cas", [0, 1], None), ("cas", [0, 2], None)], "0 was replaced twice, and was there once"),
+        ("cas-register", [("cas", [0, 1], None), ("cas", [0, 2], None)], "0 was replaced twice, but present only once"),
         (
             "key-value",
             [("append", "a", None), ("append", "b", None), ("get", None, "a")],
-            "append('b') of process 0 took effect, and what was read later doesn't show it",
+            "append('b') of process 0 took effect, but a later read doesn't show it",
         ),
         (
             "fifo-queue",

@@ -132,7 +132,7 @@ def test_the_last_calls_refuse_a_history_whatever_was_before(monkeypatch: pytest
     ]
     result = search.check(calls, "register")
     assert result.verdict is Verdict.INVALID
-    assert "read, [410-411] ok 3: has no place; the state was 4" in result.findings[0].message
+    assert "read, [410-411] ok 3: cannot come next; the state was 4" in result.findings[0].message
 
 
 def mutex_puzzle(count: int) -> Iterator[Call]:
@@ -194,7 +194,7 @@ def test_a_violation_names_what_has_no_place() -> None:
     assert finding.message.splitlines() == [
         "key 'k': no order of the 2 operations fits the model; the longest that was found has 1",
         "- process 1 acquire, [0-1] ok: then",
-        "- process 2 acquire, [2-3] ok: has no place; the state was True",
+        "- process 2 acquire, [2-3] ok: cannot come next; the state was True",
     ]
     assert result.numbers["keys"] == 2
 
@@ -226,7 +226,7 @@ def test_what_is_no_model(name: str, problem: str) -> None:
 
 
 def test_an_operation_that_the_model_does_not_know() -> None:
-    with pytest.raises(ModelError, match="line 7: 'read' is no operation of this model; it knows acquire, release"):
+    with pytest.raises(ModelError, match="line 7: 'read' is not an operation of this model; it knows acquire, release"):
         search.check([Call(1, "read", None, None, "ok", 0, 1, line=7)], "mutex")
 
 
