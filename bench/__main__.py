@@ -1,8 +1,8 @@
-"""Runs benchmarks: all modules of this package that have a `main`, or those that are named.
+"""Runs the named benchmarks, or every module of this package that has a `main`.
 
 python -m bench [NAME...] [--page docs/figures.md]
 
-With --page the page gets what they print; sections of others stay as they are.
+With --page, their output replaces their sections of that page; other sections are kept.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ import bench
 
 HEAD = """# Figures
 
-`.venv/bin/python -m bench --page docs/figures.md` measures all of them anew and writes this page; with names behind
-`bench`, only these sections. Compare figures within one section: other work on the machine slows all of it down.
+`.venv/bin/python -m bench --page docs/figures.md` runs every benchmark and writes this page. Name benchmarks after
+`bench` to update only their sections. Compare figures only within a section: they depend on the machine's load.
 """
 
 
@@ -38,8 +38,8 @@ def _benchmarks() -> dict[str, Callable[[], None]]:
     return found
 
 
-class _Both(io.StringIO):
-    """Keeps what it also shows."""
+class _Tee(io.StringIO):
+    """Captures the output while also printing it."""
 
     def write(self, text: str) -> int:
         sys.__stdout__.write(text)
@@ -54,10 +54,10 @@ def _machine() -> str:
 
 
 def _section(name: str, main: Callable[[], None]) -> str:
-    """The module's docstring says what is measured, up to its usage line."""
+    """Run a benchmark and return its Markdown section. The module's docstring, up to its usage line, introduces it."""
     about = (sys.modules[f"bench.{name}"].__doc__ or "").split("\n\npython -m ")[0]
     machine = _machine()
-    with contextlib.redirect_stdout(_Both()) as said:
+    with contextlib.redirect_stdout(_Tee()) as said:
         main()
     return (
         f"## {name}\n\n{about}\n\n`.venv/bin/python -m bench.{name}`, on {machine}:\n\n```text\n{said.getvalue()}```\n"
@@ -67,8 +67,8 @@ def _section(name: str, main: Callable[[], None]) -> str:
 def main() -> None:
     benchmarks = _benchmarks()
     parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"some of {', '.join(benchmarks)}; else all")
-    parser.add_argument("--page", type=Path, help="write what they print there")
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"any of {', '.join(benchmarks)} (default: all)")
+    parser.add_argument("--page", type=Path, help="write the results into this page")
     chosen = parser.parse_args()
     if unknown := set(chosen.names) - set(benchmarks):
         parser.error(f"there is no benchmark {', '.join(sorted(unknown))}; there are {', '.join(benchmarks)}")

@@ -1,10 +1,10 @@
-"""What it takes to read, decide and explain histories, each in a process of its own, on one core.
+"""CPU time and memory to read, decide and explain histories, each in its own process on one core.
 
 python -m bench.checker [--full | --huge | --operations N]
 
-Goals: 1,000,000 operations read and decided (all safety claims) in 4 s and 1 GB at most, for every number of processes
-and every share of operations of unknown outcome, valid or not; 10,000,000 in 45 s; an explanation in 2 s more.
-Times are of the processor, so that a busy machine changes them little.
+Goals: read and decide 1,000,000 operations (all safety claims) in at most 4 s and 1 GB, valid or not, for any number of
+processes and any share of unknown outcomes; 10,000,000 in 45 s; an explanation in 2 s more. CPU time is measured
+because a busy machine affects it little.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def main(arguments: list[str] | None = None) -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--full", action="store_true", help="every size up to a million, every kind of violation")
     parser.add_argument("--huge", action="store_true", help="ten million operations, once")
-    parser.add_argument("--operations", type=int, help="of --full, only the histories of this length")
+    parser.add_argument("--operations", type=int, help="like --full, but only histories of this length")
     parser.add_argument("--cell", type=Path, help=argparse.SUPPRESS)
     chosen = parser.parse_args([] if arguments is None else arguments)
     if chosen.cell is not None:
@@ -95,7 +95,7 @@ def _histories(size: Size, kinds: list[str] | dict[str, object], folder: Path) -
 
 
 def _measured(path: Path) -> dict[str, float | str]:
-    """One history in a fresh process."""
+    """Measure one history in a fresh process."""
     command = [sys.executable, "-m", "bench.checker", "--cell", str(path)]
     result: dict[str, float | str] = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)
     return result
@@ -144,7 +144,7 @@ def _measure(path: Path) -> dict[str, float | str]:
         marks.append(time.process_time())
     assert len(others) == 3
     assert all(finding.operations for finding in findings)
-    # The first mark comes after loading, which a short history takes most of its time for.
+    # The first mark is taken after the imports, which dominate the time of a short history.
     read, decide, rest, explain = (later - earlier for earlier, later in pairwise(marks))
     peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     verdict = "invalid" if refused else "valid"

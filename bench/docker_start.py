@@ -1,4 +1,4 @@
-"""Seconds from nothing to five nodes in Docker that all serve, with the image built. The goal: under 10.
+"""Seconds from a cold start until five nodes in Docker all serve, with the image already built. The goal is under 10.
 
 python -m bench.docker_start
 """
@@ -35,7 +35,7 @@ def main() -> None:
 
 
 async def _measure() -> tuple[float, float, float]:
-    """Until every node's process was started, until every node served, and from there until all is gone."""
+    """Return the seconds until all nodes were started, until all served, and for the teardown."""
     with tempfile.TemporaryDirectory() as folder:
         place = DockerPlace(Lockd(), node_names(NODES), Path(folder))
         began = time.monotonic()

@@ -1,4 +1,4 @@
-"""A minimal etcd client for benchmarks: its JSON gateway over one kept HTTP/1.1 connection."""
+"""A minimal etcd client for benchmarks: its JSON gateway over one persistent HTTP/1.1 connection."""
 
 from __future__ import annotations
 

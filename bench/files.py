@@ -1,8 +1,8 @@
-"""What `fencepost check` takes for long histories and for many keys, beside another version of it.
+"""CPU time and memory of `fencepost check` on long histories and on many keys, optionally against another version.
 
 python -m bench.files [--before CHECKOUT] [--huge]
 
-CPU seconds of all processes, and the peak memory of the largest one. `--huge` adds 10,000,000 operations.
+It reports the CPU seconds of all processes, and the peak memory of the largest. `--huge` adds 10,000,000 operations.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def main(arguments: list[str] | None = None) -> None:
 
 
 def _measure(history: Path, checkout: Path) -> tuple[float, float]:
-    """Seconds and megabytes of one check."""
+    """Return the CPU seconds and megabytes of one check."""
     environment = {**os.environ, "PYTHONPATH": str(checkout)}
     command = [sys.executable, "-c", CHECK, "check", str(history), "--jobs", "1"]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, env=environment, cwd=checkout) as process:

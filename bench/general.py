@@ -1,10 +1,10 @@
-"""What it takes to decide histories of registers, texts, queues and locks, beside a plain depth-first search.
+"""CPU time of the model search on registers, strings, queues and locks, compared with a plain depth-first search.
 
 python -m bench.general [--operations N] [--limit SECONDS]
 
-The plain search takes any call that can come next, and remembers which sets of calls with which state it has seen: Wing
-and Gong's with Lowe's cache. Both get the same histories, valid ones and ones with one stale answer; the plain one is
-ended after `--limit` seconds of processor time. The ratio is how many times longer it takes.
+The plain search is Wing and Gong's with Lowe's cache, without further optimisations. Both get the same histories: valid
+ones, and ones with one stale read. The plain search is stopped after `--limit` CPU seconds. The ratio is its time
+divided by ours.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from checker import search
 from checker.search import Call, Model, create
 from checker.search.calls import OPEN
 
-#: A name, the model, and how many different values are written (0: each another one).
+#: A name, the model, and the number of distinct values written (0: every value is unique).
 KINDS = [
     ("register", "register", 0),
     ("register of 5 values", "register", 5),
@@ -57,25 +57,25 @@ def main(arguments: list[str] | None = None) -> None:
 
 
 def _print(name: str, clients: int, kind: str, calls: Sequence[Call], model: str, limit: float) -> None:
-    start = _processor_s()
+    start = _cpu_s()
     verdict = search.check(calls, model, search.Budget(seconds=100 * limit)).verdict
-    ours = _processor_s() - start
-    start = _processor_s()
+    ours = _cpu_s() - start
+    start = _cpu_s()
     fits = plain_search(calls, create(model), limit)
-    plain = _processor_s() - start
+    plain = _cpu_s() - start
     assert fits is None or str(verdict) == ("valid" if fits else "invalid"), (name, verdict, fits)
     more = ">" if fits is None else " "
     print(f"{name:<25} {clients:>7} {kind:<7} {ours:>7.3f} {more}{plain:>7.3f} {more}{plain / ours:>6.1f}", flush=True)
 
 
-def _processor_s() -> float:
-    """Of this process and of those that it started."""
+def _cpu_s() -> float:
+    """Return the CPU seconds of this process and its children."""
     used = [resource.getrusage(who) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN)]
     return sum(one.ru_utime + one.ru_stime for one in used)
 
 
 def plain_search(calls: Sequence[Call], model: Model, limit: float) -> bool | None:
-    """Whether the calls fit the model; None when the processor time is over."""
+    """Return whether the calls fit the model; None after `limit` CPU seconds."""
     end = time.process_time() + limit
     known = sum(call.end < OPEN for call in calls)
     seen: set[tuple[int, Any]] = set()
@@ -105,7 +105,7 @@ def plain_search(calls: Sequence[Call], model: Model, limit: float) -> bool | No
 
 
 def history(rng: random.Random, model: str, clients: int, operations: int, values: int) -> list[Call]:
-    """Of an object that takes each call at some moment of its window."""
+    """Return a random linearizable history: each call takes effect at some moment between its start and its end."""
     state = _Object()
     running: dict[int, dict[str, Any]] = {}
     calls: list[Call] = []
@@ -135,7 +135,7 @@ WRITES = ("write", "put", "append", "enqueue")
 
 
 class _Object:
-    """A register, a text, a queue and a lock."""
+    """The state of a register, a string, a queue and a lock."""
 
     def __init__(self) -> None:
         self.value: Any = None
@@ -150,7 +150,7 @@ class _Object:
         return f != "acquire" or self.holder in (None, client)
 
     def do(self, client: int, f: str, value: Any) -> Any:
-        """The result; Ellipsis for a call that fails, and is left out."""
+        """Apply a call and return its result; Ellipsis if it fails, which leaves it out of the history."""
         match f:
             case "write":
                 self.value = value
@@ -172,7 +172,7 @@ class _Object:
 
 
 def stale(calls: Sequence[Call]) -> list[Call]:
-    """The same with one read near the end that shows what was there at the middle; nothing where nobody reads."""
+    """Return the calls with one late read changed to a value from the middle; empty if there are no reads."""
     reads = [place for place, call in enumerate(calls) if call.f in ("read", "get")]
     if not reads:
         return []

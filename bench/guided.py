@@ -1,12 +1,12 @@
-"""How soon fuzzing finds mutants for which no scenario is meant: guided by what earlier runs reached, and not. For all
-of them it may take an hour, so `python -m bench` leaves it out.
+"""How quickly fuzzing finds the mutants that have no dedicated scenario, with and without coverage guidance. All
+mutants together may take an hour, so `python -m bench` skips this.
 
 python -m bench.guided [--most SECONDS] [--first SEED] [--only unguided|cold|guided] [--corpus DIR] [MUTANT...]
 
-The ways take turns, on one core, with the runs of `fencepost fuzz --for` without scenarios; processor seconds.
-`unguided` notes no edges, and so pays nothing for them; `cold` is guided without a corpus; `guided` begins with one,
-of which the reading is counted and the making is not. A mutant is found when a claim is violated, and the true node
-passes the very same run.
+The modes alternate on one core, using the runs of `fencepost fuzz --for` without scenarios; times are CPU seconds.
+`unguided` records no coverage and so has no overhead. `cold` is guided without a corpus. `guided` starts from a corpus,
+whose loading is counted but not its creation. A mutant is found when a claim is violated and the unmutated node passes
+the same run.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ WAYS = ("unguided", "cold", "guided")
 
 
 class Search(NamedTuple):
-    """`seconds` are infinite where nothing was found."""
+    """The result of one search. `seconds` is infinite if nothing was found."""
 
     seconds: float
     runs: int
@@ -43,21 +43,23 @@ class Search(NamedTuple):
 def command() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.guided", description=__doc__)
     parser.add_argument("mutants", nargs="*", metavar="MUTANT", default=[])
-    parser.add_argument("--most", type=float, default=MOST_S, help="give up after so many seconds of a core")
-    parser.add_argument("--first", type=int, default=0, help="no seed of a kind is lower")
-    parser.add_argument("--only", choices=WAYS, action="append", help="search in these ways alone")
-    parser.add_argument("--corpus", type=Path, default=corpus.shipped(), help="instead of the one that is shipped")
+    parser.add_argument("--most", type=float, default=MOST_S, help="give up after this many CPU seconds")
+    parser.add_argument("--first", type=int, default=0, help="the lowest seed")
+    parser.add_argument("--only", choices=WAYS, action="append", help="run only these modes")
+    parser.add_argument(
+        "--corpus", type=Path, default=corpus.shipped(), help="use this corpus instead of the shipped one"
+    )
     chosen = parser.parse_args()
     if unknown := set(chosen.mutants) - set(MUTANTS):
         parser.error(f"no mutant {', '.join(sorted(unknown))}; `fencepost mutants list` names them")
     logging.disable(logging.CRITICAL)
     shipped = scenario_schedule.shipped()
-    simulate(replace(min(shipped, key=scenario_schedule.cost), place="sim"))  # what is loaded once is nobody's time
+    simulate(replace(min(shipped, key=scenario_schedule.cost), place="sim"))  # warm up, so that imports are not timed
     ways: dict[str, list[Search]] = {way: [] for way in WAYS if way in (chosen.only or WAYS)}
     print(f"{'mutant':<28}" + "".join(f"{way + ' s':>12}{'runs':>7}" for way in ways))
     for mutant in chosen.mutants or sorted(set(MUTANTS) - set(SUITED)):
         scenarios = [replace(one, mutant=mutant) for one in shipped]
-        # Seeds of its own for each: one lucky run would count for many otherwise.
+        # Each mutant gets its own seeds, or one lucky seed would count many times.
         first = chosen.first + SEED_STRIDE * sorted(MUTANTS).index(mutant)
         for way, searches in ways.items():
             kept = (replace(load(file), mutant=mutant) for file in corpus.files(chosen.corpus) if way == "guided")
@@ -75,7 +77,7 @@ def command() -> None:
 def search(
     scenarios: Sequence[Scenario], first: int, most_s: float, kept: Iterable[Scenario], *, guided: bool
 ) -> Search:
-    """Until their mutant is found, for `most_s` at most."""
+    """Fuzz until the scenarios' mutant is found, for at most `most_s` CPU seconds."""
     planned = jobs_of(scenario_schedule.turns(scenarios, scenario_schedule.SHIPPED_SHARE, first))
     guide = Guide(planned, kept)
     started, runs = time.process_time(), 0

@@ -1,4 +1,4 @@
-"""Long histories as a correct lock service would produce them, from a seed: what the checker is measured on."""
+"""Generates long histories of a correct lock service from a seed, as input for the checker's benchmarks."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ import msgspec
 
 from checker.history import Event, EventType
 
-#: Short against the simulated latencies, so that leases end while clients still hold.
+#: Short relative to the simulated latencies, so that leases expire while clients still hold them.
 LEASE_MS = 50
 
-#: Chances per step; chosen so that all kinds of operations and outcomes are common.
+#: Probabilities per step, chosen so that all kinds of operations and outcomes are common.
 INSPECT_SHARE = 0.1
 WRITE_SHARE = 0.3
 RELEASE_SHARE = 0.7
@@ -46,14 +46,14 @@ class _Recorder:
 
 
 def simulated(operations: int, *, keys: int, processes: int, unknown_share: float, seed: int) -> list[Event]:
-    """A history that fits the model: each operation takes effect at a random moment of its window."""
+    """Return a linearizable history: each operation takes effect at a random moment between its two events."""
     events: list[Event] = []
     _simulate(events.append, operations, keys, processes, unknown_share, seed)
     return events
 
 
 def write_simulated(path: Path, operations: int, *, keys: int, processes: int, unknown_share: float, seed: int) -> None:
-    """The same history as a file, which may be longer than memory."""
+    """Stream the history of `simulated` to a file, so that it need not fit in memory."""
     encode = msgspec.json.Encoder().encode
     with path.open("wb") as file:
         _simulate(lambda event: file.write(encode(event) + b"\n"), operations, keys, processes, unknown_share, seed)

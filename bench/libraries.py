@@ -1,9 +1,8 @@
-"""What random work and faults find in the newest release of each library that has an adapter.
+"""The violations that random workloads and faults find in the newest release of each library that has an adapter.
 
 python -m bench.libraries [ADAPTER...] [--seeds 5] [--jobs 16] [--store store]
 
-It installs every library and takes
-half an hour, so it has no `main` and is no part of `make bench`.
+It installs every library and takes half an hour, so it has no `main` and is not part of `make bench`.
 """
 
 from __future__ import annotations
@@ -23,9 +22,9 @@ from fencepost.search import library_fuzz
 from fencepost.search.fuzz import Ran
 from fencepost.suites import latest_releases
 
-#: Beside the first class of each file: other ways in which programs use a library.
+#: Adapter variants to test besides the first class of each file.
 USES = ("etcd3:With", "etcd3gw:With", "postgresql-advisory:Pooled", "sherlock:WithoutExpiry")
-#: Of servers that are more than one by their nature. Of all others there is one, so that each fault meets all clients.
+#: The node counts of systems that need several servers. All others get one, so that each fault reaches every client.
 NODES = {"redis-independent": 3, "redis-sentinel": 3, "postgresql-pgbouncer": 2}
 HEAD = "| adapter | release | runs with a violation | claims, and in how many runs |\n|---|---|---|---|\n"
 
@@ -35,7 +34,7 @@ def names() -> list[str]:
 
 
 def entry(name: str, folder: Path) -> SuiteEntry:
-    """A scenario for the search, which keeps its library and nodes, and draws the rest."""
+    """Write a base scenario for the search, which keeps its library and nodes and randomises the rest."""
     file = folder / f"search-{name.replace(':', '-').lower()}.yaml"
     nodes = NODES.get(adapters.find(name, None).server or "", 1)
     work = {"kind": "worker", "clients": 1, "keys": 1, "rate": "1/s", "lease": "1s", "hold": "1ms"}
@@ -45,7 +44,7 @@ def entry(name: str, folder: Path) -> SuiteEntry:
 
 
 def row(scenario: Scenario, runs: Sequence[Ran]) -> str:
-    """Runs in which the harness failed count for nothing."""
+    """Return the table row of a library. Runs in which the harness failed are not counted."""
     judged = [one for one in runs if one.failure is None]
     claims = Counter(claim for one in judged for claim in one.violated)
     release = next(iter(adapters.packages(scenario)), "").replace("==", " ")
@@ -60,9 +59,11 @@ def _say(line: str) -> None:
 
 def search() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.libraries", description=__doc__)
-    parser.add_argument("adapters", nargs="*", metavar="ADAPTER", help="else all")
-    parser.add_argument("--seeds", type=int, default=len(library_fuzz.WORKS), help="how many, from 0 on")
-    parser.add_argument("--jobs", type=int, default=16, help="runs side by side")
+    parser.add_argument("adapters", nargs="*", metavar="ADAPTER", help="default: all")
+    parser.add_argument(
+        "--seeds", type=int, default=len(library_fuzz.WORKS), help="the number of seeds, starting from 0"
+    )
+    parser.add_argument("--jobs", type=int, default=16, help="the number of parallel runs")
     parser.add_argument("--store", type=Path, default=Path("store"), help="the directory that stores runs")
     chosen = parser.parse_args()
     if unknown := set(chosen.adapters) - set(names()):

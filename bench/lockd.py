@@ -1,12 +1,12 @@
-"""lockd beside etcd: cycles of acquire and release on three nodes of this machine, with real fsyncs.
+"""lockd compared with etcd: acquire-release cycles on three local nodes, with real fsyncs.
 
-A cycle of etcd is lease grant, lock, unlock, revoke, through its JSON gateway; or, with a lease that each client keeps,
-lock and unlock. Hand-off is from the call of release to the next waiter's grant, ten clients at one lock. Compare the
-systems within one run; numbers of two runs, or of two machines, say little.
+An etcd cycle is lease grant, lock, unlock and revoke through its JSON gateway, or just lock and unlock if each client
+keeps its lease. Hand-off is the time from calling release to the next waiter's grant, with ten clients on one lock.
+Compare the systems within one run; figures from different runs or machines are not comparable.
 
 python -m bench.lockd [--seconds S] [--applied]
 
-With --applied it measures another thing, and only that: what it costs nodes to write down what they apply.
+With --applied it measures only the overhead of recording the applied entries.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ from cluster.node.client import Client, connect
 CLIENTS = (1, 10, 50, 200)
 HAND_OFF_CLIENTS = 10
 APPLIED_CLIENTS = (1, 50)
-#: Turns of each cluster, by which other work on the machine is evened out.
+#: The clusters alternate for this many rounds, which evens out other load on the machine.
 ROUNDS = 7
 NODES = 3
 
-#: Ignored by git, and on the disk that is to be measured; the system's folder for temporary files may be in memory.
+#: Ignored by git, and on the disk to be measured. The system's temporary directory may be in memory.
 BUILD = Path(__file__).parents[1] / "build"
 
 T = TypeVar("T")
@@ -48,7 +48,7 @@ Cycle = Callable[[], Awaitable[None]]
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.lockd", description=__doc__)
     parser.add_argument("--seconds", type=float, default=4.0, help="how long each line is measured")
-    parser.add_argument("--applied", action="store_true", help="what it costs nodes to write down what they apply")
+    parser.add_argument("--applied", action="store_true", help="measure the overhead of recording applied entries")
     chosen = parser.parse_args() if __name__ == "__main__" else parser.parse_args(["--seconds", "2"])
     seconds = chosen.seconds
     BUILD.mkdir(exist_ok=True)
@@ -66,7 +66,7 @@ def main() -> None:
 
 
 def fsync_ms(folder: Path) -> float:
-    """The median of 200 small overwrites in a zero-filled file, each synced."""
+    """Return the median milliseconds of 200 small, synced overwrites in a zero-filled file."""
     file = os.open(folder / "fsync", os.O_RDWR | os.O_CREAT)
     os.pwrite(file, bytes(1 << 20), 0)
     os.fsync(file)
@@ -102,7 +102,7 @@ async def _lockd_cycle(ports: list[int], number: int, tag: str = "") -> Cycle:
 
 
 async def _measure_applied(folder: Path, seconds: float) -> None:
-    """Two clusters, of which one writes down what it applies, take turns."""
+    """Alternate between two clusters, one of which records its applied entries."""
     print(f"{'lockd':<26} {'clients':>7} {'cycles/s':>9} {'CPU us a cycle, all nodes':>26}   (medians of {ROUNDS})")
     async with _lockd(folder / "without") as without, _lockd(folder / "with", applied=True) as writing:
         for clients in APPLIED_CLIENTS:
@@ -155,7 +155,7 @@ async def _measure_etcd(folder: Path, seconds: float) -> None:
 
 
 async def _run(cycles: list[Cycle], seconds: float) -> list[float]:
-    """The seconds that each cycle took, of all clients together."""
+    """Run the clients concurrently, and return the seconds of every cycle."""
     times: list[float] = []
     end = time.perf_counter() + seconds
 
@@ -195,7 +195,7 @@ def _etcd_contender(client: EtcdClient, lease: str) -> Contender:
 
 
 async def _hand_offs(contenders: list[Contender], seconds: float) -> list[float]:
-    """The seconds from each call of release to the next grant."""
+    """Return the seconds from each call of release to the next grant."""
     times: list[float] = []
     released: float | None = None
     end = time.perf_counter() + seconds
@@ -252,7 +252,7 @@ async def _etcd(folder: Path) -> AsyncIterator[list[int]]:
 
 
 class _Processes:
-    """Runs commands, with their output in `folder`, and ends them."""
+    """Runs commands, with their output in `folder`, and kills them on exit."""
 
     def __init__(self, folder: Path, commands: list[list[str]]) -> None:
         folder.mkdir()
@@ -263,7 +263,7 @@ class _Processes:
         return self
 
     def cpu_s(self) -> float:
-        """What all of them have used of the processor."""
+        """Return the total CPU seconds of the processes."""
         times = [psutil.Process(process.pid).cpu_times() for process in self._running]
         return sum(of_one.user + of_one.system for of_one in times)
 

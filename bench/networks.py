@@ -1,6 +1,5 @@
-"""The two networks of the place `local`: seconds from nothing to five nodes that all serve, cycles of acquire and
-release that ten clients get, and the processor time that the testbed takes for each, clients and proxies together.
-Medians of rounds that take turns.
+"""Compares the two networks of the place `local`: seconds until five nodes all serve, acquire-release cycles per second
+with ten clients, and the testbed's CPU time per cycle, clients and proxies together. Medians of alternating rounds.
 
 python -m bench.networks
 """
@@ -63,14 +62,14 @@ async def _measure(network: str) -> tuple[float, float, float]:
 
 
 async def _cycles(place: LocalPlace, number: int, until: float) -> int:
-    """Each client has a lock of its own."""
+    """Acquire and release this client's own lock until the deadline. Return the number of cycles."""
     client = await place.system.connect(place.address(place.nodes[number % NODES]), 10)
     count = 0
     try:
         while time.monotonic() < until:
             outcome = await client.acquire(f"k{number}", 10_000, 0)
             if outcome.value is None:
-                raise PlaceError(f"a free lock was not to be had: {outcome.error}")
+                raise PlaceError(f"could not acquire a free lock: {outcome.error}")
             await client.release(f"k{number}", outcome.value["token"])
             count += 1
     finally:

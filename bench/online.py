@@ -1,11 +1,11 @@
-"""What checking a run while it lasts costs the run: the testbed's own clients against a lock in memory that answers at
-once, as fast as they can; unwatched, watched by a process aside (as `fencepost run --stop-at-first` does it), and with
-each event checked in line (as in virtual time). They take turns.
+"""The overhead of checking a run online. The testbed's clients run at full speed against an in-memory lock, alternating
+between no checking, a separate process (as in `fencepost run --stop-at-first`), and in-line checking (as in
+simulation).
 
 python -m bench.online [--operations N] [--rounds N]
 
-Goal: a run of a million operations is slowed down by less than 10%. The processor's time is that of the run's process;
-the rate is what came of it on this machine, with whatever else it did.
+Goal: a run of a million operations slows down by less than 10%. CPU time is that of the run's own process; the rate
+also depends on the machine's other load.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ CLIENTS = 30
 KEYS = 10
 LIMIT_NS = 3_600_000_000_000
 
-#: Of the answers this many never come, as far as their clients know.
+#: The share of calls whose outcome is unknown to the client.
 UNKNOWN_SHARE = 0.01
 
 
 class Locks:
-    """The lock service: correct, and in memory. Every so many-th call takes effect and is never answered."""
+    """A correct in-memory lock service. At a fixed interval, a call takes effect but gets no answer."""
 
     def __init__(self) -> None:
         self.held: dict[str, int] = {}
@@ -55,7 +55,7 @@ class Locks:
         self.held[key] = self._granted
         outcome = self.answer(Outcome("ok", {"token": self._granted}))
         if outcome.type == "info":
-            del self.held[key]  # its lease is over
+            del self.held[key]  # as if its lease had expired
         return outcome
 
     def release(self, key: str, token: int) -> Outcome:
@@ -90,8 +90,8 @@ class Watch(StrEnum):
 
 def main(arguments: list[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.online", description=__doc__)
-    parser.add_argument("--operations", type=int, default=10_000, help="of each turn")
-    parser.add_argument("--rounds", type=int, default=5, help="turns of each kind")
+    parser.add_argument("--operations", type=int, default=10_000, help="operations per run")
+    parser.add_argument("--rounds", type=int, default=5, help="runs per mode")
     chosen = parser.parse_args([] if arguments is None else arguments)
     costs: dict[Watch, list[float]] = {watch: [] for watch in Watch}
     rates: dict[Watch, list[float]] = {watch: [] for watch in Watch}
@@ -110,7 +110,7 @@ def main(arguments: list[str] | None = None) -> None:
 
 
 def _run(operations: int, watch: Watch, seed: int) -> tuple[float, float, int]:
-    """Seconds, seconds of the processor, and how many operations it was."""
+    """Return the wall-clock seconds, the CPU seconds and the number of operations of one run."""
     monitor = Monitor(clock_error=0.01, tokens_span_keys=True)
     with tempfile.TemporaryDirectory() as folder:
         history = Path(folder) / "history.jsonl"

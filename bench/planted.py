@@ -1,4 +1,4 @@
-"""Violations, one of each kind, planted into the middle of a history that had none."""
+"""Plants one violation of a chosen kind in the middle of a valid history."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from checker.history import Event
 
 _DECODER = msgspec.json.Decoder(Event)
 
-#: From the tokens of the last few grants of a key, and an event: what it becomes, or None.
+#: Given the tokens of a key's last few grants and an event, returns the corrupted event, or None if it is unsuitable.
 Plant = Callable[[list[int], Event], Event | None]
 
 
 def _duplicate(granted: list[int], event: Event) -> Event | None:
-    """A token is granted again."""
+    """Grant the previous token again."""
     return _with_token(event, granted[-1]) if _grants(event) else None
 
 
 def _order(granted: list[int], event: Event) -> Event | None:
-    """A grant gets a token between two that were granted, released and gone by then."""
+    """Grant an unused token that lies between two earlier ones."""
     if not _grants(event):
         return None
     token = next((one + 1 for one, other in pairwise(granted) if other > one + 1), None)
@@ -31,12 +31,12 @@ def _order(granted: list[int], event: Event) -> Event | None:
 
 
 def _stale_read(granted: list[int], event: Event) -> Event | None:
-    """A reader sees a holder of long ago."""
+    """Make an inspect return a long-gone holder."""
     return _with_token(event, granted[0]) if event.f == "inspect" and event.type == "ok" else None
 
 
 def _unknown_token(_: list[int], event: Event) -> Event | None:
-    """A reader sees a holder that was never granted the lock by anybody."""
+    """Make an inspect return a token that was never granted."""
     return _with_token(event, -1) if event.f == "inspect" and event.type == "ok" else None
 
 

@@ -1,5 +1,5 @@
-"""The report of a run of 250,000 operations with a violation: its size, and what Chromium takes to draw and zoom it,
-without a graphics card. Medians; "processor" is that of the page's own thread.
+"""The HTML report of a run with 250,000 operations and a violation: its size, and the time that Chromium takes to draw
+and zoom it without a GPU. Medians; "processor" is the CPU time of the page's main thread.
 
 python -m bench.report
 """
@@ -14,7 +14,7 @@ from statistics import median
 ROUNDS = 5
 OPERATIONS = 250_000
 
-#: Milliseconds from the page's start, or from a click on a button, until the frame after the one that draws.
+#: Returns the milliseconds from the page's start, or from a click on a zoom button, to the frame after it is drawn.
 _DRAWN = """async (zoom) => {
   const began = zoom ? performance.now() : 0;
   if (zoom) document.querySelector(`[data-zoom=${zoom}]`).click();

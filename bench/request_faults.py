@@ -1,4 +1,5 @@
-"""`fencepost test` beside five seeds of `fencepost fuzz`, on the planted Redis locks: bugs found, time and memory.
+"""`fencepost test` compared with five seeds of `fencepost fuzz` on the planted Redis locks: bugs found, time and
+memory.
 
 python -m bench.request_faults [ADAPTER...] [--times 1] [--no-fuzz]
 

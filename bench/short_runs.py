@@ -1,9 +1,9 @@
-"""What a short run of five real nodes takes beyond its own two seconds, beside another version of it.
+"""The overhead of a two-second run on five real nodes, optionally against another version.
 
 python -m bench.short_runs [--before CHECKOUT] [--runs N]
 
-Medians of some runs, by turns. On a busy machine compare seconds of the processor, and those of the final operations,
-which mostly wait.
+Medians of alternating runs. On a busy machine, compare the CPU time and the duration of the final phase, which mostly
+waits.
 """
 
 from __future__ import annotations
@@ -47,11 +47,11 @@ def main(arguments: list[str] | None = None) -> None:
 
 
 def _measure(checkout: Path) -> tuple[float, float, float]:
-    """Of one run, in seconds."""
+    """Return one run's overhead, CPU time and final-phase duration, in seconds."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         (folder / "short.yaml").write_text(SCENARIO)
-        # Modules stay compiled, as those of an installation are.
+        # Allow cached bytecode, as in an installed package.
         environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
         command = [sys.executable, "-c", FENCEPOST, "run", str(folder / "short.yaml"), "--store", str(folder / "store")]
         began = time.monotonic()
@@ -67,7 +67,7 @@ def _measure(checkout: Path) -> tuple[float, float, float]:
 
 
 def _final_s(history: Path) -> float:
-    """From the first of the final operations to the end."""
+    """Return the duration of the final phase in seconds."""
     events = map(json.loads, history.read_text().splitlines())
     phases = {event["value"]["name"]: event["time"] / 1e9 for event in events if event["f"] == "phase"}
     return phases["end"] - phases["final"]

@@ -1,10 +1,10 @@
-"""How small each mutant's failure gets, and how soon. The goal: at most 3 faults, 12 operations, 3 nodes in 2 minutes.
+"""How far and how quickly each mutant's failure shrinks. The goal: at most 3 faults, 12 operations and 3 nodes in 2
+minutes.
 
 python -m bench.shrinking [--out docs/shrinking.md [--resume]] [--scenario FILE] [MUTANT...]
 
-The run in which the kill matrix says that a mutant was found, or the first of another scenario that shows it, is shrunk
-on one core, until the goal is reached or two minutes of CPU time are over. Seconds by the clock are given too: they
-tell of how busy the machine was.
+It shrinks the run that found the mutant in the kill matrix, or the first failing run of another scenario, on one core,
+until the goal is reached or two CPU minutes have passed. Wall-clock seconds are also given, to show the machine's load.
 """
 
 from __future__ import annotations
@@ -27,20 +27,20 @@ from fencepost.search.fuzz import Job
 from fencepost.search.simulation import Simulated, simulate
 
 FAULTS, OPERATIONS, NODES, BUDGET_S = 3, 12, 3, 120.0
-#: What can't show in so few nodes: of three, one other vote makes a leader anyway, however often it counts.
+#: Mutants that need more nodes. With three nodes one other vote elects a leader anyway, however often it is counted.
 MORE_NODES = MappingProxyType({"counts-votes-twice": 4})
-#: What shows with fewer faults in another of its scenarios than in the one in which the matrix has found it first.
+#: Mutants that need fewer faults in another scenario than in the one that found them first in the matrix.
 SIMPLER = MappingProxyType({"older-term-commit": "short-reigns", "vote-not-persisted": "far-rivals"})
-#: How far a mutant is hunted whose run of the matrix shows nothing.
+#: The seeds to try for a mutant whose run from the matrix no longer fails.
 SEEDS_MAX = 30
 
-#: Which run of each mutant is shrunk.
+#: The kill matrix, which names the run to shrink for each mutant.
 MATRIX = Path(__file__).parents[1] / "docs" / "kill-matrix.json"
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One mutant's failure, made small. `before` are the operations of the run that was found."""
+    """One mutant's shrunk failure. `before` is the number of operations in the original run."""
 
     mutant: str
     scenario: str
@@ -67,7 +67,7 @@ class Row:
 
 
 def found(mutant: str) -> Scenario | None:
-    """The run in which `docs/kill-matrix.json` says that the mutant was found."""
+    """Return the run that found the mutant according to `docs/kill-matrix.json`."""
     for row in json.loads(MATRIX.read_text(encoding="utf-8"))["rows"]:
         for hunt in row["hunts"]:
             if row["mutant"] == mutant and hunt["claims"] not in ([], ["harness"]):
@@ -78,7 +78,7 @@ def found(mutant: str) -> Scenario | None:
 
 
 def hunted(mutant: str, scenarios: Sequence[Scenario]) -> Scenario | None:
-    """The first run that violates something, from seed 0 on."""
+    """Return the first run that violates a claim, trying seeds from 0."""
     for seed in range(SEEDS_MAX):
         for scenario in scenarios:
             plan = Job(replace(scenario, mutant=mutant, place="sim"), seed).variant()
@@ -88,8 +88,10 @@ def hunted(mutant: str, scenarios: Sequence[Scenario]) -> Scenario | None:
 
 
 def measured(mutant: str, scenario: Scenario | None = None) -> Row | None:
-    """The run of the matrix may show nothing any more, where variants have changed since. With `scenario`, only runs of
-    that one count."""
+    """Shrink the mutant's run from the matrix, or search for a new one if that no longer fails.
+
+    With `scenario`, only runs of that scenario are used.
+    """
     if scenario is None and mutant in SIMPLER:
         scenario = next(one for one in matrix.scenarios_for(mutant) if one.name == SIMPLER[mutant])
     plan = found(mutant) if scenario is None else None
@@ -106,7 +108,7 @@ def small(mutant: str, measures: tuple[int, int, int]) -> bool:
 
 
 def shrunk(mutant: str, plan: Scenario) -> Row | None:
-    """None where nothing is violated."""
+    """Shrink the run; None if it violates nothing."""
     started, cpu = time.monotonic(), time.process_time()
 
     def enough(run: Simulated) -> bool:
@@ -157,7 +159,7 @@ def page(rows: list[Row], missing: list[str], load: float) -> str:
 
 
 def kept(path: Path) -> list[Row]:
-    """The rows of an earlier run, if there was one."""
+    """Return the rows of an earlier run, if there was one."""
     return [Row(**row) for row in json.loads(path.read_text(encoding="utf-8"))] if path.exists() else []
 
 
@@ -165,11 +167,13 @@ def command() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.shrinking")
     parser.add_argument("mutants", nargs="*")
     parser.add_argument("--out", type=Path)
-    parser.add_argument("--resume", action="store_true", help="keep the rows that OUT has, and try the others")
-    parser.add_argument("--scenario", type=Path, metavar="FILE", help="hunt with this one, not as the matrix did")
+    parser.add_argument("--resume", action="store_true", help="keep the rows in OUT, and measure the other mutants")
+    parser.add_argument(
+        "--scenario", type=Path, metavar="FILE", help="search with this scenario instead of the matrix's"
+    )
     options = parser.parse_args()
     if options.resume and options.out is None:
-        parser.error("--resume needs --out, which has what to go on from")
+        parser.error("--resume needs --out, the file to resume from")
     logging.disable(logging.CRITICAL)
     scenario = None if options.scenario is None else runner.load(options.scenario)
     rows = kept(options.out.with_suffix(".json")) if options.resume else []

@@ -1,6 +1,6 @@
-"""What short commands take from their start to their end, beside the interpreter alone and git: milliseconds of the
-processor, least of some runs. On an idle machine that is what one waits. A Python that is built with optimisations, as
-Debian's is, takes a third less than one from pyenv.
+"""The CPU milliseconds of short commands, compared with the bare interpreter and git; the minimum of several runs. On
+an idle machine this is the time that a user waits. An optimised Python build, such as Debian's, takes a third less than
+one from pyenv.
 
 python -m bench.startup [--runs N]
 """
@@ -41,7 +41,7 @@ def main(arguments: list[str] | None = None) -> None:
             "lockd --help": _ours("lockd", "--help"),
             "lockd status, nobody there": _ours("lockd", "status", "--node", "127.0.0.1:1"),
         }
-        # By turns, so that other work on the machine slows all of them down.
+        # Alternate the commands, so that other load on the machine affects them equally.
         least = dict.fromkeys(commands, float("inf"))
         for _ in range(runs):
             for name, command in commands.items():
@@ -55,7 +55,7 @@ def _ours(script: str, *words: str) -> list[str]:
 
 
 def _seconds(command: list[str]) -> float:
-    # The first run leaves compiled modules for the others, as an installation does.
+    # The first run caches bytecode for the others, as in an installed package.
     env = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=env) as process:
         _, status, used = os.wait4(process.pid, 0)

@@ -1,5 +1,5 @@
-"""What `fencepost runs` and pages of `serve` take in a store of 10,000 runs, copies of a few real ones: seconds of the
-processor, which on an idle machine is what one waits.
+"""The CPU seconds of `fencepost runs` and of the pages of `serve` in a store of 10,000 runs, which are copies of a few
+real ones. On an idle machine this is the time that a user waits.
 
 python -m bench.store [--runs N]
 """
@@ -30,7 +30,7 @@ workload: {kind: mutex, clients: 4, keys: 2, rate: 50/s, lease: 1s, hold: 5ms..1
 checks: [mutual-exclusion]
 """
 PAGES = ("/", "/releases", "/runs", "/runs?verdict=invalid", "/live")
-#: So often each is asked for.
+#: The repetitions of each measurement.
 TIMES = 10
 
 
@@ -57,7 +57,7 @@ def main(arguments: list[str] | None = None) -> None:
 
 
 def _fill(store: Path, count: int) -> None:
-    """Some real runs, and copies of them, a minute apart."""
+    """Fill the store with two real runs and copies of them, a minute apart."""
     for name, mutant in (("sound", ""), ("broken", "mutant: every-node-grants")):
         scenario = store.parent / f"{name}.yaml"
         scenario.write_text(f"name: {name}\n{mutant}{SCENARIO}")
@@ -84,7 +84,7 @@ def _run(command: list[str]) -> float:
 
 
 def _served(server: int, address: str, page: str) -> float:
-    """The mean of some answers."""
+    """Return the server's mean CPU seconds per request for the page."""
     before = _used(server)
     for _ in range(TIMES):
         connection = HTTPConnection(address)

@@ -20,7 +20,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-#: How often either lock is acquired and released for a line of the table.
+#: The acquire-release cycles of each lock per row of the table.
 CYCLES = 10_000
 
 
@@ -35,7 +35,7 @@ class Nothing:
 
 
 def main() -> None:
-    """Runs the measurement where redis-py is, with a server for it."""
+    """Start Redis, and run the measurement in an environment that has redis-py."""
     from cluster import venvs
 
     python = venvs.prepare(["redis==8.2.1"], print)
@@ -76,7 +76,7 @@ def measure(port: int) -> None:
         ("watched again for each `with`", _entered(lambda: lock), _entered(lambda: watch(lock)), 1),
     ):
         plain, more = _compared(one, other, cycles)
-        # How many differences lie below the true median is binomial, whatever their distribution.
+        # The number of differences below the true median is binomial, whatever their distribution.
         outside = int(len(more) / 2 - 0.98 * len(more) ** 0.5)
         interval = f"{more[outside] / plain:.1%} to {more[-1 - outside] / plain:.1%}"
         print(f"{name:<42}{plain:>5.0f} us{median(more):>6.1f} us{median(more) / plain:>7.1%}  {interval}")
@@ -110,7 +110,7 @@ def _entered(lock: Callable[[], Any]) -> Callable[[], None]:
 
 
 def _compared(one: Callable[[], None], other: Callable[[], None], cycles: int) -> tuple[float, list[float]]:
-    """Microseconds for a cycle: the median of `one`, and how many more `other` took in each pair of turns, sorted."""
+    """Return the median microseconds per cycle of `one`, and the sorted extra time of `other` in each pair of turns."""
     chance = random.Random(1)
     pairs = [
         {cycle: _timed(cycle, cycles) for cycle in chance.sample([one, other], 2)} for _ in range(CYCLES // cycles)

@@ -1,16 +1,18 @@
 """Fault injection: specifying, scheduling, applying, verifying and healing faults.
 
-spec        a scenario's fault entries, and their validation
-schedule    from specs and a seed to planned injections
-targets     which nodes are affected; shapes: which links a partition cuts
-injector    the injector interface; faults: its implementations
-ledger      the on-disk record of unhealed faults
-nemesis     runs the schedule
-monitor     tracks leaders, counters and clocks during the run
+- `spec`: a scenario's fault entries, and their validation.
+- `schedule`: turns specs and a seed into planned injections.
+- `targets` and `shapes`: which nodes a fault affects, and which links a partition cuts.
+- `injector`: the injector interface. `faults` has its implementations.
+- `ledger`: the on-disk record of unhealed faults.
+- `nemesis`: runs the schedule.
+- `monitor`: tracks leaders, counters and clocks during the run.
 
-planned = schedule.plan(scenario.nemesis, scenario.seed, scenario.time_limit_ns)
-chaos = nemesis.Nemesis(place, planned, record=writer.append, ledger=ledger.Ledger(path), clock=clock,
-                        time_limit_ns=scenario.time_limit_ns)
-await chaos.run()           # heals every fault, however it ends
-chaos.resolved()            # the faults as injected, for repro.yaml
+Usage:
+
+    planned = schedule.plan(scenario.nemesis, scenario.seed, scenario.time_limit_ns)
+    chaos = nemesis.Nemesis(place, planned, record=writer.append, ledger=ledger.Ledger(path), clock=clock,
+                            time_limit_ns=scenario.time_limit_ns)
+    await chaos.run()           # heals every fault, however it ends
+    chaos.resolved()            # the faults as injected, for repro.yaml
 """

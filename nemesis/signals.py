@@ -33,6 +33,6 @@ class Signals:
         return self._events[name].is_set()
 
     async def wait(self, names: Iterable[str]) -> None:
-        """Wait for all of them."""
+        """Wait until all the named signals have been given."""
         for name in names:
             await self._events[name].wait()

@@ -278,10 +278,10 @@ def _client_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None)
         if spec.target not in CLIENT_TARGETS:
             problems.append(Problem("target", repr(spec.target), choice))
     else:
-        strangers = [name for name in spec.target if not _is_client(name, clients)]
-        if strangers:
+        unknown = [name for name in spec.target if not _is_client(name, clients)]
+        if unknown:
             known = "" if clients is None else f" (client-0 to client-{clients - 1})"
-            problems.append(Problem("target", f"no client {_listing(strangers)}", f"a list of clients{known}"))
+            problems.append(Problem("target", f"no client {_listing(unknown)}", f"a list of clients{known}"))
         elif not spec.target or len(set(spec.target)) < len(spec.target):
             problems.append(Problem("target", "no client, or one named twice", "each client once"))
     return problems
@@ -399,9 +399,9 @@ def _signal_problems(spec: FaultSpec) -> Iterator[Problem]:
 
 
 def _list_problems(target: Sequence[str], nodes: Sequence[str]) -> list[Problem]:
-    strangers = [node for node in target if node not in nodes]
-    if strangers:
-        return [Problem("target", f"no node {_listing(strangers)} in this cluster", f"some of {_listing(nodes)}")]
+    unknown = [node for node in target if node not in nodes]
+    if unknown:
+        return [Problem("target", f"no node {_listing(unknown)} in this cluster", f"some of {_listing(nodes)}")]
     if not target:
         return [Problem("target", "an empty list", f"some of {_listing(nodes)}")]
     if len(set(target)) < len(target):
@@ -414,9 +414,9 @@ def _cut_problems(cuts: Sequence[tuple[str, str]], nodes: Sequence[str]) -> list
         return [Problem("cuts", "no link", "at least one [from, to]")]
     problems = []
     for source, target in cuts:
-        strangers = [node for node in (source, target) if node not in nodes]
-        if strangers:
-            found = f"no node {_listing(strangers)} in this cluster"
+        unknown = [node for node in (source, target) if node not in nodes]
+        if unknown:
+            found = f"no node {_listing(unknown)} in this cluster"
             problems.append(Problem("cuts", found, f"links between {_listing(nodes)}"))
         elif source == target:
             problems.append(Problem("cuts", f"a link from {source} to itself", "links between two nodes"))

@@ -57,12 +57,12 @@ def expand(
         on = _kinds_on(spec, draws, capabilities)
         if not on:  # no kind is supported here; validation reports that
             continue
-        hardness = draws.uniform(0.5, 1.5)
+        intensity = draws.uniform(0.5, 1.5)
         for start_ns in _starts(spec, time_limit_ns):
-            drawn = _draw(on, spec, start_ns, hardness, draws)
+            drawn = _draw(on, spec, start_ns, intensity, draws)
             attempts = 0
             while validate(drawn, nodes, time_limit_ns, capabilities, clients) and attempts < ATTEMPTS_MAX:
-                drawn = _draw(on, spec, start_ns, hardness, draws)
+                drawn = _draw(on, spec, start_ns, intensity, draws)
                 attempts += 1
             if attempts < ATTEMPTS_MAX:
                 expanded.append(drawn)
@@ -85,10 +85,10 @@ def _starts(spec: FaultSpec, time_limit_ns: int) -> Iterator[int]:
         start_ns += spec.every_ns
 
 
-def _draw(on: Sequence[str], spec: FaultSpec, start_ns: int, hardness: float, draws: random.Random) -> FaultSpec:
+def _draw(on: Sequence[str], spec: FaultSpec, start_ns: int, intensity: float, draws: random.Random) -> FaultSpec:
     kind = draws.choice(on)
     late_ns = int(draws.random() * 0.3 * (spec.every_ns or 0))
-    lasts_ns = max(FOR_NS_MIN, int(spec.for_ns * hardness * draws.uniform(0.5, 1.5)))
+    lasts_ns = max(FOR_NS_MIN, int(spec.for_ns * intensity * draws.uniform(0.5, 1.5)))
     shape, target = _where(kind, draws)
     return FaultSpec(
         kind,
@@ -96,7 +96,7 @@ def _draw(on: Sequence[str], spec: FaultSpec, start_ns: int, hardness: float, dr
         shape,
         at_ns=(start_ns + late_ns) // MS * MS,
         for_ns=lasts_ns // MS * MS,
-        options=tuple(sorted(_OPTIONS.get(kind, _none)(draws, hardness).items())),
+        options=tuple(sorted(_OPTIONS.get(kind, _none)(draws, intensity).items())),
     )
 
 
@@ -109,59 +109,59 @@ def _where(kind: str, draws: random.Random) -> tuple[str | None, str | None]:
     return None, draws.choice(tuple(KINDS[kind].targets or TARGETS))
 
 
-def _none(draws: random.Random, hardness: float) -> Options:  # noqa: ARG001
+def _none(draws: random.Random, intensity: float) -> Options:  # noqa: ARG001
     return {}
 
 
-def _delay(draws: random.Random, hardness: float) -> Options:
-    low = max(1, int(draws.choice((2, 20, 80)) * hardness))
+def _delay(draws: random.Random, intensity: float) -> Options:
+    low = max(1, int(draws.choice((2, 20, 80)) * intensity))
     return {"delay": (low, low * draws.choice((1, 3, 5)))}
 
 
-def _throttle(draws: random.Random, hardness: float) -> Options:
-    return {"rate": int(draws.choice((2_000, 20_000, 200_000)) / hardness)}
+def _throttle(draws: random.Random, intensity: float) -> Options:
+    return {"rate": int(draws.choice((2_000, 20_000, 200_000)) / intensity)}
 
 
-def _largest(draws: random.Random, hardness: float) -> Options:
-    return {"largest": max(64, int(draws.choice((100, 200, 1_400)) / hardness))}
+def _largest(draws: random.Random, intensity: float) -> Options:
+    return {"largest": max(64, int(draws.choice((100, 200, 1_400)) / intensity))}
 
 
-def _share(draws: random.Random, hardness: float) -> Options:
-    return {"share": round(min(1.0, draws.choice((0.02, 0.2, 0.6)) * hardness), 3)}
+def _share(draws: random.Random, intensity: float) -> Options:
+    return {"share": round(min(1.0, draws.choice((0.02, 0.2, 0.6)) * intensity), 3)}
 
 
-def _stagger(draws: random.Random, hardness: float) -> Options:
-    return {"stagger": (0, int(600 * hardness))} if draws.random() < 0.5 else {}
+def _stagger(draws: random.Random, intensity: float) -> Options:
+    return {"stagger": (0, int(600 * intensity))} if draws.random() < 0.5 else {}
 
 
-def _clock(draws: random.Random, hardness: float) -> Options:
+def _clock(draws: random.Random, intensity: float) -> Options:
     match draws.choice(("jump", "strobe", "rate")):
         case "jump":
-            return {"jump": int(draws.choice((-2_000, 300, 3_000, 60_000)) * hardness) * MS}
+            return {"jump": int(draws.choice((-2_000, 300, 3_000, 60_000)) * intensity) * MS}
         case "strobe":
-            return {"strobe": int(draws.choice((100, 1_000)) * hardness) * MS}
+            return {"strobe": int(draws.choice((100, 1_000)) * intensity) * MS}
     return {"rate": draws.choice((0.5, 0.9, 1.2, 3.0))}
 
 
-def _interval(draws: random.Random, hardness: float) -> Options:
-    return {"interval": (int(300 / hardness), int(1_500 / hardness))} if draws.random() < 0.5 else {}
+def _interval(draws: random.Random, intensity: float) -> Options:
+    return {"interval": (int(300 / intensity), int(1_500 / intensity))} if draws.random() < 0.5 else {}
 
 
-def _change(draws: random.Random, hardness: float) -> Options:  # noqa: ARG001
+def _change(draws: random.Random, intensity: float) -> Options:  # noqa: ARG001
     return {"change": draws.choice(("remove", "replace"))}
 
 
-def _bits(draws: random.Random, hardness: float) -> Options:
-    return {"bits": draws.choice((1, max(1, int(8 * hardness))))}
+def _bits(draws: random.Random, intensity: float) -> Options:
+    return {"bits": draws.choice((1, max(1, int(8 * intensity))))}
 
 
-def _age(draws: random.Random, hardness: float) -> Options:
-    low = int(draws.choice((300, 1_000, 3_000)) * hardness)
+def _age(draws: random.Random, intensity: float) -> Options:
+    low = int(draws.choice((300, 1_000, 3_000)) * intensity)
     return {"age": (low, 2 * low)}
 
 
-def _starve(draws: random.Random, hardness: float) -> Options:
-    return {"cpu": round(min(1.0, draws.choice((0.02, 0.05, 0.2)) / hardness), 3)}
+def _starve(draws: random.Random, intensity: float) -> Options:
+    return {"cpu": round(min(1.0, draws.choice((0.02, 0.05, 0.2)) / intensity), 3)}
 
 
 _OPTIONS: Mapping[str, Callable[[random.Random, float], Options]] = MappingProxyType(

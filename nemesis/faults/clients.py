@@ -15,7 +15,7 @@ from typing import Protocol
 from cluster.libraries.clients import LibraryClients
 from cluster.libraries.process import ClientProcess
 from cluster.places.base import CutsClients, Place, ProcessState
-from nemesis.faults.probes import MEND_BUDGET_S, PASS_TIMEOUT_S, until_mended
+from nemesis.faults.probes import HEAL_BUDGET_S, PASS_TIMEOUT_S, until_healed
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.schedule import Planned
@@ -174,8 +174,8 @@ class ClientPartitions:
         candidates = [*await playing(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTargetError as nobody:
-            raise Skipped(str(nobody)) from nobody
+        except NoTargetError as problem:
+            raise Skipped(str(problem)) from problem
         targets = tuple(await self._reached([node for node in chosen if node in candidates], PASS_TIMEOUT_S))
         if not targets:
             raise Skipped(f"clients don't reach {', '.join(chosen)} even before")
@@ -200,11 +200,11 @@ class ClientPartitions:
             raise
 
     async def confirm(self, fault: Fault) -> str:
-        reached, silent = await until_mended(
+        reached, silent = await until_healed(
             fault.targets, self._open, lambda some: self._reached(some, PASS_TIMEOUT_S)
         )
         if silent:
-            return f"mended, but no client reached {', '.join(silent)} within {MEND_BUDGET_S:g} s"
+            return f"mended, but no client reached {', '.join(silent)} within {HEAL_BUDGET_S:g} s"
         if not reached:
             return "its nodes are down, or are cut off by another fault"
         return f"a client reaches {', '.join(reached)} again"

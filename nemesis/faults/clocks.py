@@ -145,8 +145,8 @@ class Clocks:
         detail: dict[str, object] = dict(spec.given())
         if "strobe" not in detail:
             detail.pop("period", None)
-        excused = clock is Clock.LEASE or Feature.NO_WALL_CLOCK not in features(self._place.system)
-        breaks = (CLOCK_ERROR,) if excused and self._bound.broken_by(spec) else ()
+        exempt = clock is Clock.LEASE or Feature.NO_WALL_CLOCK not in features(self._place.system)
+        breaks = (CLOCK_ERROR,) if exempt and self._bound.broken_by(spec) else ()
         explicit = replace(spec, target=targets)
         summary = f"{clock} clock of {','.join(targets)}"
         return Fault(planned.id, self.kind, targets, detail, explicit, summary, breaks=breaks)
@@ -187,21 +187,21 @@ class Clocks:
         if step_ns < 0 and clock is Clock.LEASE:
             return await self._verify_rate(fault, 0.0, min(RATE_WINDOW_S, -step_ns / 2e9))
         after = await self._read_all(fault.targets, clock)
-        told = []
+        parts = []
         for node, reading in after.items():
             moved_ns = reading.ahead_ns - before[node].ahead_ns
             slack_ns = reading.error_ns + before[node].error_ns
             if abs(moved_ns - step_ns) > slack_ns + abs(step_ns) // 10:
                 raise Skipped(f"the {clock} clock of {node} moved by {_s(moved_ns)} instead of {_s(step_ns)}")
-            told.append(f"{node} by {_s(moved_ns)}")
-        return f"the {clock} clock moved, {after[fault.targets[0]].source}: {', '.join(told)}"
+            parts.append(f"{node} by {_s(moved_ns)}")
+        return f"the {clock} clock moved, {after[fault.targets[0]].source}: {', '.join(parts)}"
 
     async def _verify_rate(self, fault: Fault, rate: float, window_s: float = RATE_WINDOW_S) -> str:
         clock = _clock(fault)
         first = await self._read_all(fault.targets, clock)
         await asyncio.sleep(window_s)
         second = await self._read_all(fault.targets, clock)
-        told = []
+        parts = []
         for node, end in second.items():
             begin = first[node]
             window_ns = end.at_ns - begin.at_ns
@@ -209,8 +209,8 @@ class Clocks:
             slack = (end.error_ns + begin.error_ns) / window_ns
             if abs(found - rate) > abs(1 - rate) / 4 + slack:
                 raise Skipped(f"the {clock} clock of {node} runs at {found:.3f} instead of {rate:g}")
-            told.append(f"{node} at {found:.3f}")
-        return f"over {window_s:g} s the {clock} clock ran, {second[fault.targets[0]].source}: {', '.join(told)}"
+            parts.append(f"{node} at {found:.3f}")
+        return f"over {window_s:g} s the {clock} clock ran, {second[fault.targets[0]].source}: {', '.join(parts)}"
 
     async def undo(self, fault: Fault) -> None:
         await self._background.stop(fault.id)
@@ -226,10 +226,10 @@ class Clocks:
         if not running:
             return "its nodes are down"
         try:
-            told = await self._verify_rate(replace(fault, targets=tuple(running)), 1.0)
+            parts = await self._verify_rate(replace(fault, targets=tuple(running)), 1.0)
             if _clock(fault) is Clock.LEASE:
-                return f"{told}; what it is ahead stays, as no monotonic clock goes back"
-            return f"{told}; {await self._shown_back(running, before)}"
+                return f"{parts}; what it is ahead stays, as no monotonic clock goes back"
+            return f"{parts}; {await self._shown_back(running, before)}"
         except Skipped as problem:
             return f"undone, but {problem}"
 

@@ -146,7 +146,7 @@ class Restores(ProcessFaults):
         super().__init__(place, nodes, holds)
         self._kept = kept
         self._copies: dict[str, dict[str, Files]] = {}
-        self._complaints: dict[str, str] = {}
+        self._errors: dict[str, str] = {}
 
     def notice_ns(self, planned: Planned) -> int:
         return _age_ms(planned) * 1_000_000
@@ -156,7 +156,7 @@ class Restores(ProcessFaults):
         try:
             self._copies[planned.id] = {node: await self._copy(node) for node in self._nodes}
         except PlaceError as problem:
-            self._complaints[planned.id] = str(problem)
+            self._errors[planned.id] = str(problem)
 
     async def _copy(self, node: str) -> Files:
         place = _capable(self._place)
@@ -172,7 +172,7 @@ class Restores(ProcessFaults):
 
     async def prepare(self, planned: Planned) -> Fault:
         if planned.id not in self._copies:
-            raise Skipped(f"there is no copy of the nodes' data: {self._complaints.get(planned.id, 'none was made')}")
+            raise Skipped(f"there is no copy of the nodes' data: {self._errors.get(planned.id, 'none was made')}")
         fault = await super().prepare(planned)
         age_ms = _age_ms(planned)
         explicit = replace(fault.explicit, options=(("age", (age_ms, age_ms)),))
@@ -213,14 +213,14 @@ async def put_in_place(place: Place, node: str, files: Files) -> str:
     if now == files:
         return ""
     await _capable(place).replace_data(node, files)
-    return f"{node} has {_sum(files)} in place of {_sum(now)}"
+    return f"{node} has {_size_and_digest(files)} in place of {_size_and_digest(now)}"
 
 
 def _age_ms(planned: Planned) -> int:
     return random.Random(f"{planned.stream}/age").randint(*planned.spec.span_ms("age"))
 
 
-def _sum(files: Files) -> str:
+def _size_and_digest(files: Files) -> str:
     used = sum(len(data.rstrip(b"\0")) for data in files.values())
     whole = hashlib.sha256(b"".join(name.encode() + b"\0" + data for name, data in sorted(files.items())))
     return f"{used} bytes (sha256 {whole.hexdigest()[:DIGEST_DIGITS]})"

@@ -47,8 +47,8 @@ async def take_aim(place: Place, nodes: Sequence[str], planned: Planned) -> Aim:
     try:
         candidates = await playing(place, _target(spec), nodes)
         around = choose(_target(spec), nodes, candidates, leader.node if leader else None, draws)
-    except NoTargetError as nobody:
-        raise Skipped(str(nobody)) from nobody
+    except NoTargetError as problem:
+        raise Skipped(str(problem)) from problem
     if spec.shape is None:
         links = frozenset(Link(a, b) for a in nodes for b in nodes if a != b and (a in around or b in around))
         return Aim(around, links, "all links of")

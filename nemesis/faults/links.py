@@ -85,7 +85,7 @@ def _shaping(spec: FaultSpec) -> Shaping:
             return Shaping(reorder=spec.number("share"))
         case kinds.CORRUPT:
             return Shaping(corrupt=spec.number("share"))
-    raise ValueError(f"{spec.fault} is no shaping of links")
+    raise ValueError(f"{spec.fault} is not a link-shaping fault")
 
 
 #: The evidence that probes cannot give: a counter, its unit, and a description of the effect.
@@ -164,7 +164,7 @@ class ShapedLinks:
         await self._shapings.drop(fault.id)
 
     async def confirm(self, fault: Fault) -> str:
-        return await self._probes.say_mended(links_of(fault.detail["cuts"]))
+        return await self._probes.confirm_healed(links_of(fault.detail["cuts"]))
 
 
 class Resets:
@@ -204,4 +204,4 @@ class Resets:
     async def confirm(self, fault: Fault) -> str:
         count = self._counts.pop(fault.id, 0)
         links = links_of(fault.detail["cuts"])
-        return f"{counted(count, 'reset')} of connections in all; {await self._probes.say_mended(links)}"
+        return f"{counted(count, 'reset')} of connections in all; {await self._probes.confirm_healed(links)}"

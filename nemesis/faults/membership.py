@@ -86,8 +86,8 @@ class Memberships:
         candidates = [node for node in before.members if self._free(node, states[node])]
         try:
             chosen = choose(spec.target, self._nodes, candidates, before.leader, planned.draws())
-        except NoTargetError as nobody:
-            raise Skipped(str(nobody)) from nobody
+        except NoTargetError as problem:
+            raise Skipped(str(problem)) from problem
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
             raise Skipped(f"{before.words()}; {', '.join(chosen)} can't be removed now")
@@ -140,9 +140,9 @@ class Memberships:
         def ask(leader: str) -> Awaitable[Outcome]:
             return _system(self._place).remove_member(self._place.address(leader), node, ASK_TIMEOUT_S)
 
-        complaint = await self._until_final(fault, ask, CHANGE_BUDGET_S, CHANGE_BUDGET_S)
-        if complaint is not None:
-            raise Skipped(f"{node} could not be removed: {complaint}")
+        error = await self._until_final(fault, ask, CHANGE_BUDGET_S, CHANGE_BUDGET_S)
+        if error is not None:
+            raise Skipped(f"{node} could not be removed: {error}")
 
     async def _until_final(
         self, fault: str, ask: Callable[[str], Awaitable[Outcome]], budget_s: float, leader_budget_s: float
@@ -151,18 +151,18 @@ class Memberships:
         `leader_budget_s` without a leader."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + budget_s
-        complaint = "no node leads"
+        error = "no node leads"
         while (left := deadline - clock()) > 0:
             known = await configuration(self._place, min(left, leader_budget_s))
             if known is None:
-                return complaint
+                return error
             self._asked[fault] = self._asked.get(fault, 0) + 1
             outcome = await ask(known.leader)
             if outcome.type == "ok":
                 return None
-            complaint = f"{known.leader} (term {known.term}) says {outcome.error}"
+            error = f"{known.leader} (term {known.term}) says {outcome.error}"
             await asyncio.sleep(ASK_POLL_S)
-        return complaint
+        return error
 
     async def _wipe(self, fault: Fault, node: str) -> None:
         self._holds.take(node, fault)
@@ -182,9 +182,9 @@ class Memberships:
             where = self._where[node]
             return _system(self._place).add_member(self._place.address(leader), node, where, ASK_TIMEOUT_S)
 
-        complaint = await self._until_final(fault.id, ask, RETURN_BUDGET_S, RETURN_LEADER_BUDGET_S)
-        if complaint is not None:
-            raise PlaceError(f"{node} is no member again: {complaint}")
+        error = await self._until_final(fault.id, ask, RETURN_BUDGET_S, RETURN_LEADER_BUDGET_S)
+        if error is not None:
+            raise PlaceError(f"{node} is no member again: {error}")
         self._out[fault.id].discard(node)
 
     async def confirm(self, fault: Fault) -> str:

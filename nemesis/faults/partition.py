@@ -69,7 +69,7 @@ class Partitions:
         await self._cuts.drop(fault.id)
 
     async def confirm(self, fault: Fault) -> str:
-        return await self._probes.say_mended(links_of(fault.detail["cuts"]), _port(fault.explicit))
+        return await self._probes.confirm_healed(links_of(fault.detail["cuts"]), _port(fault.explicit))
 
 
 class Flappings(Partitions):

@@ -14,8 +14,8 @@ T = TypeVar("T")
 #: A probe on a healthy link takes milliseconds; this allows for a loaded machine.
 PASS_TIMEOUT_S = 1.0
 #: How long probes may fail after healing, since a restarted node must come up first.
-MEND_BUDGET_S = 3.0
-MEND_POLL_S = 0.1
+HEAL_BUDGET_S = 3.0
+HEAL_POLL_S = 0.1
 #: The number of links named in a message. The history has the full list.
 LINKS_NAMED_MAX = 4
 
@@ -63,20 +63,20 @@ class Probes:
         assert isinstance(self._place, CutsPorts), "validation rejects this fault for this place"
         return await self._place.probe_port(PortCut(link, port), timeout_s)
 
-    async def say_mended(self, links: Collection[Link], port: str | None = None) -> str:
-        """Wait up to MEND_BUDGET_S for probes to pass the links again, and describe the result."""
-        passed, silent = await until_mended(
+    async def confirm_healed(self, links: Collection[Link], port: str | None = None) -> str:
+        """Wait up to HEAL_BUDGET_S for probes to pass the links again, and describe the result."""
+        passed, silent = await until_healed(
             links, lambda some: self.open(some, port), lambda some: self.passing(some, port=port)
         )
         if silent:
-            return f"mended, but no probe passed {listing(silent)} within {MEND_BUDGET_S:g} s"
+            return f"mended, but no probe passed {listing(silent)} within {HEAL_BUDGET_S:g} s"
         if not passed:
             return "its links lead to nodes that are down, or are cut by another fault"
         return f"probes pass {listing(passed)} again"
 
 
-async def until_mended(
-    ways: Iterable[T], due: Callable[[list[T]], Awaitable[list[T]]], passing: Callable[[list[T]], Awaitable[list[T]]]
+async def until_healed(
+    routes: Iterable[T], due: Callable[[list[T]], Awaitable[list[T]]], passing: Callable[[list[T]], Awaitable[list[T]]]
 ) -> tuple[list[T], list[T]]:
     """Return the routes that pass a probe within the budget, and those that fail although they are `due` to pass.
 
@@ -84,12 +84,12 @@ async def until_mended(
     """
     clock = asyncio.get_running_loop().time
     passed: list[T] = []
-    silent = await due(list(ways))
-    deadline = clock() + MEND_BUDGET_S
+    silent = await due(list(routes))
+    deadline = clock() + HEAL_BUDGET_S
     while silent and clock() < deadline:
         passed += await passing(silent)
-        if silent := [way for way in silent if way not in passed]:
-            await asyncio.sleep(MEND_POLL_S)
+        if silent := [route for route in silent if route not in passed]:
+            await asyncio.sleep(HEAL_POLL_S)
             silent = await due(silent)
     return passed, silent
 

@@ -73,23 +73,23 @@ class ProcessFaults(ABC):
         candidates = [*await playing(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTargetError as nobody:
-            raise Skipped(f"{nobody} ({self._tell(states)})") from nobody
+        except NoTargetError as problem:
+            raise Skipped(f"{problem} ({self._describe(states)})") from problem
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
-            raise Skipped(f"nothing to {self.kind}: {self._tell({node: states[node] for node in chosen})}")
+            raise Skipped(f"nothing to {self.kind}: {self._describe({node: states[node] for node in chosen})}")
         detail: dict[str, object] = {"target": target if isinstance(target, str) else list(target)}
         if leader is not None:
             detail["leader"] = {"node": leader.node, "term": leader.term}
         if left_out := [node for node in chosen if node not in targets]:
-            detail["left_out"] = self._tell({node: states[node] for node in left_out})
+            detail["left_out"] = self._describe({node: states[node] for node in left_out})
         explicit = replace(planned.spec, target=targets)
         return Fault(planned.id, self.kind, targets, detail, explicit, f"{self.kind} {','.join(targets)}")
 
     async def _states(self, nodes: Sequence[str]) -> dict[str, ProcessState]:
         return dict(zip(nodes, await asyncio.gather(*map(self._place.state, nodes)), strict=True))
 
-    def _tell(self, states: Mapping[str, ProcessState]) -> str:
+    def _describe(self, states: Mapping[str, ProcessState]) -> str:
         told = []
         for node, state in states.items():
             holder = self._holds.holder(node)
@@ -103,7 +103,7 @@ class ProcessFaults(ABC):
         await all_of(map(step, fault.targets))
         states = await self._states(fault.targets)
         if others := {node: found for node, found in states.items() if found is not state}:
-            raise Skipped(f"not {state} after all: {self._tell(others)}")
+            raise Skipped(f"not {state} after all: {self._describe(others)}")
 
     async def undo(self, fault: Fault) -> None:
         held = self._holds.of(fault)
@@ -173,7 +173,7 @@ class CrashLoops(Kills):
         super().__init__(place, nodes, holds)
         self._background = Background()
         self._deaths: dict[str, int] = {}
-        self._complaints: dict[str, str | None] = {}
+        self._errors: dict[str, str | None] = {}
 
     async def apply(self, fault: Fault) -> str:
         evidence = await super().apply(fault)
@@ -195,13 +195,13 @@ class CrashLoops(Kills):
             self._deaths[fault.id] += 1
 
     async def undo(self, fault: Fault) -> None:
-        self._complaints[fault.id] = await self._background.stop(fault.id)
+        self._errors[fault.id] = await self._background.stop(fault.id)
         await super().undo(fault)
 
     async def confirm(self, fault: Fault) -> str:
-        deaths, complaint = self._deaths.pop(fault.id, 0), self._complaints.pop(fault.id, None)
+        deaths, error = self._deaths.pop(fault.id, 0), self._errors.pop(fault.id, None)
         told = f"{counted(deaths, 'kill')} in all; {await super().confirm(fault)}"
-        return told if complaint is None else f"{told}; {complaint}"
+        return told if error is None else f"{told}; {error}"
 
 
 class Pauses(ProcessFaults):

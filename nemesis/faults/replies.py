@@ -26,10 +26,10 @@ class LostReplies:
 
     kind = LOSE_REPLY
 
-    def __init__(self, place: Place, nodes: Sequence[str], doors: ClientProxies | None) -> None:
-        """`doors` are the client-facing proxies, or None if the scenario does not use this fault."""
+    def __init__(self, place: Place, nodes: Sequence[str], proxies: ClientProxies | None) -> None:
+        """`proxies` are the client-facing proxies, or None if the scenario does not use this fault."""
         self._place = place
-        self._doors = doors
+        self._proxies = proxies
         self._nodes = tuple(nodes)
 
     async def prepare(self, planned: Planned) -> Fault:
@@ -39,29 +39,29 @@ class LostReplies:
         candidates = [*await playing(self._place, target, self._nodes)]
         try:
             targets = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTargetError as nobody:
-            raise Skipped(str(nobody)) from nobody
+        except NoTargetError as problem:
+            raise Skipped(str(problem)) from problem
         explicit = replace(planned.spec, target=targets)
         return Fault(planned.id, self.kind, targets, {}, explicit, f"{self.kind} of {','.join(targets)}")
 
     async def apply(self, fault: Fault) -> str:
-        doors = self._doors
-        assert doors is not None
-        before = {node: doors.replies_lost(node) for node in fault.targets}
+        proxies = self._proxies
+        assert proxies is not None
+        before = {node: proxies.replies_lost(node) for node in fault.targets}
         for node in fault.targets:
-            doors.lose_reply(node)
+            proxies.lose_reply(node)
         clock = asyncio.get_running_loop().time
         deadline = clock() + REPLY_BUDGET_S
-        while waiting := [node for node in fault.targets if doors.replies_lost(node) == before[node]]:
+        while waiting := [node for node in fault.targets if proxies.replies_lost(node) == before[node]]:
             if clock() > deadline:
                 raise Skipped(f"{', '.join(waiting)} had no reply for any client within {REPLY_BUDGET_S:g} s")
             await asyncio.sleep(REPLY_POLL_S)
         return f"a reply of {', '.join(fault.targets)} did not reach its client, and their connection broke"
 
     async def undo(self, fault: Fault) -> None:
-        if self._doors is not None:
+        if self._proxies is not None:
             for node in fault.targets:
-                self._doors.lose_reply(node, False)
+                self._proxies.lose_reply(node, False)
 
     async def confirm(self, fault: Fault) -> str:
         return f"replies of {', '.join(fault.targets)} arrive"

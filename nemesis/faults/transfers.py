@@ -55,8 +55,8 @@ class Transfers:
         able = [node for node in voters if node != leader.node and states[node] is ProcessState.RUNNING]
         try:
             chosen = [node for node in choose(target, self._nodes, able, leader.node, draws) if node in able]
-        except NoTargetError as nobody:
-            raise Skipped(str(nobody)) from nobody
+        except NoTargetError as problem:
+            raise Skipped(str(problem)) from problem
         if not chosen and tuple(target) == (leader.node,):
             raise Skipped(f"{leader.node} {ALREADY_LEADS}")
         if not chosen:

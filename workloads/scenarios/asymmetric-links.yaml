@@ -1,5 +1,5 @@
-# Nodes that hear and aren't heard, that see different majorities, whose links come and go: where protocols that think in
-# "reachable or not" elect two leaders or none.
+# One-way links, overlapping majorities and flapping links. A protocol that treats reachability as all or nothing elects
+# two leaders or none here.
 name: asymmetric-links
 nodes: 5
 seed: 7

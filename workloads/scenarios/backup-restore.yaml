@@ -1,6 +1,7 @@
-# The data of all nodes is replaced by an older copy, as after a disaster (etcd issue 16028), while the guarded resource
-# lives on: it has seen tokens that the service grants once more. No lock service can know; that it shows is expected here,
-# in what clients saw and in what nodes applied. The guard of the resource lets nothing through.
+# All nodes are restored from an older backup, as after a disaster (etcd issue 16028), while the guarded resource keeps
+# its state, so the service grants tokens that the resource has already seen. No lock service can detect this:
+# violations are expected, both in what clients saw and in what nodes applied. The resource's guard still rejects the
+# stale tokens.
 name: backup-restore
 nodes: 3
 seed: 34

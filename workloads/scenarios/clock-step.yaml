@@ -1,7 +1,7 @@
-# Clocks that leases run on jump by an hour, stand still or run twice as fast: on the leader, on a follower that leads
-# afterwards, on anybody (reported of etcd, issues 12291 and 13019). Leases then end early: that breaks the assumption
-# which mutual exclusion rests on, and is reported as such. Tokens, the order of grants and the guarded resource must
-# hold all the same, and after a clock that stood still the cluster must serve again.
+# Lease clocks jump by an hour, stop or run twice as fast: on the leader, on a follower that leads later, and on a
+# random node (etcd issues 12291 and 13019). Leases then end early, which breaks the assumption behind mutual exclusion
+# and is reported as such. Tokens, the order of grants and the guarded resource must still hold, and the cluster must
+# serve again after a stopped clock.
 name: clock-step
 nodes: 3
 seed: 5

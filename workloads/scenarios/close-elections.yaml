@@ -1,6 +1,6 @@
-# Links are so slow that elections take as long as time-outs do, so candidates meet; leaders freeze, and nodes crash in
-# the middle of it and come back at once. A term must have one leader all the same. Real nodes take about as long to start
-# as they stay up here, so most elections end in the simulation only.
+# Links are so slow that an election takes as long as its timeout, so candidates compete. Meanwhile leaders are paused,
+# and nodes crash and restart immediately. Each term must still have at most one leader. Real nodes take about as long
+# to start as they stay up here, so most elections finish only in simulation.
 name: close-elections
 nodes: 5
 seed: 26

@@ -1,6 +1,6 @@
-# The whole cluster dies at once, and its nodes come back together, shortly one after the other, or late; also when none of
-# them has on disk what it had only just written (reported of PySyncObj, issues 84 and 202, and of etcd, issue 14370). No
-# token may be granted twice, and no grant that a client was told of may be lost.
+# The whole cluster is killed at once, and its nodes restart together, in quick succession or late; sometimes all have
+# lost their unsynced writes (PySyncObj issues 84 and 202, etcd issue 14370). No token may be granted twice, and no
+# acknowledged grant may be lost.
 name: cold-restart
 nodes: 3
 seed: 8

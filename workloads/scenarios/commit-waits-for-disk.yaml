@@ -1,6 +1,5 @@
-# The leader's disk is slow while a follower is away, so nothing commits before it is done, though the leader leads and
-# reads are served. What it has only proposed (that a lease is over) must not be told to anybody. Many give their lock
-# back late, and many look.
+# The leader's disk is slow while a follower is down, so every commit waits for that disk while the leader still serves
+# reads. An expiry that is only proposed must not be visible to clients. Many clients release late, and many inspect.
 name: commit-waits-for-disk
 nodes: 3
 seed: 35

@@ -1,5 +1,5 @@
-# Everybody wants one key at once, nobody waits, and the path to a quorum is slow: many acquires come while a grant is
-# on its way.
+# All clients compete for one key without waiting, and links to the quorum are slow, so many acquires arrive while a
+# grant is being committed.
 name: contended-key
 nodes: 3
 seed: 22

@@ -1,4 +1,5 @@
-# Bits change between nodes. What was changed is refused, and the connection with it; nodes and their promises go on.
+# Bits are flipped in the traffic between nodes. A node must reject the corrupt data and its connection, keep running
+# and keep its guarantees.
 name: corrupt-links
 nodes: 5
 seed: 12

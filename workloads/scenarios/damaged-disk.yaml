@@ -1,5 +1,5 @@
-# A node's data is damaged while another one lags behind: if it went on without what it has lost, the two would agree on a
-# log that lacks what clients were told. A node has to tell damage from what a crash leaves, and refuse.
+# One node's data is corrupted while another node lags behind. If it continued without the lost entries, the two would
+# agree on a log that lacks acknowledged operations. A node must tell corruption from a torn write, and refuse to start.
 name: damaged-disk
 nodes: 3
 seed: 33

@@ -1,5 +1,5 @@
-# A leader that everybody hears and that hears nobody commits nothing. It has to give up, or else nobody is served while a
-# majority could do it: the others hear their leader, and elect no other.
+# The leader can send but not receive, so it commits nothing. It must step down: the others still get its heartbeats and
+# elect no other leader, so no client is served although a majority is healthy.
 name: deaf-leader
 nodes: 3
 seed: 5

@@ -1,4 +1,4 @@
-# What `make demo` runs: five nodes, ten clients, and every kind of fault that a place without root can do.
+# The scenario of `make demo`: five nodes, ten clients, and every kind of fault that works without root.
 name: demo
 system: lockd
 place: local

@@ -1,4 +1,4 @@
-# Most messages between nodes come twice, some out of order, while leaders are frozen and elections are close.
+# Most messages between nodes arrive twice, some out of order, while leaders are paused and elections are close.
 name: duplicated-messages
 nodes: 5
 seed: 18

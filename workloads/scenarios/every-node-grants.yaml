@@ -1,6 +1,6 @@
-# A cluster of which every node believes that it leads (reported of AtlasDB, issue 1955): two holders within seconds,
-# with no fault at all. Shows that the testbed finds what it looks for. Several keys, so that the nodes' counters of
-# tokens drift apart: with one they would go in step, and the second holder would show as a token granted twice.
+# A planted bug in which every node believes that it leads (AtlasDB issue 1955): two holders within seconds, without any
+# fault. It shows that the testbed detects a violation. Several keys make the nodes' token counters drift apart; with
+# one key they would stay in step, and the second holder would appear as a duplicate token.
 name: every-node-grants
 mutant: every-node-grants
 nodes: 3

@@ -1,6 +1,6 @@
-# One node restarts all the time. The other two are far from each other, and packets are lost, so their terms end often and
-# both ask the first for its vote in the same one. It votes for one and restarts before the other's request arrives. A
-# vote must outlive a crash: the term has one leader all the same.
+# One node restarts constantly. The other two have a slow, lossy link, so their terms end often and both request its
+# vote in the same term. It votes for one and restarts before the other's request arrives. A vote must survive a crash,
+# so that the term has only one leader.
 name: far-rivals
 nodes: 3
 seed: 5

@@ -1,8 +1,8 @@
-# Figure 8 of the Raft paper, with three nodes, again and again. n1 leads, is cut off with entries that nobody else has;
-# n2 leads with n3 and loses it at once, so its entries are its own; both die, n1 leads n3 with a disk so slow that its
-# first entry of the new term is lost when it dies, but n3 has the old ones; then n1 and n2 meet, and n2 wins. What n1
-# committed by counting copies of an old entry would be overwritten now. Slow clocks keep n2 and n3 from leading too
-# soon.
+# Figure 8 of the Raft paper, repeated with three nodes. n1 leads and is cut off with unreplicated entries. n2 is
+# elected with n3's vote and loses n3 at once, so its entries are unreplicated too. Both are killed. n1 then leads n3
+# and replicates its old entries, but its disk is so slow that its first entry of the new term is lost when it is
+# killed. Finally n2 wins an election against n1, which overwrites anything that n1 committed by counting replicas of an
+# old entry. Slow clocks keep n2 and n3 from leading too soon.
 name: figure-8
 nodes: 3
 seed: 38

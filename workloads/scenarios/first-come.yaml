@@ -1,5 +1,5 @@
-# One lock, and always somebody who waits for it: who asked first gets it first. A queue that is served from its other end
-# passes every other claim, while some clients never have their turn.
+# One lock that always has waiters, who must be served in order of arrival. A last-in, first-out queue passes every
+# other claim while it starves some clients.
 name: first-come
 nodes: 3
 seed: 3

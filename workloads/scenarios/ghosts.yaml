@@ -1,5 +1,5 @@
-# Nothing is broken, but clients close their connections as soon as they have asked. The leases are long, so a lock that
-# is not cleaned up at once is held by nobody when all are done.
+# No faults, but clients disconnect right after sending an acquire. Leases are long, so a grant that is not cleaned up
+# at once still blocks its key at the end.
 name: ghosts
 nodes: 3
 seed: 13

@@ -1,5 +1,5 @@
-# Nodes are cut off while grants to their clients are on the way, on slow links: a client must not believe in a grant that
-# the leader has taken back.
+# Nodes are cut off while grants to their clients are in flight on slow links. A client must not be told of a grant that
+# the leader has revoked.
 name: grants-in-flight
 nodes: 5
 seed: 23

@@ -1,4 +1,4 @@
-# Nodes and holders are paused, and wake up believing what is no longer so; the guard of the resource must hold.
+# Nodes and holders are paused, and resume with stale beliefs. The guarded resource must reject stale tokens.
 name: guarded-resource-pauses
 nodes: 3
 seed: 3

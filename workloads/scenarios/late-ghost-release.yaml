@@ -1,5 +1,5 @@
-# Clients are gone before they learn of their grants, all the time, while the leader's links are slow and leadership
-# moves: a ghost's clean-up may come late, when another client has the lock, and must leave it alone.
+# Clients keep disconnecting before they learn of their grants, while the leader's links are slow and leadership moves.
+# The clean-up of such a ghost grant may arrive after another client has acquired the lock, and must not release it.
 name: late-ghost-release
 nodes: 5
 seed: 12

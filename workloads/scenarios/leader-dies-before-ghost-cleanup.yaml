@@ -1,5 +1,5 @@
-# Clients hang up as soon as they have asked, and the leader dies right after a grant has committed, before it can take back
-# what nobody knows of. The next leader knows nothing of that client; the lease has to end the lock.
+# Clients disconnect right after sending an acquire, and the leader is killed just after committing a grant, before it
+# can revoke it. The next leader knows nothing of that client, so the lease must end the lock.
 name: leader-dies-before-ghost-cleanup
 nodes: 3
 seed: 37

@@ -1,5 +1,5 @@
-# The leader is frozen again and again inside the leases of holders that went away (etcd issues 9395 and 17132): a change
-# of leader must not start a lease anew, so none may live long past its end.
+# The leader is paused repeatedly during the leases of holders that never release (etcd issues 9395 and 17132). A leader
+# change must not restart a lease, so no lock may outlive its lease by much.
 name: lease-reset-on-failover
 nodes: 5
 seed: 16

@@ -1,6 +1,6 @@
-# A leader is cut off with entries that nobody else has. The others elect a leader, lose it at once and elect another,
-# whose first entry follows one that the first leader lacks. When that one is back it must not take what comes after an
-# entry that it does not have.
+# A leader is cut off with unreplicated entries. The others elect a leader, lose it at once and elect another, whose
+# first entry follows one that the first leader lacks. When the first leader returns, it must not append entries after
+# one that it does not have.
 name: left-behind-twice
 nodes: 3
 seed: 42

@@ -1,5 +1,5 @@
-# Packets are lost: a few everywhere, many around the leader, nearly all that one node should hear. TCP brings them in the
-# end, late and in bursts.
+# Packet loss: light on all links, heavy around the leader, and nearly total on one node's incoming links. TCP
+# eventually delivers the data, late and in bursts.
 name: lossy-links
 nodes: 5
 seed: 13

@@ -1,4 +1,4 @@
-# Hundreds of leases that end at about the same time (etcd issue 10686), because their holders are gone.
+# Hundreds of leases expire at about the same time, because their holders are gone (etcd issue 10686).
 name: mass-expiry
 nodes: 3
 seed: 25

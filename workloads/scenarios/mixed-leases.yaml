@@ -1,5 +1,5 @@
-# Short leases beside long ones on the same keys (atlasdb issue 743, kubernetes issue 47671), and holders that forget
-# them: each must end when it is over, not before, and not with another one.
+# Short and long leases on the same keys (atlasdb issue 743, kubernetes issue 47671), with holders that never release.
+# Each lease must expire at its own time: not early, and not together with another.
 name: mixed-leases
 nodes: 3
 seed: 24

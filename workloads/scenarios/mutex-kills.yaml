@@ -1,4 +1,4 @@
-# Nodes die with SIGKILL, the leader and whole minorities, and come back with the data that they left.
+# The leader and whole minorities are killed with SIGKILL, and restart with their data.
 name: mutex-kills
 nodes: 3
 seed: 1

@@ -1,4 +1,4 @@
-# Links between nodes are cut in every shape; five nodes, because the ring and the bridge need them.
+# Partitions of every shape. The ring and the bridge need five nodes.
 name: mutex-partitions
 nodes: 5
 seed: 2

@@ -1,5 +1,5 @@
-# Leaders come and go before what they wrote is everywhere (Raft's figure 8; PySyncObj issue 169): slow and flapping
-# links, nodes that crash in a loop. What was acknowledged must never be overwritten.
+# Leaders change before their entries are fully replicated (Raft's figure 8; PySyncObj issue 169), under slow and
+# flapping links and crash loops. An acknowledged entry must never be overwritten.
 name: older-term-commit
 nodes: 5
 seed: 19

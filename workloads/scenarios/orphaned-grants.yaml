@@ -1,5 +1,5 @@
-# Leaders die under load, fifty times, and leases last an hour: a lock whose client was not told of it has to be free again
-# within seconds, whoever leads by then. At the end every key is tried, and no lease is waited for.
+# Leaders are killed under load, fifty times, and leases last an hour. A grant that its client never received must be
+# released within seconds, whichever node leads by then. The final phase tries every key without waiting for leases.
 name: orphaned-grants
 nodes: 3
 seed: 51

@@ -1,5 +1,5 @@
-# The power goes, on a majority or everywhere, and what was not synced is gone with it (PySyncObj issues 202 and 84, etcd
-# issue 14370); some records are torn. Disks are slow, so that much is on its way.
+# A power failure on a majority or on all nodes loses unsynced data and tears some records (PySyncObj issues 202 and 84,
+# etcd issue 14370). Disks are slow, so many writes are in flight.
 name: power-loss
 nodes: 3
 seed: 20

@@ -1,7 +1,7 @@
-# kazoo's locks for readers and writers on ZooKeeper: writers are alone, while a member is killed, the leader is cut
-# off, and holders stand still for longer than their session lives. While its server is away, kazoo can leave a place in
-# the queue behind that keeps all others out (kazoo-dead-contender): so holders come first. Suspect that if `available`
-# is violated.
+# kazoo's read-write lock on ZooKeeper. A writer must hold the lock alone while holders are paused beyond their session
+# timeout, a server is killed and the leader is cut off. While its server is down, kazoo can leave a queue entry behind
+# that blocks all others (kazoo-dead-contender), so the holders are paused first. Suspect that bug if `available` is
+# violated.
 name: read-write
 library: kazoo-read-write
 nodes: 3

@@ -1,5 +1,5 @@
-# One node is cut off for long, again and again, and comes back each time (etcd issue 9241): a leader that the others hear
-# must go on leading, so the leader changes no more often than a busy machine may make it.
+# One node is repeatedly cut off for a long time, and rejoins (etcd issue 9241). It must not depose a leader that the
+# others can still reach, so the only leader changes allowed are the few that a busy machine causes.
 name: rejoin-without-prevote
 nodes: 5
 seed: 35

@@ -1,5 +1,5 @@
-# A's release commits and its answer is late; B gets the lock; A, who does not know, releases again (etcd issue 22082,
-# ShedLock issue 74). The second release names a token that no longer holds, and must not take B's lock away.
+# A's release commits but its reply is late; B acquires the lock; A retries its release (etcd issue 22082, ShedLock
+# issue 74). The retry names a stale token, and must not release B's lock.
 name: release-retry-steals
 nodes: 3
 seed: 11

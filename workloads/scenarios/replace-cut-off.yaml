@@ -1,6 +1,6 @@
-# Two of three nodes go on without the third, and one of the two is to be removed, wiped and added again. That it is removed
-# can't be final while the third is cut off; whoever wiped it earlier would have the third one, and an empty one that still
-# votes, go on from where the third was. Later the same is asked for when it can be done.
+# Two of three nodes continue without the third, and one of the two is to be removed, wiped and added again. The removal
+# must not be reported as final while the third is cut off: after a wipe, the third node and the empty one, which still
+# votes, could continue from the third's stale log. Later the same change is requested when it can succeed.
 name: replace-cut-off
 nodes: 3
 seed: 40

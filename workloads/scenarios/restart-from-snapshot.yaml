@@ -1,5 +1,5 @@
-# All nodes die, and start again from a snapshot and the entries behind it. What the snapshot has is not applied once
-# more: a lock that was released before would be held again, and tokens would be given twice.
+# All nodes are killed, and restart from a snapshot and the entries after it. Entries in the snapshot must not be
+# applied again, or a released lock would be held again and tokens would be granted twice.
 name: restart-from-snapshot
 nodes: 3
 snapshot_every: 5

@@ -1,6 +1,6 @@
-# Nodes are removed and added under load, the leader too, and some come back with an empty disk; in between the network
-# splits just when a change is on its way (the flaw of one-server changes that was found in 2015; hashicorp/raft issue 79).
-# However members change, no grant may be lost and no token granted twice.
+# Nodes, including the leader, are removed and added under load, and some return with an empty disk. The network is
+# partitioned while a change is in progress (the flaw in single-server changes found in 2015; hashicorp/raft issue 79).
+# No grant may be lost and no token granted twice.
 name: rolling-membership
 nodes: 5
 seed: 31

@@ -1,8 +1,8 @@
-# All nodes die again and again, each time soon after one of them leads. While links are slow, a leader's first entry has
-# reached nobody by then: so two nodes come to have entries of their own, of different terms. Then links are fast and the
-# disks of two nodes slow: the one with the older entry leads, and the third has all of it at once. The leader dies
-# before its own disk has an entry of the new term, so the other one may lead next, and overwrite what a leader that
-# counts copies of old entries has called committed (figure 8 of the Raft paper, without anybody cutting links).
+# All nodes are killed repeatedly, each time soon after an election. While links are slow, a leader's first entry
+# reaches no follower, so two nodes end up with unreplicated entries of different terms. Then links are fast and two
+# nodes' disks are slow: the node with the older entry leads, and replicates it to the third at once. It is killed
+# before its own disk has an entry of the new term, so the other node may lead next and overwrite what was committed by
+# counting replicas of an old entry. This is figure 8 of the Raft paper without partitions.
 name: short-reigns
 nodes: 3
 seed: 40

@@ -1,5 +1,6 @@
-# A leader dies right after a grant was acknowledged, before its followers know that it is committed, and one whose disk
-# is slow takes over: until the first entry of its term commits it doesn't know what is. Readers ask it all the while.
+# A leader is killed right after acknowledging a grant, before its followers know that it is committed. A node with a
+# slow disk takes over, and does not know the commit index until its own first entry commits. Clients inspect the lock
+# throughout.
 name: slow-disk-takes-over
 nodes: 3
 seed: 36

@@ -1,5 +1,5 @@
-# Nodes are away for so long that the others have cut their logs, and get a snapshot when they are back; then the others
-# go and the one that caught up leads (jgroups-raft issue 301, rqlite issue 2759).
+# Nodes are down until the others have compacted their logs, and catch up from a snapshot. Then the others fail, and a
+# node that caught up leads (jgroups-raft issue 301, rqlite issue 2759).
 name: snapshot-hole
 nodes: 3
 seed: 21

@@ -1,4 +1,4 @@
-# Ten minutes of the demo's faults, again and again: for memory and disk that grow, and for bugs that need time.
+# The demo's faults, repeated for ten minutes, to find memory and disk leaks and bugs that need time.
 name: soak
 system: lockd
 place: local

@@ -1,5 +1,5 @@
-# Clients keep asking who holds the lock, on every node, while leaders are cut off, paused and replaced (etcd issues
-# 20418 and 7331, sofa-jraft issue 25). A leader whose clock is slow takes longest to notice that it leads no more.
+# Clients keep inspecting the lock on every node while leaders are cut off, paused and replaced (etcd issues 20418 and
+# 7331, sofa-jraft issue 25). A leader with a slow clock takes longest to notice that it was deposed.
 name: stale-leader-read
 nodes: 5
 seed: 15

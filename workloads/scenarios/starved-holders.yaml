@@ -1,5 +1,5 @@
-# Nodes that get a few hundredths of a core: they answer, late, and are not dead. A leader that is slow enough to be
-# deposed, and not slow enough to notice, is what time-outs are chosen against.
+# Nodes are limited to a few percent of a core, so they are alive but answer late. This tests the timeouts with a leader
+# that is slow enough to be deposed without noticing it.
 name: starved-holders
 nodes: 5
 seed: 11

@@ -1,6 +1,6 @@
-# The leader's disk takes no write for three leases while the other nodes go on (reported of etcd, issue 15247): no lease
-# may end early because a leader was stuck, and what waited for the disk must not come true afterwards. Then the same for
-# a disk that is full, one that fails, and one that forgets what was not synced.
+# The leader's disk stalls for three leases while the other nodes continue (etcd issue 15247). No lease may end early
+# because the leader was stuck, and stalled requests must not take effect afterwards. The same is then tried with a full
+# disk, a failing disk, and one that loses unsynced data.
 name: stuck-disk-leader-expires
 nodes: 3
 seed: 6

@@ -1,5 +1,5 @@
-# Leaders die inside the leases of holders that went away, and nodes that know those locks only from their disks, log or
-# snapshot, lead next (rabbitmq/ra issue 207, juju bug 13452): every one of them has to count the leases down.
+# Leaders are killed during the leases of holders that never release. The next leaders know those locks only from their
+# log or snapshot on disk (rabbitmq/ra issue 207, juju bug 13452), and must still expire them.
 name: timer-lost-on-failover
 nodes: 3
 seed: 36

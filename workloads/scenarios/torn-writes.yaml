@@ -1,5 +1,5 @@
-# The disk of one node hangs, and the node dies again and again with a write on its way, which may be torn. What is torn
-# has to go before anything is written behind it, or the log looks damaged at the next start.
+# One node's disk stalls, and the node is killed repeatedly with a write in flight, which may be torn. A torn record
+# must be truncated before anything is appended, or the log looks corrupt at the next start.
 name: torn-writes
 nodes: 3
 seed: 41

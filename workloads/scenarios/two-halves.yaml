@@ -1,5 +1,5 @@
-# Four nodes in two halves, neither of which is a majority, while each message arrives twice now and then. A vote that
-# comes twice is one vote: nobody may lead either half.
+# Four nodes are split into two halves without a majority, while messages are sometimes duplicated. A duplicated vote
+# counts once, so neither half may elect a leader.
 name: two-halves
 nodes: 4
 seed: 48

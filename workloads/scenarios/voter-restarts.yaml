@@ -1,6 +1,7 @@
-# Two candidates of one term don't see each other (n1 and n2); the third node votes for one and restarts before the
-# other's request arrives, whose disk was slow. So does the new leader, so nobody tells the voter. Its clock is slow, so
-# it is no candidate itself. A vote must outlive a crash: the term has one leader all the same.
+# Two candidates of one term, n1 and n2, cannot reach each other. The third node votes for one and restarts before the
+# other's request, delayed by a slow disk, arrives. The new leader restarts too, so the voter does not hear from it, and
+# the voter's slow clock keeps it from becoming a candidate. A vote must survive a crash, so that the term has only one
+# leader.
 name: voter-restarts
 nodes: 3
 seed: 37

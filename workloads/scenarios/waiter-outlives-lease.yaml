@@ -1,6 +1,5 @@
-# Clients queue for longer than the lease that they ask for (etcd issue 11456), behind holders with much longer leases, some
-# of which never give back what they have. A lease begins when the lock is granted: nobody may be told that it has a lock
-# whose lease is over.
+# Clients queue for longer than their requested lease (etcd issue 11456), behind holders with much longer leases, some
+# of which never release. A lease begins at the grant, so no client may receive a lock whose lease is already over.
 name: waiter-outlives-lease
 nodes: 3
 seed: 39

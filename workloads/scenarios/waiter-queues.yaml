@@ -1,6 +1,6 @@
-# Long queues on two keys: waiters that time out while the lock is released, with short and long leases, and some whose
-# client dies in the queue (etcd issue 11456, atomix issue 500). A lease starts at the grant, never while waiting, and a
-# dead waiter blocks nobody.
+# Long queues on two keys, with short and long leases, waiters that time out just as the lock is released, and waiters
+# that die in the queue (etcd issue 11456, atomix issue 500). A lease starts at the grant, never during the wait, and a
+# dead waiter must not block the others.
 name: waiter-queues
 nodes: 3
 seed: 14

@@ -1,5 +1,5 @@
-# Waiters lose patience just when the lock is released to them (atomix issue 500): holders keep it about as long as others
-# wait, give or take 20 ms. A waiter that is told that it waited in vain must not have been granted the lock after all.
+# Waiters time out just as the lock is released to them (atomix issue 500): holds last about as long as waits, within 20
+# ms. A waiter that is told that it timed out must not have been granted the lock.
 name: waiter-timeout-race
 nodes: 3
 seed: 38

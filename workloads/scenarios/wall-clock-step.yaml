@@ -1,5 +1,5 @@
-# The date jumps an hour ahead and back on the leader (etcd issues 12291 and 13019). Leases run on a clock that does not
-# know the date, so nothing may end early, and nothing may last.
+# The leader's wall clock jumps an hour forward and back (etcd issues 12291 and 13019). Leases use a monotonic clock, so
+# none may end early or late.
 name: wall-clock-step
 place: sim
 nodes: 3

@@ -1,6 +1,6 @@
-# A client on n2 asks for a short lease and hangs up. What n2 sends to the leader is a second late: the grant is made after
-# the client has gone, and its lease is over before the leader hears that. By then another client holds the key, and the
-# clean-up must leave it alone.
+# A client on n2 requests a short lease and disconnects. Messages from n2 to the leader are delayed by a second, so the
+# grant is made after the client has gone, and expires before the leader learns of the disconnect. Another client holds
+# the key by then, and the clean-up must not release it.
 name: late-ghost-release-story
 mutant: ghost-clean-up-any-holder
 nodes: 3

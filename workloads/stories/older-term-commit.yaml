@@ -1,10 +1,10 @@
-# Figure 8 of the Raft paper, once, slowly enough for real nodes, which need a second to start. n1 leads, is cut off from
-# n3 and then from n2, and takes requests that nobody else gets (one of the five comes between the cut and the moment at
-# which n1 notices). n2 leads with n3's vote; its first entry is still on the slow link to n3 when both die. n1 leads n3,
-# which syncs what n1 has: an entry of an older term is on a majority now. n1 dies before its own slow disk has an entry
-# of the new term (if the disk is not so kind as to keep it), and n3 with it. Then n1 and n2 meet, n2's log ends in the
-# later term and wins, and what n1 granted is overwritten. The cut between n1 and n2 outlasts n1, or it would get what n2
-# sent before it died.
+# Figure 8 of the Raft paper, once, slowly enough for real nodes, which take a second to start. n1 leads, is cut off
+# from n3 and then from n2, and accepts requests that it cannot replicate (one of the five arrives before n1 notices the
+# cut). n2 is elected with n3's vote; its first entry is still on the slow link to n3 when both are killed. n1 then
+# leads n3, which syncs n1's log, so an entry of an older term is on a majority. n1 and n3 are killed before n1's slow
+# disk has an entry of the new term (unless the unsynced write happens to survive). Then n2 wins against n1, because its
+# log ends in a later term, and n1's grant is overwritten. The cut between n1 and n2 lasts until n1 is dead, or n1 would
+# receive what n2 sent before it was killed.
 name: older-term-commit-story
 mutant: older-term-commit
 nodes: 3

@@ -1,5 +1,5 @@
-# A release commits, but its answer is late and the client gives up on it; another client gets the lock; the first one
-# releases once more, with its old token, which must not take the lock away.
+# A release commits, but its reply is late and the client times out. Another client acquires the lock. The first client
+# retries the release with its old token, which must not release the new grant.
 name: release-retry-steals-story
 mutant: release-ignores-token
 nodes: 3

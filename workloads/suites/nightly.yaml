@@ -1,7 +1,7 @@
 suite: nightly
 description: >-
-  Everything that lockd has to stand, each scenario once and then again with fresh seeds for as long as the night lasts
-  (--for), most often those that take longest to find a bug; and a planted bug that has to be found.
+  Every lockd scenario once, then again with fresh seeds until the time is up (--for), favouring those that take longest
+  to find a bug; and a planted bug that must be found.
 # The weights are those at the end of docs/kill-matrix.md.
 scenarios:
   - {scenario: mutex-kills, weight: 2}
@@ -22,7 +22,7 @@ scenarios:
   - mass-expiry
   - {scenario: stale-leader-read, weight: 7}
   - {scenario: ghosts, weight: 6}
-  # What the other mutants need, in virtual time.
+  # Simulated scenarios for the remaining mutants.
   - {scenario: close-elections, weight: 22, place: sim}
   - {scenario: commit-waits-for-disk, weight: 27, place: sim}
   - {scenario: contended-key, weight: 2, place: sim}

@@ -38,7 +38,7 @@ class HalfSilent:
 async def test_the_silence_of_the_next_fault_is_not_held_against_the_last(meanwhile):
     place = HalfSilent()
     cuts = Cuts(place)
-    said = asyncio.create_task(probes.Probes(place, ("n1", "n2"), cuts).say_mended([WHOLE, SILENT]))
+    said = asyncio.create_task(probes.Probes(place, ("n1", "n2"), cuts).confirm_healed([WHOLE, SILENT]))
     await place.probed.wait()
     if meanwhile == "cut":
         await cuts.add("f2", frozenset({SILENT}), None)
@@ -48,9 +48,9 @@ async def test_the_silence_of_the_next_fault_is_not_held_against_the_last(meanwh
 
 
 async def test_a_silence_without_a_reason_is_told(monkeypatch):
-    monkeypatch.setattr(probes, "MEND_BUDGET_S", 0.3)
+    monkeypatch.setattr(probes, "HEAL_BUDGET_S", 0.3)
     place = HalfSilent()
-    said = await probes.Probes(place, ("n1", "n2"), Cuts(place)).say_mended([SILENT])
+    said = await probes.Probes(place, ("n1", "n2"), Cuts(place)).confirm_healed([SILENT])
     assert said == "mended, but no probe passed n1->n2 within 0.3 s"
 
 
