@@ -368,13 +368,13 @@ def test_a_wrong_clock_error_names_the_option_and_what_would_do(good: Path, shar
 def test_a_verdict_on_nothing_comes_with_a_warning(good: Path, tmp_path: Path) -> None:
     result = fencepost("check", good, "--claims", "coverage")
     assert result.returncode == 0
-    assert "warning     nothing was checked of coverage" in result.stdout
+    assert "warning     coverage was not checked" in result.stdout
     phase = b'{"index":0,"time":0,"process":"nemesis","type":"info","f":"phase","value":{"name":"main"}}\n'
     (tmp_path / "calm.jsonl").write_bytes(phase)
     for engine in ("python", "columns"):
         result = fencepost("check", tmp_path / "calm.jsonl", "--engine", engine)
         assert result.returncode == 0
-        assert "warning     nothing was checked of what clients saw" in result.stdout
+        assert "warning     no client behaviour was checked" in result.stdout
     assert "warning" not in fencepost("check", good).stdout
 
 
