@@ -160,7 +160,7 @@ def _lag_ns(kind: str, detail: Mapping[str, Any]) -> int:
 
 
 def _duration_ns(value: object) -> int:
-    """Return the size of milliseconds, of a range of them, or of a text such as "1ms"; FOREVER if it is unknown."""
+    """Convert milliseconds, the top of a range of them, or a text such as "1ms" to ns; FOREVER if it is unknown."""
     if isinstance(value, list | tuple):
         return max(map(_duration_ns, value), default=FOREVER)
     if isinstance(value, str) and (found := re.search(r"(\d+(?:\.\d+)?) ?(ms|s)$", value)):

@@ -26,8 +26,8 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from checker.search.calls import OPEN, Call
-from checker.search.demands import demands
 from checker.search.models import Model
+from checker.search.state_pruning import demands
 
 #: The steps per batch of an uninterrupted search.
 STEPS = 1 << 16

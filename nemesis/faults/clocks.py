@@ -137,8 +137,8 @@ class Clocks:
         candidates = [*await playing(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
-        except NoTargetError as nobody:
-            raise Skipped(str(nobody)) from nobody
+        except NoTargetError as problem:
+            raise Skipped(str(problem)) from problem
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
             raise Skipped(f"the {clock} clock of {', '.join(chosen)} is turned already, or the node doesn't run")

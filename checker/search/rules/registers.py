@@ -8,7 +8,7 @@ from typing import Any
 from checker.search.calls import Call
 from checker.search.models import Model, Register, hashable
 from checker.search.rules.contradiction import Contradiction
-from checker.search.rules.reigns import Reign, judge
+from checker.search.rules.value_periods import Reign, judge
 
 
 def decide(calls: Sequence[Call], model: Model) -> bool | Contradiction | None:

@@ -1,8 +1,8 @@
 """Decides linearizability of a string with put and append, where each read reveals the order of the appends.
 
 If no written piece is a prefix of another, a string splits into pieces in only one way. The first piece is the put that
-it grew from, and the rest are appends. All reads of one reign (`checker.search.rules.reigns`) are therefore prefixes of
-the longest, whose pieces are the reign's versions.
+it grew from, and the rest are appends. All reads of one reign (`checker.search.rules.value_periods`) are therefore
+prefixes of the longest, whose pieces are the reign's versions.
 
 A piece that was written more than once, as happens when clients keep their own counters, may come from any of its
 writers. Reads alone show most violations, so those writers are ignored at first. Then each such piece is tried alone,
@@ -19,7 +19,7 @@ from math import perm
 from checker.search.calls import Call
 from checker.search.models import Model
 from checker.search.rules.contradiction import Contradiction
-from checker.search.rules.reigns import Reign, judge
+from checker.search.rules.value_periods import Reign, judge
 
 #: The most assignments of writers to equal pieces that are tried, for one piece and for all together.
 WAYS_MAX = 64
