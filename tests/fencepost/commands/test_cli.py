@@ -340,7 +340,7 @@ def test_what_takes_long_begins_only_where_its_result_can_be_written(
 def test_one_result_does_not_replace_another(tmp_path: Path, command: list[str]) -> None:
     result = fencepost(*command, cwd=tmp_path)
     assert result.returncode == 254
-    assert result.stderr.startswith(f"fencepost: --out: found {command[-1]}, where ")
+    assert result.stderr.startswith(f"fencepost: --out: found {command[-1]}, which is ")
 
 
 def test_an_option_is_blamed_for_what_it_says() -> None:
