@@ -233,12 +233,14 @@ class Exemptions:
             )
             yield Threat(start + margin, end, "holder paused or cut off", sure)
         shortest = min(margin, DETECTION_NS) if assumed else margin
-        for doubt, impacts, needed, busy in (
-            (SHORT_SESSION, reached, shortest, ()),
-            (OTHER_SERVER, felt if session or grant.node is None else reached, margin, ()),
-            (STARVATION, reached, shortest, self.timeline.busy),
+        unstarved = _silences(reached, shortest)
+        starved = [span for span in _silences(reached, shortest, self.timeline.busy) if span not in unstarved]
+        for doubt, spans, needed in (
+            (SHORT_SESSION, unstarved if assumed else (), shortest),
+            (OTHER_SERVER, _silences(felt, margin) if session or grant.node is None else (), margin),
+            (STARVATION, starved, shortest),
         ):
-            for start, end in _silences(impacts, needed, busy):
+            for start, end in spans:
                 yield Threat(start + needed, end, doubt, doubt=doubt)
 
     def _reaches(self, one: Impact, grant: Operation) -> bool:

@@ -9,7 +9,7 @@ from checker import Options, PromiseError, Promises
 from checker.check import Engine
 from checker.promises import EVERYTHING
 from tests.checker import script
-from tests.checker.filed import write
+from tests.checker.proofs import write
 
 LEADER = (0, 'nemesis leader {"node": "n2", "term": 1}')
 SESSION = {"lease": "session", "survives": EVERYTHING}
