@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from fencepost.exits import UserError
 from fencepost.own_packages import own_packages
 from fencepost.terminal import harmless
 
@@ -113,8 +114,6 @@ class ScenarioTest(pytest.Item):
         _expect_passed(self, run(self.path, seed=self.seed, store=_store(self.config)))
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
-        from fencepost.exits import UserError
-
         if excinfo.errisinstance(UserError):
             return str(excinfo.value)
         return super().repr_failure(excinfo, style)
@@ -187,7 +186,8 @@ def fencepost_test(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
     """
 
     def check(adapter: Callable[..., Any] | str | Path, *, server: str | None = None, **settings: Any) -> Result:
-        from fencepost.libraries import fixture_scenario
+        with own_packages():
+            from fencepost.libraries import fixture_scenario
 
         return _run(
             request, tmp_path, lambda: {**fixture_scenario.header(adapter, request.node.name, server), "test": settings}
@@ -199,9 +199,9 @@ def fencepost_test(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[.
 def _run(
     request: pytest.FixtureRequest, folder: Path, describe: Callable[[], Mapping[str, Any]], seed: int | None = None
 ) -> Result:
-    from fencepost.api import called
-    from fencepost.exits import UserError
-    from fencepost.libraries import fixture_scenario
+    with own_packages():
+        from fencepost.api import called
+        from fencepost.libraries import fixture_scenario
 
     path = folder / "scenario.yaml"
     words = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]

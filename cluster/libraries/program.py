@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import functools
 import glob
 import hashlib
@@ -26,6 +25,7 @@ from typing import Any
 from cluster import registry, subject, venvs
 from cluster.redaction import redact
 from cluster.subject import Subject
+from cluster.venvs import cache
 
 RUNTIME = Path(__file__).with_name("runtime")
 BUILD_BUDGET_S = 1800.0
@@ -173,8 +173,7 @@ def _build(program: Program, command: str, say: Callable[[str], object]) -> None
 
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "CACHEDIR.TAG").write_text("Signature: 8a477f597d28d172789f06886806bc55\n")
-    with folder.with_suffix(".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
+    with cache.locked(folder):
         before, entries, outputs = inputs(), set(os.listdir(project)), []
         with contextlib.suppress(FileNotFoundError, ValueError):
             built, outputs = json.loads(stamp.read_text())

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import os
-import resource
 import time
 from dataclasses import replace
 from functools import partial
@@ -59,6 +58,8 @@ def _run(
         folder = folders.create(store, base.name)
     except (venvs.InstallError, folders.StoreError) as problem:
         raise UserError(str(problem)) from problem
+    import resource  # POSIX only; simulated runs import this module too
+
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
     test = _Test(subject, folder, jobs)

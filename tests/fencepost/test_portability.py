@@ -71,6 +71,13 @@ def test_pytest_runs_named_scenarios_in_a_project_with_our_package_names(python,
     assert "repro.yaml" in output
 
 
+@pytest.mark.parametrize("fixture", ["fencepost_lock", "fencepost_test"])
+def test_the_fixtures_load_in_a_project_with_our_package_names(python, tmp_path, fixture):
+    (tmp_path / "cluster.py").write_text("MINE = True\n")
+    (tmp_path / "test_own.py").write_text(f"import cluster\ndef test_own({fixture}):\n    {fixture}(lambda: None)\n")
+    assert "<lambda> is defined in a function" in python(1, "-m", "pytest")
+
+
 def test_tests_that_use_the_fixture_have_the_mark(python, tmp_path):
     (tmp_path / "test_own.py").write_text("def test_lock(fencepost_lock): pass\ndef test_other(): pass\n")
     assert "1 passed, 1 deselected" in python(0, "-m", "pytest", "-m", "not fencepost")
