@@ -67,7 +67,7 @@ def test_libraries_are_copied_as_they_are_here(tmp_path: Path) -> None:
 
 def test_libraries_for_another_python_that_can_not_be_had_are_told_of(tmp_path: Path) -> None:
     alien = Content("FROM x", {}, {"msgspec": "999.0"})
-    with pytest.raises(PlaceError, match=r"runs Python 3\.99 for x86_64.*pip could not fetch"):
+    with pytest.raises(PlaceError, match=r"could not fetch .* for Python 3\.99 on x86_64"):
         alien.write(tmp_path, Target((3, 99), "x86_64"))
 
 

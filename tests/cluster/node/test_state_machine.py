@@ -176,7 +176,8 @@ class ClusterMachine(RuleBasedStateMachine):
         self.net.run_for(6000)
         if self.net.history:
             results = checker.check(self.net.history, SAFETY, checker.Options(tokens_span_keys=True))
-            assert results.verdict == "valid", results.to_dict()["claims"]
+            # A short history may exercise no claim, which is `unknown` without being a failure.
+            assert not any(claim.findings for claim in results.claims.values()), results.to_dict()["claims"]
         leader = self.net.leader()
         assert leader is not None, "healed, the cluster serves again"
         assert leader.core is not None

@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -373,7 +374,7 @@ def test_a_verdict_on_nothing_comes_with_a_warning(good: Path, tmp_path: Path) -
     (tmp_path / "calm.jsonl").write_bytes(phase)
     for engine in ("python", "columns"):
         result = fencepost("check", tmp_path / "calm.jsonl", "--engine", engine)
-        assert result.returncode == 0
+        assert result.returncode == 2
         assert "warning     no client behaviour was checked" in result.stdout
     assert "warning" not in fencepost("check", good).stdout
 
@@ -456,6 +457,8 @@ def test_a_system_is_found_beside_its_scenario_and_from_the_runs_folder(tmp_path
     assert started("check", folder, cwd=tmp_path).returncode == 0
     (tmp_path / "mine" / "cli_test_locks.py").unlink()
     assert started("check", folder, cwd=tmp_path).returncode == 0
+    assert started("repro", folder / "repro.yaml", cwd=tmp_path).returncode == 0  # from the run's copy of the module
+    shutil.rmtree(folder / "code")
     result = started("repro", folder / "repro.yaml", cwd=tmp_path)
     assert result.returncode == 254
     assert "there is no module cli_test_locks; it has to be in the scenario's folder" in result.stderr

@@ -30,6 +30,6 @@ def test_help_groups_commands_by_task_and_hides_field():
 
 def test_help_imports_no_command():
     program = "import sys; from fencepost import cli\ntry: cli.main()\nfinally: print(*sys.modules)"
-    loaded = subprocess.check_output([sys.executable, "-c", program, "--help"], text=True).split()
+    loaded = subprocess.check_output([sys.executable, "-c", program, "--help"], text=True).splitlines()[-1].split()
     assert "fencepost.commands.catalog" in loaded
     assert not {"checker", "cluster.places", "docker", "networkx", "numpy"} & set(loaded)

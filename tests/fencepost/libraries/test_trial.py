@@ -65,7 +65,7 @@ def test_the_promise_that_fits_is_advised(
     loop = VirtualLoop()
     monkeypatch.setattr(trial, "time", SimpleNamespace(monotonic=loop.time, time_ns=lambda: loop.now))
     clients = Clients(loop.time, lasts_s, outlives_s)
-    clients.adapter = SimpleNamespace(unpromised=(), makes_locks=False)
+    clients.adapter = SimpleNamespace(unpromised=(), makes_locks=False, form="calls")
     tried = trial.Trial(clients, Promises.of({"lease": promised}))
 
     async def answers() -> list[trial.Answer]:

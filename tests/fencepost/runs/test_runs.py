@@ -113,7 +113,8 @@ def test_every_key_is_taken_once_more_at_the_end_however_busy_the_clients_were(t
     events = [json.loads(line) for line in history.read_text().splitlines()]
     final = next(event["index"] for event in events if event.get("value") == {"name": "final"})
     done = [(event["f"], event["type"]) for event in events[final:] if event["process"] != "nemesis"]
-    calls = ("acquire", "release", "inspect")
+    # The workload's own round, then the other five clients and a fresh one.
+    calls = ("acquire", "release", "inspect", *("acquire", "release") * 6)
     assert done == [(f, type) for f in calls for type in ("invoke", "ok")]
 
 
