@@ -9,7 +9,7 @@ INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no
 # Let Python cache bytecode: each node and command is a process, and takes twice as long to start without it.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-all needs lint bench lock lowest clean
+.PHONY: demo test test-fast test-all needs lint bench lock lowest clean
 
 demo: .venv/runtime
 	$(BIN)/fencepost run workloads/scenarios/demo.yaml
@@ -17,6 +17,10 @@ demo: .venv/runtime
 # Tests mostly wait, so many run in parallel (tests/conftest.py groups those that must share a worker).
 test: needs
 	$(BIN)/python -m pytest -rs -m "not slow" --numprocesses 6 --dist loadgroup
+
+# The tests that need no servers, containers or browser; tests/fast lists them as pytest arguments.
+test-fast: .venv/development
+	$(BIN)/python -m pytest -m "not slow and not containers" --numprocesses auto --dist loadgroup @tests/fast
 
 test-all: needs
 	$(BIN)/python -m pytest
