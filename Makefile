@@ -33,6 +33,7 @@ lint: .venv/development
 	$(BIN)/ruff format --check .
 	$(BIN)/lint-imports --no-cache --no-logo
 	$(BIN)/mypy
+	$(BIN)/mkdocs build --strict
 
 bench: .venv/development
 	$(BIN)/python -m bench

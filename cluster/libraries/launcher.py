@@ -18,6 +18,7 @@ from typing import Any
 
 from cluster.libraries.process import CLIENT_VARIABLE, START_BUDGET_S
 from cluster.places.base import Process
+from cluster.places.networks.namespaces import pidfd_open
 from cluster.places.processes.reaper import Reaper
 
 current: ContextVar[Launcher | None] = ContextVar("launcher", default=None)
@@ -39,7 +40,7 @@ async def shared_launcher(*, fork: bool = True) -> AsyncIterator[None]:
 class Launcher:
     def __init__(self, *, fork: bool) -> None:
         self.reaper = Reaper()
-        self.forks = fork and hasattr(os, "pidfd_open")
+        self.forks = fork
         self._controls: dict[tuple[str, ...], socket.socket | None] = {}
         self._servers: list[asyncio.subprocess.Process] = []
         self._lock = asyncio.Lock()
@@ -103,7 +104,7 @@ class ForkedProcess:
         self.pid = pid
         self.returncode: int | None = None
         self._exited = asyncio.Event()
-        self._pidfd = os.pidfd_open(pid)
+        self._pidfd = pidfd_open(pid)
         asyncio.get_running_loop().add_reader(self._pidfd, self._on_exit)
 
     def _on_exit(self) -> None:

@@ -28,6 +28,13 @@ app.add_typer(scenarios_app, name="scenarios")
 Names = Annotated[list[str], typer.Argument(metavar="NAME...", help="Names, as `fencepost scenarios` lists them.")]
 
 DOCS = Path(__file__).parents[1] / "docs"
+SECTIONS = {
+    "start": "Getting started",
+    "guides": "Guides",
+    "reference": "Reference",
+    "internals": "Internals",
+    "": "Contents and results",
+}
 
 
 @scenarios_app.callback()
@@ -92,23 +99,53 @@ def _reject_unknown(name: str) -> Path:
 
 
 @app.command()
-def docs(page: Annotated[str | None, typer.Argument(metavar="PAGE", help="Its name, such as faults.")] = None) -> None:
+def docs(
+    page: Annotated[str | None, typer.Argument(metavar="PAGE", help="The page's name, such as faults.")] = None,
+    examples: Annotated[
+        Path | None, typer.Option(metavar="DIR", help="Copy the manual's example files there; keep existing ones.")
+    ] = None,
+) -> None:
     """Read the manual.
 
-    Without a page: list them.
+    Without a page, list the pages.
     """
-    pages = {file.stem: file for file in sorted(DOCS.rglob("*.md"))}
-    if page is None:
-        width = max(map(len, pages))
-        for name, file in pages.items():
-            print(f"{name:<{width}}  {file.open(encoding='utf-8').readline().lstrip('# ').strip()}")
-        raise Finished(Exit.VALID)
-    name = Path(page).name.removesuffix(".md")
+    if examples is not None:
+        _copy_examples(examples)
+    if page is not None:
+        _show_page(page)
+    elif examples is None:
+        _list_pages()
+    raise Finished(Exit.VALID)
+
+
+def _list_pages() -> None:
+    for folder, title in SECTIONS.items():
+        print(f"{title}:")
+        for file in sorted((DOCS / folder).glob("*.md")):
+            heading = file.read_text(encoding="utf-8").partition("\n")[0].lstrip("# ")
+            print(f"  {file.stem:<16}  {heading}")
+
+
+def _show_page(page: str) -> None:
+    """Print a page, given its name or any link to it."""
+    pages = {file.stem: file for file in DOCS.rglob("*.md")}
+    name = Path(page.partition("#")[0]).name.removesuffix(".md")
     if name not in pages:
-        raise UserError(f"{page}: there is no such page; there are {', '.join(pages)}")
+        raise UserError(f"{page}: there is no such page; there are {', '.join(sorted(pages))}")
     text = pages[name].read_text(encoding="utf-8")
     if sys.stdout.isatty():
         make_console(False).print(Markdown(text))
     else:
         print(text, end="")
-    raise Finished(Exit.VALID)
+
+
+def _copy_examples(folder: Path) -> None:
+    for file in sorted(filter(Path.is_file, (DOCS / "examples").iterdir())):
+        target = folder / file.name
+        try:
+            folder.mkdir(parents=True, exist_ok=True)
+            if not (kept := target.exists()):
+                shutil.copyfile(file, target)
+        except OSError as problem:
+            raise UserError(f"--examples: cannot write {target}: {problem.strerror}") from None
+        print(f"{'kept' if kept else 'wrote'} {target}")

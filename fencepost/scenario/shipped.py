@@ -12,7 +12,8 @@ import yaml
 import workloads
 from fencepost.exits import UserError
 
-#: Directories in the package `workloads`. If two files have the same name, the first wins.
+#: Directories in the package `workloads`. If two files have the same name, the first wins,
+#: and the other is called FOLDER/NAME.
 FOLDERS = ("scenarios", "field", "stories", "suites")
 _HOME = Path(workloads.__file__).parent
 
@@ -28,15 +29,17 @@ def suites() -> Mapping[str, Path]:
 
 def resolve(path: Path) -> Path:
     """Return `path` if it exists, else the shipped file of that name if there is one, else `path`."""
-    if path.exists() or not _may_be_name(path):
+    if path.exists():
         return path
-    return _named(*FOLDERS).get(path.name, path)
+    if str(path.parent) in FOLDERS:
+        return _named(path.parent.name).get(path.name, path)
+    return _named(*FOLDERS).get(path.name, path) if _may_be_name(path) else path
 
 
 def find(path: Path) -> Path:
     """Resolve a path or name that the user typed. Raises UserError for an unknown name."""
     found = resolve(path)
-    if not found.exists() and path.stem in _named(*FOLDERS):  # the manual shows paths inside a checkout
+    if not found.exists() and path.stem in _named(*FOLDERS):  # a path inside a checkout
         raise UserError(f"{path}: found no such file; refer to the shipped one by its name, {path.stem}")
     if found.exists() or not _may_be_name(path):
         return found

@@ -69,4 +69,8 @@ def table(file: Path, heading: str) -> list[list[str]]:
 
 def first_column(file: Path, heading: str) -> list[str]:
     """The names in backticks in the first column of these tables, one or more a row."""
-    return [name for row in table(file, heading) for name in _NAME.findall(row[0])]
+    return [name for row in table(file, heading) for name in names_in(row[0])]
+
+
+def names_in(cell: str) -> list[str]:
+    return _NAME.findall(cell)

@@ -1,17 +1,16 @@
-"""Each command in the pages runs as it stands, from the repository's folder after `make demo`.
+"""Every command in the manual runs as written in an empty directory, and those of the README in a clone.
 
-Blocks `sh` hold commands. With more words behind (`sh on hosts`) they need machines or terminals that a test has not,
-so only their programs, options and files are looked at.
+Commands are in `sh` blocks. A block with a condition (`sh on hosts`) needs something that a test lacks, so it is only
+parsed.
 """
 
 from __future__ import annotations
 
-import importlib.util
 import re
 import shlex
 import subprocess
 import sys
-import tomllib
+from collections.abc import Iterator
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -24,34 +23,30 @@ from cluster.node import cli as lockd
 from fencepost.commands import app
 from tests.compatibility.interface import command_line
 from tests.docs.markdown import DOCS, ROOT, all_blocks, blocks
+from tests.fencepost.typed import fencepost
 
-PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted(DOCS.rglob("*.md"))]
+MANUAL = sorted(DOCS.rglob("*.md"))
+PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *MANUAL]
 COMMANDS = [block for page in PAGES for block in all_blocks(page) if block.info.split()[:1] == ["sh"]]
-#: Run in `make test` as well; all others take minutes.
-QUICK = {"histories.md", "logs.md", "watch.md"}
+#: These also run in `make test`; the others take minutes.
+QUICK = {"checker.md", "histories.md", "logs.md", "watch.md"}
 
-#: Programs that are no part of the project, and what a shell does itself.
-ELSEWHERE = {"env", "export", "git", "ssh", "ssh-copy-id"}
-#: What a command writes, and a later one may read.
-WRITES = {"--out", "--certificate"}
-#: The worst that a command may say: no violation, verdict or coverage is a mistake of the page.
-RAN = {0, 1, 2, 3}
+OTHER_PROGRAMS = {"cp", "dask", "echo", "env", "export", "git", "pip", "pipx", "ssh", "ssh-copy-id", "ssh-keygen", "uv"}
+#: Options that name a file which a later command may read.
+WRITES = {"--out", "--certificate", "-f", ">"}
 
 
-@pytest.fixture
+@pytest.fixture(autouse=True)
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """As a clone of the repository after `make demo`, but for what it holds of this one's runs."""
-    for entry in ROOT.iterdir():
-        if entry.name not in {".venv", "store", "build"}:
-            (tmp_path / entry.name).symlink_to(entry)
-    (tmp_path / ".venv").symlink_to(Path(sys.executable).parents[1])
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
     return tmp_path
 
 
-def save_files(page: Path) -> None:
-    """Files that the page has the reader write, by the names that they have there."""
+def prepare(page: Path) -> None:
+    """Write the files that the page tells its reader to save."""
+    if page not in MANUAL:
+        Path(".venv").symlink_to(Path(sys.executable).parents[1])
     for block in all_blocks(page):
         if name := re.match(r"(?:name|suite): (\S+)$", block.text, re.MULTILINE):
             Path(f"{name[1]}.yaml").write_text(block.text)
@@ -60,26 +55,19 @@ def save_files(page: Path) -> None:
 
 
 def understand(line: str) -> None:
-    """Raises where the command would be refused."""
+    """Raise if the command would be refused."""
     words = shlex.split(line, comments=True)
     if words[:3] == ["git", "bisect", "run"]:
         words = words[3:]
     match words:
         case [".venv/bin/fencepost" | "fencepost", *rest]:
             parse(command_line(app), rest)
-        case [".venv/bin/lockd", *rest]:
+        case ["lockd", *rest]:
             parse(command_line(lockd.app), rest)
-        case [".venv/bin/python", "-m", module, *_]:
-            assert importlib.util.find_spec(module) is not None
-        case [".venv/bin/pip", "install", package]:
-            extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
-            assert package in {f"fencepost[{extra}]" for extra in extras}
         case ["make", target]:
             assert re.search(rf"^{target}:", (ROOT / "Makefile").read_text(), re.MULTILINE)
-        case [program, *_] if program.startswith(".venv/bin/"):
-            assert Path(program).exists()
         case [program, *_]:
-            assert program in ELSEWHERE
+            assert program in OTHER_PROGRAMS
     for option, value in pairwise(words):
         if option in WRITES:
             Path(value).parent.mkdir(parents=True, exist_ok=True)
@@ -87,7 +75,7 @@ def understand(line: str) -> None:
 
 
 def parse(command: Any, words: list[str]) -> None:
-    """As the command line does, down to the last subcommand, without doing anything."""
+    """Parse the words down to the last subcommand, without running it."""
     context = command.make_context(command.name, list(words))
     rest = [*context._protected_args, *context.args]
     if isinstance(command, TyperGroup) and (rest or not command.invoke_without_command):
@@ -96,10 +84,9 @@ def parse(command: Any, words: list[str]) -> None:
         parse(chosen, rest)
 
 
-@pytest.mark.usefixtures("folder")
 @pytest.mark.parametrize("page", sorted({block.file for block in COMMANDS}), ids=lambda page: page.stem)
 def test_every_command_is_understood(page: Path) -> None:
-    save_files(page)
+    prepare(page)
     run = Path("store/latest")
     run.mkdir(parents=True)
     (run / "repro.yaml").touch()
@@ -113,10 +100,18 @@ def test_every_command_is_understood(page: Path) -> None:
 
 
 def test_commands_stand_in_blocks_of_their_own() -> None:
-    """Where they are looked at."""
+    """Indented commands would escape these tests."""
     for page in PAGES:
         for line in page.read_text(encoding="utf-8").splitlines():
             assert not re.match(r" {4}(\$ |\.venv/|fencepost |lockd |make |python -m )", line), f"{page.name}: {line}"
+
+
+def runnable(page: Path) -> Iterator[str]:
+    """Yield the page's commands, with shorter searches."""
+    for block in blocks(page, "sh"):
+        for line in filter(None, block.text.splitlines()):
+            if not line.startswith("make "):
+                yield line if " explore " in line else re.sub(r"--for \w+", "--for 20s", line)
 
 
 @pytest.mark.parametrize(
@@ -124,36 +119,63 @@ def test_commands_stand_in_blocks_of_their_own() -> None:
     [
         pytest.param(page, id=page.stem, marks=() if page.name in QUICK else pytest.mark.slow)
         for page in PAGES
-        if blocks(page, "sh")
+        if any(runnable(page))
     ],
 )
 @pytest.mark.timeout(1800)
-def test_every_command_runs(page: Path, folder: Path) -> None:
-    """As it stands, but for how long it searches."""
-    save_files(page)
-    first = ".venv/bin/fencepost run workloads/scenarios/waiter-queues.yaml --place sim"
-    lines = [first, *(line for block in blocks(page, "sh") for line in block.text.splitlines() if line)]
-    for line in lines:
-        if not line.startswith(("make ", "git ")):
-            shorter = re.sub(r"--for \w+", "--for 20s", line).replace("--histories 10000", "--histories 100")
-            done = subprocess.run(shorter, shell=True, cwd=folder, capture_output=True, text=True, check=False)
-            assert done.returncode in RAN, f"{line}\n{done.stdout[-2000:]}\n{done.stderr[-2000:]}"
+def test_every_command_runs(page: Path) -> None:
+    """Many examples show a violation, but none may end without a verdict or with too little coverage."""
+    prepare(page)
+    for line in runnable(page):
+        done = subprocess.run(line, shell=True, capture_output=True, text=True, check=False)
+        print(f"$ {line}\n{done.stdout[-3000:]}{done.stderr[-2000:]}[{done.returncode}]")
+        assert done.returncode in ({0, 1} if re.match(r"\S*fencepost (?!audit|verify)", line) else {0}), line
+        assert "Traceback" not in done.stderr, line
 
 
 def test_text_wraps_at_120_columns() -> None:
-    """Tables and blocks, also those that are indented, are as wide as they have to be."""
+    """Tables and blocks may be wider."""
     for page in PAGES:
-        if page.name != "findings.md":  # which `fencepost field` writes
+        if page.name != "findings.md":  # generated
             text = re.sub(r"(?ms)^```.*?^```$", "", page.read_text(encoding="utf-8"))
             assert not re.findall(r"^(?!\|| {4}).{121,}$", text, re.MULTILINE), page.name
 
 
-def test_the_readme_names_every_page() -> None:
-    named = set(re.findall(r"`docs/(?:[a-z]+/)?([a-z-]+\.md)`", (ROOT / "README.md").read_text(encoding="utf-8")))
-    assert named == {page.name for page in DOCS.rglob("*.md")}
+def links(page: Path) -> set[Path]:
+    return {page.parent / target for target in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text(encoding="utf-8"))}
+
+
+def test_the_index_links_every_page() -> None:
+    assert links(DOCS / "index.md") == set(MANUAL) - {DOCS / "index.md"}
+
+
+def test_links_outside_the_manual_lead_somewhere() -> None:
+    """MkDocs checks those inside it."""
+    assert not [target for page in PAGES[:2] for target in links(page) if not target.exists()]
+
+
+def test_the_manual_assumes_no_clone() -> None:
+    for page in MANUAL:
+        if page.parent != DOCS and page.name != "architecture.md":
+            assert not re.findall(r"\.venv/|docs/\w|workloads/|fencepost\[", page.read_text("utf-8")), page.name
 
 
 def test_names_in_sentences_are_those_of_commands() -> None:
     known = set(command_line(app).commands)
     for page in PAGES:
         assert set(re.findall(r"`fencepost ([a-z]+)", page.read_text(encoding="utf-8"))) <= known
+
+
+def test_the_docs_command_lists_and_shows_every_page() -> None:
+    listed = re.findall(r"^  (\S+)", fencepost("docs").stdout, re.MULTILINE)
+    assert sorted(listed) == sorted({page.stem for page in MANUAL}), "names must be unique over all sections"
+    for name in ("faults", "docs/faults.md", "../reference/faults.md#targets"):
+        assert fencepost("docs", name).stdout.startswith("# Faults\n")
+
+
+def test_copying_the_examples_keeps_the_readers_changes() -> None:
+    Path("locks.yaml").write_text("mine")
+    assert "kept locks.yaml\n" in fencepost("docs", "--examples", ".").stdout
+    assert Path("locks.yaml").read_text() == "mine"
+    assert Path("app.log").read_text() == (DOCS / "examples" / "app.log").read_text()
+    assert "cannot write" in fencepost("docs", "--examples", "app.log").stderr

@@ -3,11 +3,14 @@ nothing else."""
 
 from __future__ import annotations
 
+import importlib
+from itertools import product
 from pathlib import Path
 
 import pytest
 
-from checker import CLAIMS
+import checker
+from checker import CLAIMS, search
 from checker.claims.coverage import FAULT_KINDS, MINIMUM_KEYS
 from cluster import places, quantities, systems
 from cluster.places.base import Capability, usable
@@ -22,14 +25,13 @@ from fencepost.scenario.workload import RESOURCE_FIELDS, WORKLOAD_FIELDS
 from fencepost.search.kill_matrix import SUITED
 from nemesis.kinds import KINDS, Aim, Form, Value
 from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS
-from tests.docs.markdown import DOCS, ROOT, Block, blocks, first_column, table
+from tests.docs.markdown import DOCS, ROOT, Block, blocks, first_column, names_in, table
 from workloads import kinds
 
-README = ROOT / "README.md"
-GUIDE, FAULTS, PLACES, SUITES, SERVERS = (
-    DOCS / "reference" / f"{name}.md" for name in ("scenarios", "faults", "places", "suites", "servers")
+GUIDE, FAULTS, PLACES, SUITES, SERVERS, PYTHON = (
+    DOCS / "reference" / f"{name}.md" for name in ("scenarios", "faults", "places", "suites", "servers", "python")
 )
-SCENARIOS = [block for file in (README, GUIDE, FAULTS, PLACES, SERVERS) for block in blocks(file, "yaml")]
+SCENARIOS = [block for file in (GUIDE, FAULTS, PLACES, SERVERS) for block in blocks(file, "yaml")]
 WRONG = list(zip(blocks(GUIDE, "yaml wrong"), blocks(GUIDE, "text"), strict=True))
 
 
@@ -43,7 +45,7 @@ def test_every_scenario_can_be_loaded(block: Block, tmp_path: Path) -> None:
 
 
 def test_there_are_scenarios_in_each() -> None:
-    assert {block.file for block in SCENARIOS} == {README, GUIDE, FAULTS, PLACES, SERVERS}
+    assert {block.file for block in SCENARIOS} == {GUIDE, FAULTS, PLACES, SERVERS}
 
 
 @pytest.mark.parametrize("pair", WRONG, ids=lambda pair: str(pair[0]))
@@ -73,17 +75,19 @@ def test_the_suite_can_be_loaded(tmp_path: Path) -> None:
     [
         (GUIDE, "Fields", FIELDS),
         (GUIDE, "Workload", WORKLOAD_FIELDS + RESOURCE_FIELDS),
-        (GUIDE, "Kinds of workload", kinds.names()),
+        (GUIDE, "Workload kinds", kinds.names()),
         (FAULTS, "Faults", FAULT_FIELDS),
-        (FAULTS, "Faults of nodes", [name for name, kind in KINDS.items() if kind.aims is Aim.NODES]),
-        (FAULTS, "Faults of links", [name for name, kind in KINDS.items() if kind.aims is Aim.LINKS]),
-        (FAULTS, "Faults of clients", [name for name, kind in KINDS.items() if kind.aims is Aim.CLIENTS]),
+        (FAULTS, "Node faults", [name for name, kind in KINDS.items() if kind.aims is Aim.NODES]),
+        (FAULTS, "Link faults", [name for name, kind in KINDS.items() if kind.aims is Aim.LINKS]),
+        (FAULTS, "Client faults", [name for name, kind in KINDS.items() if kind.aims is Aim.CLIENTS]),
         (FAULTS, "Targets", [*TARGETS, *CLIENT_TARGETS]),
         (FAULTS, "Shapes", SHAPES),
-        (FAULTS, "Moments", MOMENT_FIELDS),
+        (FAULTS, "Triggers", MOMENT_FIELDS),
         (GUIDE, "Checks", CLAIMS),
         (GUIDE, "Coverage", MINIMUM_KEYS),
         (DOCS / "kill-matrix.md", "The kill matrix", [*SUITED]),
+        (PYTHON, "`checker`", checker.__all__),
+        (PYTHON, "`checker.search`", search.__all__),
         (PLACES, "Places", places.names()),
         (SERVERS, "Systems", [name for name in systems.names() if name != "lockd"]),
         (SUITES, "Suites", [*suite_file.FIELDS, *suite_file.ENTRY_FIELDS]),
@@ -95,12 +99,16 @@ def test_a_table_names_all_that_there_is_and_nothing_else(page: Path, heading: s
 
 
 def test_every_option_of_every_fault_is_there_with_its_default() -> None:
-    rows = {(row[0].strip("`"), row[1].strip("`")): row[3].strip("`") for row in table(FAULTS, "Options")}
+    rows = {
+        option: row[3].strip("`")
+        for row in table(FAULTS, "Options")
+        for option in product(names_in(row[0]), names_in(row[1]))
+    }
     known = {(kind, name): parameter for kind in KINDS for name, parameter in KINDS[kind].parameters.items()}
     assert sorted(rows) == sorted(known)
     for option, parameter in known.items():
         if parameter.required:
-            assert rows[option] == "needed"
+            assert rows[option] == "required"
         elif parameter.default is not None:
             assert rows[option] == _written(parameter.form, parameter.default)
 
@@ -147,3 +155,9 @@ def test_every_feature_of_a_system_is_there() -> None:
     text = (DOCS / "reference/systems.md").read_text(encoding="utf-8")
     for feature in Feature:
         assert f"`Feature.{feature.name}`" in text
+
+
+def test_the_listed_names_of_cluster_exist() -> None:
+    for module, names in table(PYTHON, "`cluster`"):
+        found = importlib.import_module(module.strip("`"))
+        assert all(hasattr(found, name) for name in names_in(names) if name != "lockd")

@@ -71,7 +71,7 @@ def test_a_run_ends_with_the_program_that_waits_for_it(tmp_path: Path) -> None:
 
 
 def test_the_page_lists_the_public_names() -> None:
-    assert sorted(first_column(DOCS / "reference/python.md", "Names")) == sorted(fencepost.__all__)
+    assert sorted(first_column(DOCS / "reference/python.md", "`fencepost`")) == sorted(fencepost.__all__)
     assert all(getattr(fencepost, name) is not None for name in fencepost.__all__)
     with pytest.raises(AttributeError, match="nothing"):
         fencepost.nothing  # noqa: B018

@@ -1,0 +1,49 @@
+site_name: Fencepost
+site_dir: build/site
+theme: readthedocs
+exclude_docs: __pycache__/
+hooks: [tests/docs/mkdocs_hooks.py]
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+nav:
+  - index.md
+  - Getting started:
+      - start/install.md
+      - start/tutorial-library.md
+      - start/tutorial-service.md
+      - start/violations.md
+  - Guides:
+      - guides/ci.md
+      - guides/reproduce.md
+      - guides/audits.md
+      - guides/test.md
+      - guides/programs.md
+      - guides/pytest.md
+      - guides/clusters.md
+      - guides/ssh.md
+      - guides/logs.md
+      - guides/watch.md
+  - Reference:
+      - reference/scenarios.md
+      - reference/faults.md
+      - reference/suites.md
+      - reference/places.md
+      - reference/servers.md
+      - reference/libraries.md
+      - reference/systems.md
+      - reference/histories.md
+      - reference/python.md
+      - reference/simulation.md
+      - reference/lockd.md
+      - reference/glossary.md
+  - Internals:
+      - internals/architecture.md
+      - internals/checker.md
+  - Results:
+      - findings.md
+      - figures.md
+      - kill-matrix.md
+      - shrinking.md
