@@ -23,8 +23,8 @@ import bench
 
 HEAD = """# Figures
 
-`.venv/bin/python -m bench --page docs/figures.md` runs every benchmark and writes this page. Name benchmarks after
-`bench` to update only their sections. Compare figures only within a section: they depend on the machine's load.
+In a clone, `.venv/bin/python -m bench --page docs/figures.md` updates this page; name benchmarks after `bench` to
+update only their sections. Compare figures only within a section: they depend on the machine's load.
 """
 
 

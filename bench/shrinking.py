@@ -133,17 +133,14 @@ def page(rows: list[Row], missing: list[str], load: float) -> str:
     lines = [
         "# How small failures get",
         "",
-        f"Written by `python -m bench.shrinking`: {small} of {len(rows)} failures came down to at most {FAULTS} faults,"
-        f" {OPERATIONS} operations and",
-        f"{NODES} nodes within {BUDGET_S:g} s of one core's time, at a load of {load:.1f} on {os.cpu_count()} cores.",
-        "Operations before and after are those of the whole run, the final phase's included: three for each key if any",
-        "node serves by then. A call that is refused and sent again counts as often as it is sent; a fault that comes",
-        "again and again is one.",
-        "With `--resume`, rows stay as an earlier version of the method gave them.",
-        *(
-            f"`{mutant}` can't show in fewer than {nodes} nodes: small is {nodes} there."
-            for mutant, nodes in MORE_NODES.items()
-        ),
+        f"{small} of {len(rows)} failures of the project's own mutants shrank to at most {FAULTS} faults,"
+        f" {OPERATIONS} operations and {NODES} nodes within",
+        f"{BUDGET_S:g} CPU seconds. `python -m bench.shrinking` measured this on {os.cpu_count()} cores at a load of"
+        f" {load:.1f}.",
+        "",
+        "*Before* and *operations* count the whole run, including retries and up to three final operations per key.",
+        "A repeating fault counts once. `--resume` keeps existing rows, which may come from an earlier version.",
+        *(f"`{mutant}` needs at least {nodes} nodes, so that counts as small." for mutant, nodes in MORE_NODES.items()),
         "",
         "| mutant | found in | claim | before | faults | operations | nodes | runs | seconds | CPU s | small |",
         "|---|---|---|---|---|---|---|---|---|---|---|",

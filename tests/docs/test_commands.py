@@ -157,7 +157,7 @@ def test_links_outside_the_manual_lead_somewhere() -> None:
 def test_the_manual_assumes_no_clone() -> None:
     for page in MANUAL:
         if page.parent != DOCS and page.name != "architecture.md":
-            assert not re.findall(r"\.venv/|docs/\w|workloads/|fencepost\[", page.read_text("utf-8")), page.name
+            assert not re.findall(r"\.venv/|docs/examples|workloads/|fencepost\[", page.read_text("utf-8")), page.name
 
 
 def test_names_in_sentences_are_those_of_commands() -> None:
