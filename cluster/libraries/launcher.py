@@ -12,6 +12,7 @@ import json
 import os
 import socket
 import subprocess
+import sys
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any
@@ -40,7 +41,7 @@ async def shared_launcher(*, fork: bool = True) -> AsyncIterator[None]:
 class Launcher:
     def __init__(self, *, fork: bool) -> None:
         self.reaper = Reaper()
-        self.forks = fork
+        self.forks = fork and sys.platform == "linux"  # forked clients are awaited through a pidfd
         self._controls: dict[tuple[str, ...], socket.socket | None] = {}
         self._servers: list[asyncio.subprocess.Process] = []
         self._lock = asyncio.Lock()

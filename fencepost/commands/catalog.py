@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import os
 from typing import Any
 
 import typer
@@ -10,6 +11,7 @@ from typer.core import TyperCommand, TyperGroup
 
 from cluster.command_line import RootGroup
 from fencepost import defaults
+from fencepost.exits import UserError
 
 #: By section of the help: each command's name, the module whose `app` defines it, and its summary.
 SECTIONS = {
@@ -55,6 +57,8 @@ SECTIONS = {
     ],
 }
 HIDDEN = {"field": "field"}
+#: These only manage real processes. Commands that can also simulate leave the refusal to the place.
+NEED_PROCESSES = {"test", "try", "doctor", "heal", "clean", "image"}
 MODULES = {name: module for rows in SECTIONS.values() for name, module, _ in rows} | HIDDEN
 
 
@@ -88,6 +92,8 @@ class LazyGroup(RootGroup):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         if (name := args[0]) in MODULES:
+            if name in NEED_PROCESSES and not hasattr(os, "fork"):
+                raise UserError(f"`{name}` needs Linux (on Windows, use WSL)")
             command = load(name)
             if isinstance(command, TyperCommand):
                 options = _options(command)

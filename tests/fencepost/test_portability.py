@@ -6,6 +6,7 @@ import sys
 
 import pytest
 
+from cluster.libraries.launcher import ForkedProcess, Launcher
 from cluster.places.networks.process import HostProcess
 from tests.fencepost.started import ROOT
 
@@ -49,9 +50,23 @@ def test_simulating_checking_and_explaining_need_no_posix(python):
     assert "needs Linux" in python(255, "-c", NOT_POSIX, "run", "calm.yaml", "--place", "local")
 
 
+@pytest.mark.parametrize("words", [("test", "redis-py"), ("doctor",)], ids=" ".join)
+def test_commands_that_need_linux_say_so_in_one_line(python, words):
+    (line,) = python(254, "-c", NOT_POSIX, *words).splitlines()
+    assert "needs Linux" in line
+
+
 async def test_a_process_is_awaited_on_a_python_without_pidfd_open(monkeypatch):
     monkeypatch.delattr(os, "pidfd_open", raising=False)
     assert await HostProcess(subprocess.Popen(["sh", "-c", "sleep 0.2; exit 7"])).wait() == 7  # noqa: ASYNC220
+
+
+async def test_clients_are_forked_on_a_python_without_pidfd_open(monkeypatch):
+    monkeypatch.delattr(os, "pidfd_open", raising=False)
+    assert Launcher(fork=True).forks
+    with subprocess.Popen(["sh", "-c", "sleep 0.2"]) as client:  # noqa: ASYNC220
+        await ForkedProcess(client.pid).wait()
+        assert client.poll() == 0
 
 
 def test_pytest_runs_named_scenarios_in_a_project_with_our_package_names(python, tmp_path):
