@@ -14,12 +14,18 @@ _BUILTIN = MappingProxyType(
         "redis": "cluster.systems.redis:Redis",
         "redis-independent": "cluster.systems.redis:RedisIndependent",
         "redis-sentinel": "cluster.systems.redis:RedisSentinel",
+        "redis-cluster": "cluster.systems.redis_cluster:RedisCluster",
+        "valkey": "cluster.systems.valkey:Valkey",
         "etcd": "cluster.systems.etcd:Etcd",
         "zookeeper": "cluster.systems.zookeeper:ZooKeeper",
         "postgresql": "cluster.systems.postgresql:PostgreSQL",
         "postgresql-pgbouncer": "cluster.systems.postgresql:PgBouncer",
         "mariadb": "cluster.systems.mariadb:MariaDB",
+        "mysql": "cluster.systems.mysql:MySQL",
         "nats": "cluster.systems.nats:Nats",
+        "consul": "cluster.systems.consul:Consul",
+        "mongodb": "cluster.systems.mongodb:MongoDB",
+        "s3": "cluster.systems.s3:S3",
         "files": "cluster.systems.files:Files",
     }
 )
@@ -32,7 +38,7 @@ def names() -> tuple[str, ...]:
 
 
 def default_nodes(name: str) -> int:
-    """How many nodes a scenario has that doesn't say so; also for a name that is none."""
+    """Return the system's default number of nodes, or the general default for an unknown name."""
     try:
         return node_counts(create(name)).default
     except UnknownNameError:
@@ -40,10 +46,10 @@ def default_nodes(name: str) -> int:
 
 
 def create(name: str, mutant: str | None = None, version: str | None = None) -> System:
-    """The system called `name`, or `package.module:Class` of the user's own; `mutant` asks for a broken variant, and
-    `version` for another one than is installed, of a `Server`.
+    """Return the shipped system `name`, or the user's `package.module:Class`. `mutant` selects a broken variant, and
+    `version` a `Server`'s version.
 
-    The class is called without arguments, or with `mutant=` where one is asked for. Raises UnknownNameError.
+    The class is called without arguments, or with `mutant=` if one is selected. Raises UnknownNameError.
     """
     factory = resolve("system", _BUILTIN, "cluster.systems.server:Tcp" if name == GENERIC else name)
     try:

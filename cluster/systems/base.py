@@ -1,4 +1,4 @@
-"""What the testbed asks of a lock service: how to start it, when it is ready, who leads, and a client of it.
+"""The interface of a lock service: how to start it, probe it, find its leader and connect a client.
 
 One module per system implements `System`; nothing else in the testbed knows a system by name.
 """
@@ -26,55 +26,54 @@ class Address:
 
 
 class Feature(StrEnum):
-    """What a system offers to whoever breaks it. Named in `features`; a system that has no such attribute has none."""
+    """Optional abilities that faults rely on. A system lists them in `features`, which defaults to none."""
 
-    #: A node reads the clock of its leases from the file `NodeView.clock` (see `cluster.node.clock`).
+    #: A node reads its lease clock from the file `NodeView.clock` (see `cluster.node.clock`).
     LEASE_CLOCK = "lease-clock"
-    #: A node's disk does what the file `NodeView.disk` says (see `cluster.faulty`).
+    #: The file `NodeView.disk` controls a node's disk (see `cluster.faulty`).
     DISK = "disk"
-    #: What nodes send to each other are frames: four bytes, the big end first, that say how long the rest is.
+    #: Peer messages are frames with a four-byte, big-endian length prefix.
     FRAMES = "frames"
     #: Leadership is moved on request (`MovesLeadership`).
     TRANSFER = "transfer"
     #: Nodes are removed and added while it runs (`ChangesMembers`).
     MEMBERS = "members"
-    #: Nodes notice when what one sends to another was changed on its way, and refuse it.
+    #: Nodes detect and reject corrupted peer messages.
     SEALED = "sealed"
-    #: All that a node must not lose is in the folder `NodeView.data`, which may be on a disk that fails.
+    #: All persistent state is in `NodeView.data`, which may be on a faulty disk.
     DATA = "data"
-    #: A node listens at more than one port (`HasPorts`).
+    #: A node listens on more than one port (`HasPorts`).
     PORTS = "ports"
-    #: No lease of it runs on the wall clock, so that moving that one excuses nothing.
+    #: No lease depends on the wall clock, so shifting that clock earns no exemption.
     NO_WALL_CLOCK = "no-wall-clock"
 
 
 @dataclass(frozen=True, slots=True)
 class PythonLauncher:
-    """How modules of this project are run where a node runs: what the command begins with (a module's name follows),
-    and what belongs into its environment."""
+    """The command prefix and environment that run a Fencepost module where a node runs. The module's name follows."""
 
     command: Sequence[str]
     env: Mapping[str, str] = field(default_factory=dict)
 
 
 def python_here() -> PythonLauncher:
-    """As this process runs them."""
-    # -P: a folder called `cluster` where the user happens to stand must not be taken for ours.
+    """Return the launcher for this process's Python."""
+    # -P: a `cluster` directory in the user's working directory must not shadow this package.
     home, given = Path(__file__).parents[2], os.environ.get("PYTHONPATH", "")
-    # On a host ours is an archive, and what can't be imported from it comes before it.
+    # On a host this package is an archive, and modules that cannot be imported from one come before it.
     there = str(home) in given.split(os.pathsep) and not home.is_dir()
     path = given if there else os.pathsep.join(filter(None, [str(home), given]))
     return PythonLauncher([sys.executable, "-P", "-m"], {"PYTHONPATH": path})
 
 
-#: The port of `NodeView.listen`, among those of a system that has several.
+#: The name of the port in `NodeView.listen`.
 MAIN_PORT = "main"
 
 
 @dataclass(frozen=True, slots=True)
 class Port:
-    """Another port of a node: where it listens, under which addresses it reaches that port of its peers, and where
-    others find it, if not where it listens."""
+    """An additional port: its listening address, its address on each peer, and its advertised address if that
+    differs."""
 
     listen: Address
     peers: Mapping[str, Address]
@@ -83,15 +82,15 @@ class Port:
 
 @dataclass(frozen=True, slots=True)
 class NodeView:
-    """One node as a place laid it out: where it listens, and under which addresses it reaches its peers.
+    """A node's addresses and files, as assigned by its place.
 
-    The peers' addresses are those of this node's own links, which the place can cut; they differ from node to node.
-    `advertise` is where others find this node, if not where it listens.
-    `clock` and `disk` are control files, where the run is going to use them and the system has the feature.
-    `ports` are those beside the one of `listen`, by the names that the system gives them (`HasPorts`).
-    `hostile`: what nodes send to each other is going to be changed on its way; only with Feature.SEALED.
+    `peers` are the addresses of this node's own links, which the place can cut. They may differ between nodes.
+    `advertise` is the address that others use, if it differs from `listen`.
+    `clock` and `disk` are control files, set if the run needs them and the system has the feature.
+    `ports` are the additional ports, by name (`HasPorts`).
+    `hostile`: peer messages will be corrupted; only with Feature.SEALED.
     `secluded`: no other machine can reach the node, whatever its address.
-    `join`: the node has lost its data, and waits to be added to the cluster of its peers; only with Feature.MEMBERS.
+    `join`: the node has lost its data and waits to be added to the cluster; only with Feature.MEMBERS.
     """
 
     id: str
@@ -109,8 +108,8 @@ class NodeView:
 
     @property
     def applied(self) -> Path:
-        """Where a system writes down what it applies, if it can, in the form of `cluster.node.applied_log`: in the
-        folder of the node that places collect, beside its data."""
+        """The file in which a system may log applied commands, in the format of `cluster.node.applied_log`. Places
+        collect it with the node's directory."""
         return self.data.parent / "applied.jsonl"
 
 
@@ -123,20 +122,19 @@ class Launch:
 
 
 class Member(NamedTuple):
-    """One node of a cluster's configuration: where the others find it, and whether it votes."""
+    """A node in a cluster's configuration: its advertised address, and whether it votes."""
 
     address: str
     votes: bool
 
 
 class NodeStatus(msgspec.Struct, frozen=True):
-    """What a node says of itself. `counters` only grow while the node's process (`incarnation`) lives. `id` may be
-    empty where a server doesn't know how it is called: whoever asked knows.
+    """The status that a node reports. `counters` only grow within one process (`incarnation`). `id` is empty if the
+    server does not know its name; the caller fills it in.
 
-    Counters that every system should have where it can: "grants", "releases" and "expiries", each the number of such
-    commands in the replicated log that the node has applied (so nodes agree on them); others count what this process
-    did by itself. `lease_ns` and `wall_ns` are what the node's clocks said when it answered, and `members` who belongs
-    to the cluster, by name, as far as the node knows; where it tells.
+    Systems should report the counters "grants", "releases" and "expiries": the number of such commands applied from the
+    replicated log, on which nodes agree. Other counters are local to the process. `lease_ns` and `wall_ns` are optional
+    clock readings at the time of the reply, and `members` is the node's view of the membership.
     """
 
     id: str
@@ -148,15 +146,15 @@ class NodeStatus(msgspec.Struct, frozen=True):
     lease_ns: int | None = None
     wall_ns: int | None = None
     members: Mapping[str, Member] | None = None
-    #: What the node is at the moment, as its system calls it: primary, replica, leader, ...; None: all are alike.
+    #: The node's current role, such as primary or replica; None if the system has no roles.
     role: str | None = None
 
 
 class Outcome(msgspec.Struct, frozen=True):
     """How a client's call ended.
 
-    `ok`: it happened. `fail`: it definitely did not happen, `error` says why ("held" and "not-held" are observations
-    of the lock, anything else says nothing about it). `info`: nobody knows; it may take effect at any later time.
+    `ok`: it happened. `fail`: it definitely did not happen, `error` gives the reason ("held" and "not-held" are
+    observations of the lock; others are not). `info`: the outcome is unknown; it may take effect at any later time.
     """
 
     type: Literal["ok", "fail", "info"]
@@ -165,8 +163,8 @@ class Outcome(msgspec.Struct, frozen=True):
 
 
 class LockClient(Protocol):
-    """A client with one connection to one node. A call never raises for what the service or the network did: that
-    is an `Outcome`. After an `info` the client must be closed and replaced."""
+    """A client with one connection to one node. Service and network failures are returned as an `Outcome`, never
+    raised. After an `info` the client must be closed and replaced."""
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
         """Acquire; `ok` carries {"token": int}. `wait_ms` 0 answers "held" at once."""
@@ -180,9 +178,9 @@ class LockClient(Protocol):
     async def close(self) -> None: ...
 
 
-#: The error of a call that a client doesn't have.
+#: The error of a call that the client does not support.
 UNABLE = "unable"
-#: Of a client whose process ended by itself, nobody knows when.
+#: The error of a client whose process exited at an unknown time.
 ENDED = "the process ended"
 
 
@@ -191,15 +189,15 @@ class SupportsRenewal(Protocol):
     """A client that can renew a lock that it holds."""
 
     async def renew(self, key: str, token: int, lease_ms: int | None) -> Outcome:
-        """For so long from now on, or as long as at first; `fail` "not-held" when the lock is lost."""
+        """Extend the lease to `lease_ms` from now, or the original length; `fail` "not-held" when the lock is lost."""
 
 
 @runtime_checkable
 class SupportsSharedLocks(Protocol):
-    """A client of locks that have readers and writers; its `acquire` is for writers."""
+    """A client of read-write locks. Its `acquire` is for writers."""
 
     async def acquire_shared(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
-        """Acquire to read, beside others who do; as `LockClient.acquire`."""
+        """Acquire a read lock; otherwise like `LockClient.acquire`."""
 
 
 @runtime_checkable
@@ -207,38 +205,36 @@ class SupportsLossCheck(Protocol):
     """A client that can say whether it still holds a lock."""
 
     async def lost(self, key: str, token: int) -> Outcome:
-        """`ok`: it is lost. `fail` "held": it isn't, as far as the client knows."""
+        """`ok`: it is lost. `fail` "held": it is still held, as far as the client knows."""
 
 
 @runtime_checkable
 class TagsRequests(Protocol):
-    """A client whose nodes write down for which request an entry came into their log. `tag` is what the next call is
-    called there."""
+    """A client whose nodes record which request caused each log entry. `tag` labels the next call."""
 
     tag: str
 
 
 @runtime_checkable
 class KnowsConnection(Protocol):
-    """A client that can tell whether its connection is gone, whatever words its calls fail with. It is replaced
-    then."""
+    """A client that reports a lost connection independently of its errors, so that it can be replaced."""
 
     @property
     def connected(self) -> bool: ...
 
 
 class NodeUnreachable(Exception):
-    """The node gave no answer (within the time-out). Says nothing about why."""
+    """The node did not answer within the timeout, for whatever reason."""
 
 
 @runtime_checkable
 class HasPorts(Protocol):
-    """A system with Feature.PORTS. `ports` names those beside the one of `NodeView.listen`, which is called main."""
+    """A system with Feature.PORTS. `ports` names its ports other than the main one."""
 
     ports: Sequence[str]
 
     async def probe_port(self, port: str, address: Address, timeout: float) -> bool:
-        """As `System.probe`, at one of these."""
+        """Like `System.probe`, for one of `ports`."""
 
 
 @runtime_checkable
@@ -246,28 +242,28 @@ class MovesLeadership(Protocol):
     """A system with Feature.TRANSFER."""
 
     async def move_leadership(self, leader: Address, to: str, timeout: float) -> Outcome:
-        """Ask the leader to hand leadership to the node `to`; whether it does so is seen by who leads then. A node that
-        doesn't lead refuses. Never raises."""
+        """Ask the leader to transfer leadership to the node `to`. Only a later status shows whether it did. A follower
+        refuses. Never raises."""
 
 
 @runtime_checkable
 class ChangesMembers(Protocol):
-    """A system with Feature.MEMBERS. Changes are asked of the leader itself, which passes none on: so what was not
-    answered in time comes true soon or never. `ok`: the change is final. `fail`: it was not begun. `info`: it may have
-    been. Who asks for what is so already gets `ok`. Never raises."""
+    """A system with Feature.MEMBERS. Requests go directly to the leader and are not forwarded, so one that times out
+    takes effect soon or never. `ok`: the change is final, or was already made. `fail`: it was not started. `info`: it
+    may have been. Never raises."""
 
     async def add_member(self, leader: Address, node: str, where: str, timeout: float) -> Outcome:
-        """Have a node, which others find at `where`, get the data and then vote."""
+        """Add the node with the address `where`, which votes once it has caught up."""
 
     async def remove_member(self, leader: Address, node: str, timeout: float) -> Outcome:
-        """Have a node, which may be the leader, belong to the cluster no more."""
+        """Remove a node, which may be the leader."""
 
 
 @runtime_checkable
 class TakesSnapshots(Protocol):
-    """A system whose nodes cut their logs as often as they are told to, before any of them is launched."""
+    """A system whose snapshot interval can be set before its nodes are launched."""
 
-    #: So many entries of a log between two snapshots; None: as many as the system likes.
+    #: The number of log entries between snapshots; None for the system's default.
     snapshot_every: int | None
 
 
@@ -279,28 +275,28 @@ class System(Protocol):
     tokens_span_keys: bool
 
     def launch(self, node: NodeView) -> Launch:
-        """The command that starts `node`, again after a crash as well as the first time."""
+        """Return the command that starts `node`, both initially and after a crash."""
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
         """Ask one node directly (no forwarding). `timeout` in seconds. Raises NodeUnreachable."""
 
     async def ready(self, address: Address, timeout: float) -> bool:
-        """Whether a client of this node is served: a linearizable read succeeds. Never raises."""
+        """Return whether the node serves clients: a linearizable read succeeds. Never raises."""
 
     async def probe(self, address: Address, timeout: float) -> bool:
-        """Whether something sent to a node's port is answered within `timeout` seconds, over a connection of its own;
-        says whether a link lets bytes through, not whether the node serves. Never raises."""
+        """Return whether a message on a new connection is answered within `timeout` seconds. This tests the link, not
+        readiness. Never raises."""
 
     async def connect(self, address: Address, timeout: float) -> LockClient:
-        """A client pinned to this node; its calls end within `timeout` seconds (plus a call's own wait).
+        """Return a client pinned to this node; its calls end within `timeout` seconds (plus a call's own wait).
         Raises NodeUnreachable."""
 
     def version(self) -> str:
-        """For the run's versions.json."""
+        """Return the version to record in versions.json."""
 
 
 class NodeCounts(NamedTuple):
-    """How many nodes a cluster has when the scenario doesn't say, and how many it may have (None: any number)."""
+    """The default, minimum and maximum number of nodes. A maximum of None means no limit."""
 
     default: int = 5
     least: int = 1
@@ -308,58 +304,57 @@ class NodeCounts(NamedTuple):
 
 
 def node_counts(system: System) -> NodeCounts:
-    """Of a system that has the attribute; else any number will do."""
+    """Return the system's node counts; by default any number is allowed."""
     counts: NodeCounts = getattr(system, "node_counts", NodeCounts())
     return counts
 
 
 def client_nodes(system: System, nodes: Sequence[str]) -> Sequence[str]:
-    """Those that clients connect to: all, unless the system has a method of that name."""
+    """Return the nodes that clients connect to: all, unless the system defines `client_nodes`."""
     chooses: Callable[[Sequence[str]], Sequence[str]] | None = getattr(system, "client_nodes", None)
     return nodes if chooses is None else chooses(nodes)
 
 
 def packages(system: System) -> Sequence[str]:
-    """The Debian packages that a node needs, for a system that has the attribute: containers are made from them."""
+    """Return the Debian packages from which the system's image is built, if it declares any."""
     return tuple(getattr(system, "packages", ()))
 
 
 def image(system: System) -> str | None:
-    """What a node's container runs from, for a system that has the attribute."""
+    """Return the image of the system's containers, if it declares one."""
     found: str | None = getattr(system, "image", None)
     return found
 
 
 def steps_down(system: System) -> bool:
-    """Whether a node that is started by root becomes another user, for a system that has the attribute."""
+    """Return whether a node started as root switches to another user."""
     return bool(getattr(system, "steps_down", False))
 
 
 def roles(system: System) -> Sequence[str]:
-    """What a node may be, for a system that has the attribute; faults can then name it as their target."""
+    """Return the roles that faults can target."""
     return tuple(getattr(system, "roles", ()))
 
 
 def other_ports(system: System) -> Sequence[str]:
-    """The names of a system's ports beside the main one."""
+    """Return the names of the system's ports other than the main one."""
     return tuple(system.ports) if Feature.PORTS in features(system) and isinstance(system, HasPorts) else ()
 
 
 def data_files(system: System) -> Sequence[str] | None:
-    """The names of all files that a node keeps in its data folder, for a system that has the attribute; None: they
-    aren't known before a node has made them."""
+    """Return the names of all files in a node's data directory, or None if they are not known in advance."""
     found: Sequence[str] | None = getattr(system, "data_files", None)
     return found
 
 
 def promises_of(system: System) -> Mapping[str, Any] | None:
-    """What its locks promise, as `checker.Promises` has it, for a system that has the attribute `promises`."""
+    """Return the system's promises as fields of `checker.Promises`, if it declares any."""
     found: Mapping[str, Any] | None = getattr(system, "promises", None)
     return found
 
 
 def features(system: System) -> frozenset[Feature]:
-    """What the system offers beyond what every system does."""
+    """Return the system's optional features."""
     return frozenset(getattr(system, "features", ()))
 
 

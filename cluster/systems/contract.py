@@ -1,15 +1,14 @@
-"""Holds the module of a system to its contract (`cluster.systems.base`), so that no run depends on its manners.
+"""Enforces the contract of `cluster.systems.base` on a system module, so that a faulty module cannot spoil a run.
 
-A module may hang, turn a cancellation into an error of its own, raise where it promises an answer, or block the event
-loop. None of that may hold a run up, and none may pass for something that the service did. So from `Contract.enforce`
-on, every call of the system goes through here, and its callers need not know:
+A module may hang, turn a cancellation into its own error, raise where it must return, or block the event loop. None of
+these may stall a run or be attributed to the service. After `Contract.enforce`, every call is wrapped:
 
-- a call that is not over a while after its time-out is given up, and counts as one that nobody answered;
-- an exception that the contract doesn't allow becomes a `ContractError` that names the call. A status that fails is
-  only one that is missing: a run can do without;
-- a call that blocks the event loop is interrupted by `fencepost.runs.stalls`, which finds it by `calling`.
+- A call that overruns its timeout by `SLACK_S` is abandoned and counts as unanswered.
+- An exception that the contract forbids becomes a `ContractError` that names the call. A failed status only counts as
+  missing, because a run can continue without it.
+- A call that blocks the event loop is interrupted by `fencepost.runs.stalls`, which identifies it with `calling`.
 
-`breaches` tells of all of them.
+`breaches` reports all of them.
 """
 
 from __future__ import annotations
@@ -25,12 +24,12 @@ from cluster.systems.base import NodeUnreachable, Outcome, System
 
 T = TypeVar("T")
 
-#: What a call may take beyond the time-out that it was given.
+#: How long a call may overrun its timeout.
 SLACK_S = 2.0
 
 
 class ContractError(PlaceError):
-    """The system's module did what it must not do; the message names the call."""
+    """The system module broke its contract; the message names the call."""
 
 
 class Stalled(BaseException):
@@ -41,7 +40,7 @@ def _unreachable(words: str) -> Any:
     raise NodeUnreachable(words)
 
 
-#: The asynchronous calls, and what one amounts to that nobody answered.
+#: The asynchronous calls, and the result of each when it is unanswered.
 _UNANSWERED: Mapping[str, Callable[[str], Any]] = {
     "status": _unreachable,
     "connect": _unreachable,
@@ -56,18 +55,17 @@ class Contract:
         self._breaches: Counter[str] = Counter()
 
     def enforce(self, system: System) -> None:
-        """Keep the system to it from now on."""
+        """Wrap the system's calls in place."""
         calls = {name: self._limited(name, getattr(system, name)) for name in _UNANSWERED if hasattr(system, name)}
         calls |= {name: self._named(name, getattr(system, name)) for name in _SYNCHRONOUS}
         theirs = type(system)
         members = {"__slots__": (), "__module__": theirs.__module__, "__qualname__": theirs.__qualname__}
-        # The object stays what it is, with a class of its own: whoever asks what it can do gets the same answers, and
-        # no caller can forget the limits.
+        # Swapping in a subclass keeps the object's identity and isinstance checks, and no caller can bypass the limits.
         ours = type(theirs.__name__, (theirs,), members | {name: staticmethod(call) for name, call in calls.items()})
         object.__setattr__(system, "__class__", ours)
 
     def breaches(self) -> tuple[str, ...]:
-        """What the module did against its contract, in words, each once."""
+        """Return a description of each distinct breach."""
         return tuple(
             f"the system's module: {words}" + (f" ({count:,} times)" if count > 1 else "")
             for words, count in self._breaches.items()
@@ -111,7 +109,7 @@ class Contract:
 
 
 async def foreign(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **named: Any) -> T:  # noqa: ARG001
-    """Awaits what is not ours, under a name by which `calling` finds it."""
+    """Await third-party code in a frame that `calling` recognizes."""
     try:
         return await theirs(*args, **named)
     except (Stalled, SystemExit) as end:  # neither of which may end the event loop
@@ -126,7 +124,7 @@ def _at_once(call: str, theirs: Callable[..., T], *args: Any, **named: Any) -> T
 
 
 def calling(frame: FrameType | None) -> str | None:
-    """The foreign call in the middle of which a thread is; None if it is in none."""
+    """Return the name of the third-party call on this stack, or None."""
     while frame is not None:
         if frame.f_code in (foreign.__code__, _at_once.__code__):
             return str(frame.f_locals["call"])

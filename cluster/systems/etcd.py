@@ -1,4 +1,4 @@
-"""etcd, a cluster with one log. Its lock has a fencing token: the revision that created the lock's key."""
+"""etcd, replicated by Raft. Its lock's fencing token is the revision that created the lock's key."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from cluster.systems.server import Server
 
 
 def request(path: str, **body: str) -> bytes:
-    """To the gateway that speaks HTTP and JSON."""
+    """Return a request for the JSON gateway."""
     content = json.dumps(body).encode()
     return b"POST %b HTTP/1.0\r\nContent-Length: %d\r\n\r\n%b" % (path.encode(), len(content), content)
 

@@ -1,6 +1,6 @@
-"""A folder that the clients of one machine share, for locks on files. It needs no server.
+"""A directory that the clients on one machine share, for file locks.
 
-The node only shows the folder's files to whoever asks by HTTP, so that a run has something that starts and ends.
+File locks need no server. The node serves the directory over HTTP only so that the run has a process to manage.
 """
 
 from __future__ import annotations

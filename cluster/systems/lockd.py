@@ -26,10 +26,10 @@ from cluster.systems.base import (
     Outcome,
 )
 
-#: Any key does: readiness is that a linearizable read comes back, not what it says.
+#: Any key works: readiness only requires that a linearizable read completes.
 READY_KEY = "fencepost-ready"
 
-#: One for each run, which has an event loop of its own. Systems that wrap lockd may launch its nodes through one
+#: One secret per run, keyed by the run's event loop. Systems that wrap lockd may launch its nodes through one
 #: `Lockd` and ask them through another.
 _SECRETS: WeakKeyDictionary[asyncio.AbstractEventLoop, str] = WeakKeyDictionary()
 
@@ -43,24 +43,24 @@ def _secret_of_the_run() -> str:
 
 
 class Lockd:
-    """`lockd`, or the mutant of it called `mutant`. Raises ValueError for a mutant that there is not."""
+    """`lockd`, or its mutant `mutant`. Raises ValueError for an unknown mutant."""
 
     tokens_span_keys = True
     promises = MappingProxyType({"tokens": "all-keys", "survives": ["restart", "failover", "minority"], "fair": True})
-    features = frozenset(Feature) - {Feature.PORTS, Feature.DATA}  # its disk fails by itself
+    features = frozenset(Feature) - {Feature.PORTS, Feature.DATA}  # it simulates its own disk faults
     data_files = (LOG_NAME,)
 
     def __init__(self, mutant: str | None = None) -> None:
         self.mutant = mutant
-        #: Of nodes that others than this machine can reach, or over links that change bytes; drawn for each run.
+        #: Set if other machines can reach the nodes or links corrupt messages.
         self._secret: str | None = None
-        #: Whether nodes were launched that ask for none.
+        #: Whether nodes were launched without a secret.
         self._insecure = False
         self.snapshot_every: int | None = None
         #: What a simulation runs instead of a process.
         self.core_type: type[Core] = Core
         self.storage_type: type[Storage] = Storage
-        #: What the workload's clients are; the testbed's own questions go through the true one.
+        #: The workload's client class. The harness's probes always use the unmutated client.
         self.client_type = node_client.Client
         self.name = "lockd" if mutant is None else f"lockd ({mutant})"
         if mutant is not None:
@@ -88,7 +88,7 @@ class Lockd:
             arguments += ["--advertise", str(node.advertise)]
         if node.clock is not None:
             arguments += ["--clock-file", str(node.clock)]
-        # Unsealed where that is safe: with a seal, frames that come twice or out of order never reach Raft.
+        # Skip authentication where that is safe: it would keep duplicated and reordered frames from reaching Raft.
         loopback = is_loopback(node.listen.host)
         if (loopback or node.secluded) and not node.hostile:
             self._insecure = True
@@ -104,7 +104,7 @@ class Lockd:
                     says = await client.status()
                 finally:
                     await client.close()
-        except OSError as problem:  # time-outs and broken connections
+        except OSError as problem:  # timeouts and broken connections
             raise NodeUnreachable(f"{address} gave no status within {timeout:g}s: {problem!r}") from problem
         return told(says)
 
@@ -180,7 +180,7 @@ class Lockd:
 
 
 class LockdClient:
-    """`cluster.node.client.Client` in the testbed's terms."""
+    """Adapts `cluster.node.client.Client` to `LockClient`."""
 
     def __init__(self, client: node_client.Client) -> None:
         self._client = client
@@ -199,7 +199,7 @@ class LockdClient:
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
         reply = await self._client.acquire(key, lease_ms, wait_ms)
-        # Who was told of no token over a connection that held has no lock, and its node sees to it that nobody has.
+        # If the connection survived and no token arrived, the node ensures that the request never holds the lock.
         knows = reply.type == "ok" or (reply.type == "info" and (self._client.connected or reply.token is not None))
         return Outcome(reply.type, {"token": reply.token} if knows else None, reply.error)
 
@@ -218,7 +218,7 @@ class LockdClient:
 
 
 def told(says: Mapping[str, Any]) -> NodeStatus:
-    """What a node says (`Core.status`), in the testbed's terms."""
+    """Convert the result of `Core.status` to a `NodeStatus`."""
     return NodeStatus(
         id=says["id"],
         incarnation=says["incarnation"],

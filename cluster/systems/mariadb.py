@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from cluster.systems.base import Feature, Launch, NodeCounts, NodeView
 from cluster.systems.server import Server, shell
 
-#: Everybody who gets this far may in, whatever name and password. Whoever only asks whether it answers would be shut
-#: out after a hundred times.
+#: Any user name and password are accepted. By default, 100 probes that never log in would get the harness blocked.
 START = """
 if ! [ -e "$1/db" ]; then
   rm -rf "$1/db.new"
@@ -23,7 +24,7 @@ class MariaDB(Server):
     node_counts = NodeCounts(1, 1, 1)
     features = frozenset({Feature.DATA})
     program = "mariadbd"
-    packages = ("mariadb-server",)
+    packages: Sequence[str] = ("mariadb-server",)
     usual_port = 3306
     schemes = ("mysql", "mysql")
     tls_start = "never"

@@ -1,4 +1,4 @@
-"""NATS with JetStream, whose key-value buckets locks are made of."""
+"""NATS with JetStream, whose key-value buckets can hold locks."""
 
 from __future__ import annotations
 

@@ -1,22 +1,25 @@
-"""Redis: one server; several that know nothing of each other; a primary with replicas, watched by sentinels.
+"""Redis as a single server, as independent servers, and as a primary with replicas and sentinels.
 
-Redis has no lock of its own, but commands that client libraries make locks of.
+Redis has no lock of its own. Client libraries build locks from its commands.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from types import MappingProxyType
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
-from cluster.systems.server import Server, ask, shell
+from cluster.systems.server import Server, ask, members, shell
 
 #: PONG marks the end, because a sentinel has no QUIT.
 _INFO = b"INFO\r\nPING\r\n"
 
 
 class Redis(Server):
-    """Each write is on the disk before it is answered, so a server that was killed has all of its locks when it is
-    back. A subclass with other `options` does as Redis does by default, or as yours does."""
+    """Syncs each write before it replies, so locks survive a kill. Override `options` for Redis's defaults or your
+    own configuration."""
 
     name = "redis"
     node_counts = NodeCounts(1, 1, 1)
@@ -43,12 +46,15 @@ class Redis(Server):
         words = [word.encode() for word in ("AUTH", self.access.user, self.access.password) if word]
         return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
 
-    async def read_info(self, address: Address, timeout: float) -> dict[str, str]:
-        """Return the fields of INFO. Raises NodeUnreachable."""
-        return _fields(address, await self.send_probe(address, timeout, self._login() + _INFO, until=b"+PONG"))
+    async def read_info(self, address: Address, timeout: float, *, first: bytes = b"") -> dict[str, str]:
+        """Return the fields of INFO, and of the command `first`. Raises NodeUnreachable."""
+        return _fields(address, await self.send_probe(address, timeout, self._login() + first + _INFO, until=b"+PONG"))
 
     async def serving(self, address: Address, timeout: float) -> str | None:
-        return f"{self.name} {(await self.read_info(address, timeout)).get('redis_version')}"
+        says = await self.read_info(address, timeout)
+        if "valkey_version" in says:  # its redis_version is fixed for compatibility
+            return f"valkey {says['valkey_version']}"
+        return f"{self.name} {says.get('redis_version')}"
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
         says = await self.read_info(address, timeout)
@@ -59,23 +65,25 @@ class Redis(Server):
 
 
 class RedisIndependent(Redis):
-    """Several servers, of which a client needs a majority: Redlock."""
+    """Independent servers for Redlock, whose clients need a majority."""
 
     name = "redis-independent"
     node_counts = NodeCounts(5, 3)
 
 
 class RedisSentinel(Redis):
-    """n1 is the first primary, then come its replicas, then sentinels: an odd number, half of the nodes or one more.
-    Clients ask the sentinels for the primary, which is called `main`."""
+    """n1 starts as the primary, followed by its replicas and then the sentinels: an odd number, about half of the
+    nodes. Clients ask the sentinels for the primary `main`."""
 
     name = "redis-sentinel"
     node_counts = NodeCounts(5, 3)
     roles = ("primary", "replica", "sentinel")
     tells_addresses = True
-    #: How long a server is silent before a sentinel takes it for dead, and what a failover may take, in ms.
+    #: Sentinel's down-after-milliseconds and failover-timeout.
     down_after_ms = 1_000
     failover_timeout_ms = 5_000
+    #: What each sentinel must know of, if this run launched the nodes.
+    _expected: Mapping[str, int] = MappingProxyType({})
 
     def client_nodes(self, nodes: Sequence[str]) -> Sequence[str]:
         half = -(-len(nodes) // 2)
@@ -83,43 +91,54 @@ class RedisSentinel(Redis):
 
     def launch(self, node: NodeView) -> Launch:
         self.require_real_addresses(node)
-        nodes = sorted([node.id, *node.peers], key=lambda name: (len(name), name))
-        sentinels, own = self.client_nodes(nodes), node.advertise or node.listen
+        nodes = members(node)
+        sentinels, own = self.client_nodes(list(nodes)), nodes[node.id]
+        replicas = [address for name, address in nodes.items() if name not in ("n1", *sentinels)]
+        self._expected = {"slaves": len(replicas), "sentinels": len(sentinels)}
         if node.id not in sentinels:
             first = node.peers.get("n1")
             follows = [] if first is None else ["--replicaof", first.host, first.port]
-            command = super().launch(node)
-            told = ["--replica-announce-ip", own.host, "--replica-announce-port", own.port]
-            return Launch([*command.argv, *map(str, [*told, *follows])])
+            announce = ["--replica-announce-ip", own.host, "--replica-announce-port", own.port]
+            options = [*announce, "--repl-diskless-sync-delay", 0, *follows]
+            return Launch([*super().launch(node).argv, *map(str, options)])
         first = node.peers["n1"]
         config = f"""\
 port {node.listen.port}
 bind {node.listen.host}
 protected-mode no
-dir {node.data}
+dir {_quoted(node.data)}
 sentinel announce-ip {own.host}
 sentinel announce-port {own.port}
 sentinel monitor main {first.host} {first.port} {len(sentinels) // 2 + 1}
 sentinel down-after-milliseconds main {self.down_after_ms}
 sentinel failover-timeout main {self.failover_timeout_ms}
 """
-        # From then on the sentinel keeps there what it knows.
+        # Otherwise a sentinel learns of replicas only from the primary, which it asks every 10 s.
+        config += "".join(f"sentinel known-replica main {replica.host} {replica.port}\n" for replica in replicas)
+        # The sentinel rewrites this file with its state, so a restart must keep it.
         keep = 'if ! [ -e "$1" ]; then printf %s "$2" >"$1.new"; mv "$1.new" "$1"; fi; exec "$3" "$1" --sentinel'
         return shell(keep, node.data / "sentinel.conf", config, self.program)
 
     async def ready(self, address: Address, timeout: float) -> bool:
-        """A replica has all that its primary has, and a sentinel knows of a primary that is well."""
+        """Require a replica to be synchronized, and a sentinel to know all that it needs for a failover."""
         try:
             says = await self.read_info(address, timeout)
         except NodeUnreachable:
             return False
-        wanted = {"replica": ("master_link_status", "up"), "sentinel": ("master0", "status=ok")}
-        field, value = wanted.get(role(says), ("loading", "0"))
-        return value in says.get(field, "")
+        if role(says) == "sentinel":
+            primary = dict(re.findall(r"(\w+)=([^,]*)", says.get("master0", "")))
+            knows_all = all(int(primary.get(kind, 0)) >= count for kind, count in self._expected.items())
+            return primary.get("status") == "ok" and knows_all
+        return says.get("master_link_status") == "up" if role(says) == "replica" else says.get("loading") == "0"
+
+
+def _quoted(path: Path) -> str:
+    """Return a path as a string of Redis's configuration syntax."""
+    return '"' + re.sub(r'["\\\n]', lambda found: f"\\x{ord(found[0]):02x}", str(path)) + '"'
 
 
 def role(says: dict[str, str]) -> str:
-    if says.get("redis_mode") == "sentinel":
+    if "sentinel" in (says.get("redis_mode"), says.get("server_mode")):
         return "sentinel"
     return "primary" if says.get("role") == "master" else "replica"
 
@@ -133,5 +152,5 @@ def _fields(address: Address, answer: bytes) -> dict[str, str]:
     lines = (line.partition(":") for line in answer.decode(errors="replace").splitlines())
     says = {name: value for name, colon, value in lines if colon}
     if "run_id" not in says:
-        raise NodeUnreachable(f"{address} doesn't say what it is: {answer[:200]!r}")
+        raise NodeUnreachable(f"{address} gave no valid INFO reply: {answer[:200]!r}")
     return says

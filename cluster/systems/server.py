@@ -278,6 +278,26 @@ fi
 """
 
 
+def members(node: NodeView, port: str | None = None) -> dict[str, Address]:
+    """Return the address of each node, including this one, in the order n1, n2, ... . `port` is one of `ports`."""
+    view = node if port is None else node.ports[port]
+    addresses = {**view.peers, node.id: view.advertise or view.listen}
+    return {name: addresses[name] for name in sorted(addresses, key=lambda name: (len(name), name))}
+
+
+async def hangs_up(address: Address, timeout: float, invalid: bytes) -> bool:
+    """Probe a port that answers only its peers: return whether it closes the connection on an invalid message."""
+    try:
+        async with asyncio.timeout(timeout):
+            reader, writer = await asyncio.open_connection(address.host, address.port)
+            with contextlib.closing(writer):
+                writer.write(invalid)
+                await reader.read()
+    except OSError:
+        return False
+    return True
+
+
 class Handshake(NamedTuple):
     context: ssl.SSLContext
     server_name: str

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 import struct
 from pathlib import Path
 
 from cluster.systems.base import Address, Feature, Launch, NodeCounts, NodeStatus, NodeUnreachable, NodeView
-from cluster.systems.server import Server, program_here, shell
+from cluster.systems.server import Server, hangs_up, program_here, shell
 
 #: Sessions last from 2 to 20 ticks, so the shortest lease is 1 s. The limits are in ticks.
 CONFIG = """\
@@ -104,13 +103,4 @@ class ZooKeeper(Server):
         return NodeStatus("", 0, int(log[1], 16) >> 32, mode[1] != "follower", None)
 
     async def probe_port(self, port: str, address: Address, timeout: float) -> bool:
-        """Send an invalid handshake. Both ports respond by closing the connection."""
-        try:
-            async with asyncio.timeout(timeout):
-                reader, writer = await asyncio.open_connection(address.host, address.port)
-                writer.write(NO_PEER)
-                await reader.read()
-                writer.close()
-        except OSError:
-            return False
-        return True
+        return await hangs_up(address, timeout, NO_PEER)

@@ -9,6 +9,7 @@ import uuid
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 
+from cluster.systems.mongodb import request
 from cluster.systems.server import ask
 
 TIMEOUT_S = 10
@@ -20,7 +21,7 @@ async def redis(address):
 
 
 async def http(address):
-    reply = await ask(address, TIMEOUT_S, b"GET /version HTTP/1.0\r\n\r\n")
+    reply = await ask(address, TIMEOUT_S, b"GET /version HTTP/1.0\r\nHost: server\r\n\r\n")
     return parsedate_to_datetime(re.search(r"Date: (.*GMT)", reply.decode())[1]).timestamp()
 
 
@@ -30,14 +31,19 @@ async def postgresql(address):
 
 
 async def mariadb(address):
-    where = f"--host={address.host}", f"--port={address.port}", "--protocol=tcp"
+    where = f"--host={address.host}", f"--port={address.port}", "--protocol=tcp", "--user=root"
     return await _number("mariadb", "--no-defaults", *where, "-Nse", "SELECT UNIX_TIMESTAMP()")
+
+
+async def mongodb(address):
+    reply = await ask(address, TIMEOUT_S, request(hello=1), until=b"\x01ok\0")
+    return struct.unpack_from("<q", reply.partition(b"\x09localTime\0")[2])[0] / 1000
 
 
 async def nats(address):
     """Return the timestamp of the audit event that an API request causes."""
-    request = b"CONNECT {}\r\nSUB $JS.EVENT.ADVISORY.API 1\r\nPUB $JS.API.INFO reply 0\r\n\r\n"
-    reply = await ask(address, TIMEOUT_S, request, until=b'"subject"')
+    question = b"CONNECT {}\r\nSUB $JS.EVENT.ADVISORY.API 1\r\nPUB $JS.API.INFO reply 0\r\n\r\n"
+    reply = await ask(address, TIMEOUT_S, question, until=b'"subject"')
     return datetime.fromisoformat(re.search(r'"timestamp":"([^"]+)', reply.decode())[1]).timestamp()
 
 

@@ -17,11 +17,11 @@ from typing import NamedTuple
 import pytest
 import yaml
 
-from cluster import systems
+from cluster import places, systems
 from cluster.places import node_names
 from cluster.places.networks import privileges
 from cluster.readiness import await_ready
-from cluster.systems.base import NodeUnreachable, client_nodes
+from cluster.systems.base import NodeUnreachable, client_nodes, packages
 from cluster.systems.server import missing
 from fencepost import scenario as scenarios
 from fencepost.run_folder import RunFolder
@@ -47,12 +47,18 @@ CASES = {
     "redis": Case("redis-py", server_clocks.redis),
     "redis-independent": Case("pottery", server_clocks.redis),
     "redis-sentinel": Case("redis-sentinel", server_clocks.redis),
+    "redis-cluster": Case("redis-cluster", server_clocks.redis),
+    "valkey": Case("valkey", server_clocks.redis),
     "etcd": Case("etcd-lock", server_clocks.http, needs_peers=True),
     "zookeeper": Case("kazoo", server_clocks.zookeeper, needs_peers=True),
     "postgresql": Case("postgresql-advisory", server_clocks.postgresql),
     "postgresql-pgbouncer": Case("postgresql-advisory:Pooled", server_clocks.postgresql, needs_peers=True),
     "mariadb": Case("mariadb-get-lock", server_clocks.mariadb),
+    "mysql": Case("mysql-get-lock", server_clocks.mariadb),
     "nats": Case("nats-kv", server_clocks.nats, needs_peers=True),
+    "consul": Case("consul", server_clocks.http, needs_peers=True),
+    "mongodb": Case("mongodb", server_clocks.mongodb, needs_peers=True),
+    "s3": Case("s3", server_clocks.http),
 }
 PLACES = ("local", "docker")
 FAULTS = ("partition", "kill", "pause", "clock", "delay")
@@ -153,10 +159,14 @@ async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
     }
     if place == "docker":
         engine()
-        fields["version"] = {"server": ssh_hosts.image(servers=not system.startswith("redis"))}
+        if packages(systems.create(system)):  # one image for all, because each takes a minute to build
+            fields["version"] = {"server": ssh_hosts.image(servers=not system.startswith("redis"))}
     (tmp_path / "s.yaml").write_text(yaml.safe_dump(fields))
     scenario = scenarios.load(tmp_path / "s.yaml")
-    service = Service(scenario, RunFolder(tmp_path))
+    places.prepare(place, print, system=systems.create(system, version=scenario.server_version))
+    folder = tmp_path / "my store"  # servers' scripts and configuration files must quote their paths
+    folder.mkdir()
+    service = Service(scenario, RunFolder(folder))
     try:
         await service.start()
         observer = Observer(service, CASES[system])
@@ -178,8 +188,8 @@ async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
 def support_table():
     rows = [["system", *FAULTS], ["---"] * (len(FAULTS) + 1)]
     for system in CASES:
-        places = ([place for place in PLACES if fault in faults(system, place)] for fault in FAULTS)
-        rows.append([f"`{system}`", *("both" if len(found) > 1 else f"`{found[0]}`" for found in places)])
+        where = ([place for place in PLACES if fault in faults(system, place)] for fault in FAULTS)
+        rows.append([f"`{system}`", *("both" if len(found) > 1 else f"`{found[0]}`" for found in where)])
     return "".join(f"|{'|'.join(row)}|\n" for row in rows)
 
 

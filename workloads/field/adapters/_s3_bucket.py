@@ -1,0 +1,21 @@
+"""Creates a boto3 client and the bucket `locks`, without the user's AWS configuration or instance metadata."""
+
+import contextlib
+import os
+
+import boto3
+from botocore.config import Config
+
+os.environ.update(AWS_EC2_METADATA_DISABLED="true", AWS_CONFIG_FILE=os.devnull, AWS_SHARED_CREDENTIALS_FILE=os.devnull)
+for name in ("AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_DEFAULTS_MODE", "AWS_CSM_ENABLED"):
+    os.environ.pop(name, None)
+
+
+def connect(server):
+    # A retried conditional write fails because of its own first attempt.
+    config = Config(retries={"total_max_attempts": 1}, connect_timeout=3, read_timeout=3, proxies={})
+    session = boto3.Session("fencepost", "fencepost", region_name="us-east-1")
+    s3 = session.client("s3", endpoint_url=f"http://{server.host}:{server.port}", config=config)
+    with contextlib.suppress(s3.exceptions.BucketAlreadyOwnedByYou):
+        s3.create_bucket(Bucket="locks")
+    return s3

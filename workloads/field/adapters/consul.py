@@ -1,0 +1,33 @@
+"""A Consul key, acquired through py-consul by a session whose TTL is the lease. Consul ends it within twice the TTL."""
+
+import json
+import math
+import time
+
+import consul
+from consul.callback import CB
+
+
+class ConsulSession:
+    server = "consul"
+    packages = ["py-consul==1.8.0"]
+    promises = {"survives": ["restart", "failover", "minority"]}
+
+    def __init__(self, server):
+        self.consul = consul.Consul(server.host, server.port, connections_timeout=5)
+
+    def acquire(self, key, lease_s, wait_s):
+        end = time.monotonic() + wait_s
+        # session.create() refuses a TTL below 10 s. Without health checks, only the TTL ends the session.
+        body = json.dumps({"TTL": f"{math.ceil(lease_s)}s", "LockDelay": "1ms", "Checks": [], "NodeChecks": []})
+        while True:
+            session = self.consul.http.put(CB.json(is_id=True), "/v1/session/create", data=body)
+            if self.consul.kv.put(key, "", acquire=session):
+                return key, session
+            self.consul.session.destroy(session)
+            if time.monotonic() >= end:
+                return None
+            time.sleep(0.1)
+
+    def release(self, lock):
+        return self.consul.kv.put(lock[0], "", release=lock[1])
