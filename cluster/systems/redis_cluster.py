@@ -17,6 +17,7 @@ class RedisCluster(Redis):
     name = "redis-cluster"
     node_counts = NodeCounts(6, 3)
     roles = ("primary", "replica")
+    shards = (("n1", "n4"), ("n2", "n5"), ("n3", "n6"))
     tells_addresses = True
     features = frozenset({Feature.PORTS, Feature.DATA})
     ports = ("bus",)

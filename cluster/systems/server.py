@@ -59,6 +59,8 @@ class Server:
     helpers: Sequence[str] = ()
     #: The names of additional ports, with Feature.PORTS.
     ports: Sequence[str] = ()
+    #: For a sharded system: each initial primary and its replica, with the default number of nodes.
+    shards: Sequence[tuple[str, str]] = ()
     #: The arguments that make `program` print its version.
     version_arguments: Sequence[str] = ("--version",)
     #: Whether nodes exchange their addresses, which must then be the same for all peers.

@@ -8,6 +8,7 @@ from cluster import systems
 from cluster.places.base import Capability
 from cluster.places.networks import privileges
 from cluster.systems.base import node_counts, roles
+from cluster.systems.server import Server
 from fencepost.locktest.isolation import needs_namespaces
 from fencepost.locktest.script import OTHER_KEY, RIVAL, VICTIM, Case, Script
 from fencepost.locktest.situations import OWN
@@ -49,20 +50,33 @@ def cases(subject: Subject) -> Iterator[Case]:
 
 
 def _failovers(subject: Subject, nodes: int) -> Iterator[Case]:
-    replicated = "primary" in roles(systems.create(subject.base.system))
+    system = systems.create(subject.base.system)
+    if isinstance(system, Server) and system.shards:  # any of which may hold the key
+        for primary, replica in system.shards:
+            script = _failover(subject, (primary,), (primary, replica))
+            title = f"the primary {primary} is killed under a holder"
+            yield script.case(f"failover-{primary}", FAILOVER, title, nodes=node_counts(system).default)
+        return
+    replicated = "primary" in roles(system)
     # A system that cannot run on one node and has no primary consists of independent servers.
     target = "primary" if replicated else "leader" if subject.base.nodes == 1 else "one"
-    script = Script(subject, 2 * LEASE_S if replicated else LEASE_S)
-    if replicated:
+    script = _failover(subject, target, ("n1", "n2") if replicated else None)
+    title = f"{'one server' if target == 'one' else f'the {target}'} is killed under a holder"
+    yield script.case("failover", FAILOVER, title, nodes=nodes)
+
+
+def _failover(subject: Subject, target: str | tuple[str, ...], lagging: tuple[str, str] | None) -> Script:
+    """Kill `target` under a holder, after cutting the link between the `lagging` primary and replica."""
+    script = Script(subject, 2 * LEASE_S if lagging else LEASE_S)
+    if lagging:
         script.sleep(LEASE_S)  # monitors such as Sentinel discover replicas only every 10 s
-        script.fault("lag", PARTITION, None, cuts=(("n1", "n2"), ("n2", "n1")))
+        script.fault("lag", PARTITION, None, cuts=(lagging, lagging[::-1]))
     script.acquire(OWN, VICTIM)
-    script.fault("failover", KILL, target, for_s=LEASE_S if replicated else 5)
+    script.fault("failover", KILL, target, for_s=LEASE_S if lagging else 5)
     _compete(script, OWN)
     script.probe("degraded", VICTIM)
     script.heal(*(fault.id for fault in script.faults if fault.id))
-    title = f"{'one server' if target == 'one' else f'the {target}'} is killed under a holder"
-    yield script.case("failover", FAILOVER, title, nodes=nodes)
+    return script
 
 
 def _compete(script: Script, grant: str) -> None:

@@ -34,6 +34,7 @@ from cluster.places.networks import privileges
 from cluster.places.processes import faketime, vdso
 from cluster.places.ssh import inspection
 from cluster.places.ssh.hosts import Host
+from cluster.systems import conda
 from cluster.systems.base import packages
 from cluster.systems.server import Server, missing
 from fencepost import scenario as scenarios
@@ -138,7 +139,7 @@ def _unable(path: Path, checks: Sequence[Check]) -> str | None:
         return str(problem)
     lacking = fault_support.lacks(scenario, [check.name for check in checks if not check.ok])
     words = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
-    server = missing(systems.create(scenario.system))
+    server = missing(systems.create(scenario.system, None, scenario.server_version))
     return "; ".join([*words, *([] if server is None else [server])]) or None
 
 
@@ -275,7 +276,8 @@ def _servers() -> Check:
     here = ", ".join(name for name, system in shipped.items() if isinstance(system, Server) and name not in lacking)
     if not lacking:
         return Check("servers", True, here, use)
-    remedy = f"apt-get install {' '.join(dict.fromkeys(package for needed in lacking.values() for package in needed))}"
+    debian = " ".join(dict.fromkeys(package for needed in lacking.values() for package in needed))
+    remedy = "; ".join(filter(None, [debian and f"apt-get install {debian}", conda.unavailable()]))
     return Check("servers", False, f"{here or 'none'}; not {', '.join(lacking)}", use, remedy)
 
 
