@@ -13,7 +13,8 @@ class MongoLock:
 
     def __init__(self, server):
         nodes = [f"{node.host}:{node.port}" for node in server.nodes]
-        self.locks = pymongo.MongoClient(nodes, w="majority", timeoutMS=3000).fencepost.locks
+        client = pymongo.MongoClient(nodes, directConnection=len(nodes) == 1, w="majority", timeoutMS=3000)
+        self.locks = client.fencepost.locks
 
     def acquire(self, key, lease_s, wait_s):
         owner, end = uuid.uuid4().hex, time.monotonic() + wait_s
