@@ -18,6 +18,7 @@ from checker.claims.exemptions import Exemptions
 from checker.explain.narrator import Narrator
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
+from checker.operations import LOST
 from checker.options import Options, OptionsError
 from checker.promises import BY_TOKENS, EVERYTHING, Promises, missing, seen_in
 from checker.settle import Settled, settle
@@ -69,6 +70,16 @@ def _recovery(case: _Case) -> ClaimResult:
     return reacquire.add(result, "recovery", case.history, case.narrator, case.exemptions, options, keys)
 
 
+def _told(case: _Case) -> ClaimResult:
+    decide = partial(claims.told.check, case.history, case.narrator)
+    calls = {one.f for one in case.history.operations}
+    if case.options.promises is None and "renew" not in calls:
+        # Either leases end by themselves, and the overtaken holder's has, or its successor's is being renewed. The
+        # answer "held" is false in both cases, so the unknown kind of lease does not matter.
+        return decide(msgspec.structs.replace(case.exemptions.terms, endless=True))
+    return case.exemptions.judge(decide)
+
+
 _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     "linearizable": lambda case: claims.linearizable.check(
         case.settled.history,
@@ -108,7 +119,7 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     ),
     "beliefs": lambda case: claims.beliefs.check(case.history, case.narrator),
     "available": lambda case: claims.available.check(case.history, case.narrator, case.exemptions, case.options),
-    "told": lambda case: case.exemptions.judge(partial(claims.told.check, case.history, case.narrator)),
+    "told": _told,
     "answers": lambda case: case.exemptions.judge(
         partial(claims.answers.check, case.history, case.narrator, case.exemptions)
     ),
@@ -127,7 +138,8 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
 #: Every claim that can be checked.
 CLAIMS = tuple(_CLAIMS)
 
-#: The safety claims, which need no nemesis events. They are checked by default.
+#: The safety claims, which need no nemesis events. They are checked by default, together with `told` if a holder
+#: asked whether it had lost its lock.
 DEFAULT_CLAIMS: tuple[str, ...] = ("linearizable", "mutual-exclusion", "fencing", "resource")
 
 #: Claims that are never `invalid`, whatever the service does.
@@ -151,6 +163,8 @@ def check(
     with paused_collector():
         if not isinstance(history, History):
             history = History.of(history)
+        if claims is DEFAULT_CLAIMS and any(one.f == LOST for one in history.operations):
+            wanted.append("told")
         exemptions = exemptions_of(history.operations, Timeline.of(history.events), options)
         timeline, promises = exemptions.timeline, exemptions.promises
         found = coverage.measure(history, timeline)
@@ -214,8 +228,8 @@ def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
         exempted = results[claim].exempted if claim in results else {}
         if count := sum(exempted.values()):
             yield (
-                f"{count:,} time{'s' * (count > 1)} a client got a lock that another had not given up. The lock does"
-                f" not promise to survive the cause ({', '.join(exempted)}); the claim 'protects' judges the harm"
+                f"{count:,} time{'s' * (count > 1)} a client acquired a lock that another had not released. The lock"
+                f" does not promise to survive the cause ({', '.join(exempted)}); the claim 'protects' judges the harm"
             )
 
 
@@ -308,7 +322,7 @@ def check_file(
     wanted = _wanted(claims, options)
     results = _check_columns(path, wanted, options, engine, jobs)
     if results is None:
-        results = check(read(path), wanted, options)
+        results = check(read(path), claims if claims is DEFAULT_CLAIMS else wanted, options)
     return replace(results, seconds=round(time.perf_counter() - started, 6))
 
 

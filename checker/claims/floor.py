@@ -64,7 +64,7 @@ def shortfalls(
     if missed("grants"):
         causes.append(("grants", f"no lock was granted: {_most_frequent_error(operations, 'acquire')}"))
     # Without a grant there is nothing to release or to compete for.
-    if found["grants"] and missed("releases"):
+    if found["grants"] and missed("releases") and not _ends_while_held(operations, events):
         causes.append(("releases", f"no lock was released: {_most_frequent_error(operations, 'release')}"))
     if found["grants"] and missed("contended") and plan.clients != 1 and not plan.scripted:
         causes.append(
@@ -80,6 +80,11 @@ def shortfalls(
         )
         for name, cause in causes
     ]
+
+
+def _ends_while_held(operations: Sequence[Operation], events: Sequence[Event]) -> bool:
+    """Return whether the history is an excerpt that ends before its first release. A whole run has a final phase."""
+    return {one.f for one in operations} == {"acquire"} and _final_phase(events) == OPEN
 
 
 def _final_phase(events: Sequence[Event]) -> int:

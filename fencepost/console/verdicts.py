@@ -110,7 +110,7 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
 
 def _in_words(claim: str, number: str) -> str:
     """Return a count's label. Unguarded lost updates violate no claim, so beside `valid` the label says so."""
-    words = number.replace("_", " ")
+    words = number.replace("in_vain", "unserved").replace("_", " ")
     return words.replace("lost updates", "updates lost unguarded") if claim == "resource" else words
 
 

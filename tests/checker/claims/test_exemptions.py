@@ -104,6 +104,16 @@ def test_a_busy_second_during_the_successors_wait_does_not_hide_a_false_answer()
     assert outcome(check("told", lines, 2, lease="renewed")) == "invalid"
 
 
+@pytest.mark.parametrize("engine", [Engine.PYTHON, Engine.COLUMNS])
+@pytest.mark.parametrize("tokens", [("", ""), ("1", "2")])
+@pytest.mark.parametrize(("answer", "violated"), [("fail held", ("told",)), ("ok", ())])
+def test_a_false_answer_is_found_without_declared_promises(tmp_path, engine, tokens, answer, violated):
+    lines = acquire(0, 1, f"ok {tokens[0]}") + acquire(14, 2, f"ok {tokens[1]}")
+    lines += [(30, f"1 lost a {tokens[0]}\n1 {answer}")]
+    path = write(tmp_path / "h.jsonl", script.events("".join(f"@ {at}\n{line}\n" for at, line in lines)))
+    assert checker.check_file(path, engine=engine).violated == violated
+
+
 def test_an_exempted_excess_of_permits_is_reported():
     lines = acquire(1, 1) + acquire(2, 2) + fault("pause", "n1", 2.5, 9) + acquire(10, 3)
     results = check("permits", lines, lease="session", permits=2)
