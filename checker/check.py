@@ -12,8 +12,30 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from checker import claims, incidents
-from checker.claims import coverage, floor, reacquire
+from checker import incidents
+from checker.claims import (
+    agreement,
+    answers,
+    available,
+    beliefs,
+    coverage,
+    fencing,
+    floor,
+    ghosts,
+    leases,
+    linearizable,
+    mutual_exclusion,
+    order,
+    permits,
+    progress,
+    protects,
+    reacquire,
+    read_write,
+    recovery,
+    resource,
+    timely,
+    told,
+)
 from checker.claims.exemptions import Exemptions
 from checker.explain.narrator import Narrator
 from checker.history import Event, History, Operation, paused_collector, read
@@ -51,7 +73,7 @@ class _Case(msgspec.Struct, frozen=True):
 
 
 def _mutual_exclusion(case: _Case) -> ClaimResult:
-    claim, history, ordered = claims.mutual_exclusion, case.settled.history, case.promises.tokens != "none"
+    claim, history, ordered = mutual_exclusion, case.settled.history, case.promises.tokens != "none"
     decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered, prefilter=case.prefilter)
     return claim.with_exemptions(
         history, case.exemptions, decide, partial(overlaps.clashes, ordered=ordered, prefilter=True)
@@ -60,7 +82,7 @@ def _mutual_exclusion(case: _Case) -> ClaimResult:
 
 def _recovery(case: _Case) -> ClaimResult:
     options = case.options
-    result = claims.recovery.check(
+    result = recovery.check(
         case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
     )
     # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
@@ -71,7 +93,7 @@ def _recovery(case: _Case) -> ClaimResult:
 
 
 def _told(case: _Case) -> ClaimResult:
-    decide = partial(claims.told.check, case.history, case.narrator)
+    decide = partial(told.check, case.history, case.narrator)
     calls = {one.f for one in case.history.operations}
     if case.options.promises is None and "renew" not in calls:
         # Either leases end by themselves, and the overtaken holder's has, or its successor's is being renewed. The
@@ -81,28 +103,28 @@ def _told(case: _Case) -> ClaimResult:
 
 
 _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
-    "linearizable": lambda case: claims.linearizable.check(
+    "linearizable": lambda case: linearizable.check(
         case.settled.history,
         case.narrator,
         tokens_span_keys=case.options.tokens_span_keys,
         tokens_dense=case.options.tokens_dense,
     ),
     "mutual-exclusion": _mutual_exclusion,
-    "permits": lambda case: claims.permits.check(case.settled.history, case.narrator, case.exemptions),
-    "read-write": lambda case: claims.read_write.check(case.settled.history, case.narrator, case.exemptions),
-    "fencing": lambda case: claims.fencing.check(
+    "permits": lambda case: permits.check(case.settled.history, case.narrator, case.exemptions),
+    "read-write": lambda case: read_write.check(case.settled.history, case.narrator, case.exemptions),
+    "fencing": lambda case: fencing.check(
         case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys, prefilter=case.prefilter
     ),
-    "resource": lambda case: claims.resource.check(case.history, case.narrator),
-    "leases": lambda case: claims.leases.check(
+    "resource": lambda case: resource.check(case.history, case.narrator),
+    "leases": lambda case: leases.check(
         case.settled.history,
         case.narrator,
         case.timeline,
         clock_error=case.options.clock_error,
         late_s_max=case.options.late_s_max,
     ),
-    "ghosts": lambda case: claims.ghosts.check(case.history, case.narrator, case.timeline),
-    "agreement": lambda case: claims.agreement.check(
+    "ghosts": lambda case: ghosts.check(case.history, case.narrator, case.timeline),
+    "agreement": lambda case: agreement.check(
         case.history,
         case.narrator,
         case.timeline,
@@ -111,20 +133,18 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
         late_s_max=case.options.late_s_max,
     ),
     "recovery": _recovery,
-    "progress": lambda case: claims.progress.check(
+    "progress": lambda case: progress.check(
         case.history, case.narrator, case.timeline, seconds_max=case.options.progress_s_max
     ),
-    "order": lambda case: claims.order.check(
+    "order": lambda case: order.check(
         case.history, case.narrator, case.timeline, margin_s=case.options.overtaking_s_min
     ),
-    "beliefs": lambda case: claims.beliefs.check(case.history, case.narrator),
-    "available": lambda case: claims.available.check(case.history, case.narrator, case.exemptions, case.options),
+    "beliefs": lambda case: beliefs.check(case.history, case.narrator),
+    "available": lambda case: available.check(case.history, case.narrator, case.exemptions, case.options),
     "told": _told,
-    "answers": lambda case: case.exemptions.judge(
-        partial(claims.answers.check, case.history, case.narrator, case.exemptions)
-    ),
-    "timely": lambda case: claims.timely.check(case.history, case.narrator, case.exemptions),
-    "protects": lambda case: claims.protects.check(
+    "answers": lambda case: case.exemptions.judge(partial(answers.check, case.history, case.narrator, case.exemptions)),
+    "timely": lambda case: timely.check(case.history, case.narrator, case.exemptions),
+    "protects": lambda case: protects.check(
         case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive
     ),
     COVERAGE: lambda case: coverage.check(
@@ -217,7 +237,7 @@ def precedence_graph(history: History | Iterable[Event], options: Options | None
     ordered = exemptions.promises.tokens != "none"
     by_key = _settled(history, options).history.by_key
     return precedence.build(
-        claims.fencing.token_groups(history, tokens_span_keys=options.tokens_span_keys) if ordered else (),
+        fencing.token_groups(history, tokens_span_keys=options.tokens_span_keys) if ordered else (),
         (overlaps.succession(operations, exemptions.terms, ordered=ordered) for operations in by_key.values()),
     )
 

@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from checker.claims import clients
+from checker.claims import affected_clients
 from checker.operations import Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
@@ -81,7 +81,7 @@ class Impacts:
     def __init__(self, timeline: Timeline, operations: Sequence[Operation]) -> None:
         self._timeline = timeline
         faults = timeline.with_attempts().faults
-        self._clients = timeline.clients or clients.count(operations)
+        self._clients = timeline.clients or affected_clients.count(operations)
         named = {name for fault in faults for name in _servers(fault)} | {one.node for one in timeline.leaders}
         self.servers = max(timeline.nodes or 1, len(named))
         found = [one for one in map(self._impact, faults) if one.lag >= NEGLIGIBLE_NS or one.closes]
@@ -107,9 +107,9 @@ class Impacts:
         start = nanoseconds(fault.start_s)
         end = FOREVER if fault.end_s is None else nanoseconds(fault.end_s)
         heals = end if fault.healing_s is None else nanoseconds(fault.healing_s)
-        touched = clients.touched(fault)
+        touched = affected_clients.touched(fault)
         nodes = _servers(fault)
-        if fault.cuts and not any(name.startswith(clients.CLIENT) for link in fault.cuts for name in link):
+        if fault.cuts and not any(name.startswith(affected_clients.CLIENT) for link in fault.cuts for name in link):
             nodes = self._isolated(fault.cuts, self.leaders(start, end)) or nodes
         outage = touched is None and kind not in _CLIENT_FACING and kind not in CLOCKS
         restarts = outage and (kind in RESTARTS or "memory" in detail)
@@ -143,7 +143,7 @@ class Impacts:
 
 def _servers(fault: Fault) -> frozenset[str]:
     names = [name for link in fault.cuts for name in link] or fault.targets
-    return frozenset(name for name in names if not name.startswith(clients.CLIENT))
+    return frozenset(name for name in names if not name.startswith(affected_clients.CLIENT))
 
 
 def _lag_ns(kind: str, detail: Mapping[str, Any]) -> int:

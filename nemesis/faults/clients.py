@@ -204,7 +204,7 @@ class ClientPartitions:
             fault.targets, self._open, lambda some: self._reached(some, PASS_TIMEOUT_S)
         )
         if silent:
-            return f"mended, but no client reached {', '.join(silent)} within {HEAL_BUDGET_S:g} s"
+            return f"healed, but no client reached {', '.join(silent)} within {HEAL_BUDGET_S:g} s"
         if not reached:
             return "its nodes are down, or are cut off by another fault"
         return f"a client reaches {', '.join(reached)} again"

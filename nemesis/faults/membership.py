@@ -94,12 +94,12 @@ class Memberships:
         if isinstance(spec.target, str):
             room = len(before.members) - majority(len(self._nodes))
             if room < 1:
-                raise Skipped(f"{before.words()}, of {counted(len(self._nodes), 'node')}: no more shall be removed")
+                raise Skipped(f"{before.words()}, of {counted(len(self._nodes), 'node')}: none can be spared")
             targets = targets[:room]
         left = [node for node in before.members if node not in targets]
         alive = [node for node in left if states[node] is ProcessState.RUNNING]
         if len(alive) < majority(len(left)):
-            raise Skipped(f"of {', '.join(left) or 'none'}, who would be left, too few run to agree on anything")
+            raise Skipped(f"too few of the remaining members ({', '.join(left) or 'none'}) are up to form a quorum")
         change = str(spec.given()["change"])
         detail = {"target": _plain(spec.target), "change": change, "members": sorted(before.members)}
         explicit = replace(spec, target=targets)
@@ -190,7 +190,7 @@ class Memberships:
     async def confirm(self, fault: Fault) -> str:
         asked = counted(self._asked.pop(fault.id, 0), "request")
         known = await configuration(self._place)
-        return f"nobody leads, after {asked}" if known is None else f"{known.words()}, after {asked}"
+        return f"no node leads, after {asked}" if known is None else f"{known.words()}, after {asked}"
 
 
 def _plain(target: str | Sequence[str]) -> str | list[str]:

@@ -69,7 +69,7 @@ class Probes:
             links, lambda some: self.open(some, port), lambda some: self.passing(some, port=port)
         )
         if silent:
-            return f"mended, but no probe passed {listing(silent)} within {HEAL_BUDGET_S:g} s"
+            return f"healed, but no probe passed {listing(silent)} within {HEAL_BUDGET_S:g} s"
         if not passed:
             return "its links lead to nodes that are down, or are cut by another fault"
         return f"probes pass {listing(passed)} again"

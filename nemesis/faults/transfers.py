@@ -95,7 +95,7 @@ class Transfers:
                 if status.leads and status.term > before.term and status.id != before.node:
                     return Leader(status.id, status.term)
             await asyncio.sleep(POLL_S)
-        raise Skipped(f"nobody but {before.node} led within {MOVE_BUDGET_S:g} s; asked to hand over, it said {said}")
+        raise Skipped(f"{before.node} still led after {MOVE_BUDGET_S:g} s; its answer to the transfer was {said}")
 
     async def _repeat(self, fault: Fault) -> None:
         draws = random.Random(f"{fault.id}/{fault.explicit}")
@@ -115,7 +115,7 @@ class Transfers:
 
     async def confirm(self, fault: Fault) -> str:
         leader = await find_leader(self._place, self._nodes)
-        leads = "nobody leads" if leader is None else f"{leader.node} leads term {leader.term}"
+        leads = "no node leads" if leader is None else f"{leader.node} leads term {leader.term}"
         return f"{counted(self._moves.pop(fault.id, 0), 'move')} of leadership in all; {leads}"
 
 

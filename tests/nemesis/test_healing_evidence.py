@@ -51,7 +51,7 @@ async def test_a_silence_without_a_reason_is_told(monkeypatch):
     monkeypatch.setattr(probes, "HEAL_BUDGET_S", 0.3)
     place = HalfSilent()
     said = await probes.Probes(place, ("n1", "n2"), Cuts(place)).confirm_healed([SILENT])
-    assert said == "mended, but no probe passed n1->n2 within 0.3 s"
+    assert said == "healed, but no probe passed n1->n2 within 0.3 s"
 
 
 @pytest.mark.parametrize(

@@ -118,13 +118,13 @@ def test_no_majority_of_the_nodes_is_ever_removed(tmp_path: Path) -> None:
     specs = [fault("membership", "minority", at=1000 * n, lasts=8000) for n in range(3)]
     events = run(tmp_path, specs, nodes=5)
     assert actions(events) == FULL
-    assert "no more shall be removed" in told(events, "skipped", "f2")
+    assert "none can be spared" in told(events, "skipped", "f2")
 
 
 def test_too_few_would_be_left_alive(tmp_path: Path) -> None:
     specs = [fault("kill", ("n2",), lasts=4000), fault("membership", "leader", at=1500, lasts=1000)]
     events = run(tmp_path, specs)
-    assert "too few run" in told(events, "skipped", "f2") or "no node leads" in told(events, "skipped", "f2")
+    assert "too few of" in told(events, "skipped", "f2") or "no node leads" in told(events, "skipped", "f2")
 
 
 @pytest.mark.parametrize("kind", ["disk-flip", "disk-truncate"])
