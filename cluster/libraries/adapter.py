@@ -9,6 +9,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -110,9 +111,15 @@ def shipped(folder: Path) -> list[str]:
     return sorted(file.stem.replace("_", "-") for file in folder.glob("*.py") if not file.stem.startswith("_"))
 
 
+@lru_cache(maxsize=32)
+def _parse(source: bytes, name: str) -> ast.Module:
+    """Cached, because `fencepost test` looks its adapter up several times for each case."""
+    return ast.parse(source, name)
+
+
 def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Adapter:
     try:
-        tree = ast.parse(file.read_bytes(), str(file))
+        tree = _parse(file.read_bytes(), str(file))
     except (OSError, SyntaxError, ValueError) as problem:
         raise UnknownNameError(f"{file} can't be read as Python: {problem}") from problem
     constants = dict(_assigned(tree.body))

@@ -8,6 +8,7 @@ from checker import Finding, Verdict
 from cluster.wire import log
 from fencepost.locktest.execution import Attempt
 from fencepost.locktest.script import Suspect
+from fencepost.locktest.situations import NO_FAULT
 from fencepost.locktest.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
 from fencepost.report import requests
 
@@ -44,10 +45,17 @@ def suspect(attempt: Attempt) -> Suspect | None:
     finding = finding_of(attempt, min(attempt.violated, key=severity))
     if label := requests.intruder(finding.to_dict(), attempt.history.events, log.read(attempt.outcome.folder.wire)):
         return Suspect(label, "release", late=True)
-    return attempt.case.request if attempt.outcome.results.coverage.get("faults") else None
+    return None if missed_fault(attempt) else attempt.case.request
+
+
+def missed_fault(attempt: Attempt) -> bool:
+    """Return whether the case has faults, none of which took effect."""
+    assert attempt.outcome.results is not None
+    return bool(attempt.case.scenario.nemesis) and not attempt.outcome.results.coverage.get("faults")
 
 
 def of(attempt: Attempt) -> Cause:
     request, case = suspect(attempt), attempt.case
-    origin, late = (_ALIKE.get(case.row, case.name), None) if request is None else (request.call, request.late)
+    event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
+    origin, late = (event, None) if request is None else (request.call, request.late)
     return Cause(min(attempt.violated, key=severity), origin, late, case.promised)

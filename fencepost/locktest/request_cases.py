@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from fencepost.locktest.script import EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
-from fencepost.locktest.situations import BLOCKER, CALL, QUEUE_S, Situation
+from fencepost.locktest.script import CALL_S, EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
+from fencepost.locktest.situations import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
 from fencepost.locktest.subject import Subject
 from fencepost.locktest.tracing import Request
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
@@ -48,7 +48,8 @@ class _Run:
         script.last = script.last if request.woken else armed
         script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth})
         if fault.course is _lost and fault.kind not in DROPS:
-            script.timeout_s += hold_s
+            # The stall is part of a long wait. A waiter that never wakes is the slowest case of all.
+            script.timeout_s = CALL_S + max(0, hold_s - WAIT_S) if situation.blocks else script.timeout_s + hold_s
             script.faults[-1] = replace(script.faults[-1], until=(TIMEOUT,), for_ns=round(hold_s * 1e9))
         if fault.then is not None:
             script.fault(SECOND, fault.then, step=step, options={"request": request.label})
@@ -136,9 +137,9 @@ class RequestFault:
         return self.kind in (DROP_REPLY, HOLD_REPLY)
 
 
-PAIRS_ROW = "two faults"
+STALLED, PAIRS_ROW = "reply stalled", "two faults"
 FAULTS = (
-    RequestFault("timeout", "reply stalled", "the reply to {} stalls", HOLD_REPLY, _lost),
+    RequestFault("timeout", STALLED, "the reply to {} stalls", HOLD_REPLY, _lost),
     RequestFault("drop-reply", "reply lost", "the reply to {} is lost", DROP_REPLY, _lost),
     RequestFault("drop-request", "request lost", "{} is lost", DROP_REQUEST, _lost),
     RequestFault("hold-request", "request delayed", "{} is delayed", HOLD_REQUEST, _overtaken),

@@ -134,7 +134,8 @@ class Scheduler:
         if state is State.HELD and starved(attempt):
             self._starved += 1
             return self._starved <= STARVED_REPEATS_MAX
-        return state in (State.UNKNOWN, State.ERROR)
+        missed = state is State.NOT_EXERCISED and attempt.case.request is not None  # a poll can come too early
+        return missed or state in (State.UNKNOWN, State.ERROR)
 
     async def _confirm(self, cause: Cause, case: Case) -> None:
         async with self._confirming[cause]:

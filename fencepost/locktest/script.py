@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
@@ -20,8 +21,8 @@ KEY, OTHER_KEY = "k1", "k2"
 EXPIRY_SLACK_S = 2.0
 #: Refusals for this long after an expiry are enough for the checker to call a lock stuck.
 STUCK_S = 5.5
-#: What a call may take beyond its wait and the faults that delay it.
-CALL_S = 12.0
+#: What a call may take beyond its wait and the faults that delay it: more than the claim `timely` allows.
+CALL_S = 8.0
 
 
 class Suspect(NamedTuple):
@@ -35,7 +36,8 @@ class Suspect(NamedTuple):
 @dataclass(frozen=True, slots=True)
 class Case:
     """`row` is its line in the table of guarantees, and `request` names the request that its fault is aimed at.
-    A violation in a case that is not `promised` is an observation."""
+    A violation in a case that is not `promised` is an observation. Cases with the same `event` are variations, whose
+    violations form one failure."""
 
     row: str
     title: str
@@ -43,6 +45,7 @@ class Case:
     request: Suspect | None = None
     promised: bool = True
     own_server: bool = False
+    event: str | None = None
 
     @property
     def name(self) -> str:
@@ -54,7 +57,8 @@ class Script:
 
     def __init__(self, subject: Subject, lease_s: float = 0, *, warm: bool = True) -> None:
         self.subject = subject
-        self.lease_s = max(lease_s, subject.lease_s)
+        # Many locks take only whole seconds, which must fail no case but those about fractions.
+        self.lease_s = max(math.ceil(lease_s), subject.lease_s)
         self.expiry_s = subject.expiry_s(self.lease_s)
         self.timeout_s = CALL_S + self.expiry_s
         self.steps: list[Step] = []

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from fencepost.locktest.request_cases import THOROUGH_TIMEOUT_S, TIMEOUT_S
-from fencepost.locktest.script import EXPIRY_SLACK_S, KEY, RIVAL, VICTIM, WITNESS, Case, Script
+from fencepost.locktest.request_cases import STALLED, THOROUGH_TIMEOUT_S, TIMEOUT_S
+from fencepost.locktest.script import EXPIRY_SLACK_S, KEY, RIVAL, STUCK_S, VICTIM, WITNESS, Case, Script
 from fencepost.locktest.situations import BLOCKER, CALL, NO_FAULT, OWN, QUEUE_S
 from fencepost.locktest.subject import Subject
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, DROP_REQUEST, HOLD_REPLY
@@ -29,11 +29,14 @@ LATE_S = 7.0
 def cases(subject: Subject) -> Iterator[Case]:
     if not subject.adapter.makes_locks:
         yield from _waits(subject)
+        yield from _names(subject)
     yield from _leases(subject)
     yield from _holder_faults(subject)
     yield from _stale_replies(subject)
     yield from _clocks(subject)
     yield from _usage(subject)
+    if "reuse" in subject.adapter.usages():
+        yield from _reuse(subject)
 
 
 def holding(subject: Subject, lease_s: float = 0) -> Script:
@@ -93,6 +96,23 @@ def _waits(subject: Subject) -> Iterator[Case]:
     yield script.case("waiter-overtaken", PAUSED, "a waiter is woken, but another client is faster")
 
 
+def _names(subject: Subject) -> Iterator[Case]:
+    """Libraries turn names into keys, paths or numbers, and may lose a part of them on the way."""
+    stem = "k" * 40
+    for name, held, other, title in (
+        ("dot", "job.eu", "job.us", "two lock names differ only after a dot"),
+        ("long", f"{stem}1", f"{stem}2", "two long lock names differ only at the end"),
+    ):
+        script = Script(subject, LATE_S)
+        script.acquire(OWN, VICTIM, key=held)
+        script.acquire("other", RIVAL, key=other, retry_s=1)
+        script.release("other")
+        script.acquire("witness", RIVAL, key=held)
+        script.release("witness")
+        script.release(OWN)
+        yield script.case(f"names-{name}", NO_FAULT, title, event="names")
+
+
 def _leases(subject: Subject) -> Iterator[Case]:
     for hold_s in (0, *(THOROUGH_LONG_S if subject.thorough and subject.promises.lease != "ends" else ())):
         script = holding(subject)
@@ -118,7 +138,9 @@ def _leases(subject: Subject) -> Iterator[Case]:
         script.acquire("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s)
         script.release("waiter")
         script.release(OWN)
-        yield script.case(name, NO_FAULT, f"a lease of {lease_s:g} s expires while another client waits")
+        yield script.case(
+            name, NO_FAULT, f"a lease of {lease_s:g} s expires while another client waits", event="fraction"
+        )
 
 
 def _holder_faults(subject: Subject) -> Iterator[Case]:
@@ -177,7 +199,9 @@ def _stale_replies(subject: Subject) -> Iterator[Case]:
         script.probe(CALL, VICTIM)
         for grant in (BLOCKER, *grants):
             script.release(grant)
-        yield script.case(f"stale-replies-{count}", "reply times out", f"{calls} out, and the replies arrive later")
+        yield script.case(
+            f"stale-replies-{count}", STALLED, f"{calls} out, and the replies arrive later", event=STALLED
+        )
 
 
 def _clocks(subject: Subject) -> Iterator[Case]:
@@ -218,3 +242,30 @@ def _usage(subject: Subject) -> Iterator[Case]:
         script.late_release(OWN)
         title = f"{'another thread waits' if thread else 'the holder tries again'}, and the lock is held past its lease"
         yield script.case(f"{promise}-renewal", USAGE, title, promised=promise in adapter.safe_for)
+
+
+def _reuse(subject: Subject) -> Iterator[Case]:
+    """Programs keep a lock object, and enter it again after it has failed them."""
+
+    def again(script: Script, name: str, title: str) -> Case:
+        script.acquire("again", VICTIM, retry_s=script.expiry_s + STUCK_S, reuse=True)
+        script.probe("after-reuse", WITNESS)
+        script.release("again")
+        return script.case(f"reuse-after-{name}", USAGE, f"a lock object is used again after {title}", event="reuse")
+
+    script = holding(subject)
+    script.fault("pause", CLIENT_PAUSE)
+    script.take_over()
+    script.heal("pause")
+    script.sleep(QUEUE_S)
+    script.late_release(OWN)
+    yield again(script, "loss", "its grant expired")
+
+    if subject.base.system != "files":
+        script = Script(subject)
+        armed = script.last
+        script.fault("lost", DROP_REQUEST, step=CALL)
+        script.last = armed
+        script.acquire(CALL, VICTIM)
+        script.release(CALL)
+        yield again(script, "error", "a connection error")

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from checker import Verdict
 from cluster.libraries.adapter import SECOND_RELEASE
@@ -28,7 +30,7 @@ def summarize(
 ) -> LockTestResult:
     """`ended` says what cut the test short, if anything did."""
     cases = sorted((_case(one, findings, folder) for one in findings.attempts), key=lambda case: case.name)
-    failures = list(_failures(findings, folder))
+    failures = _merged(_failures(findings, folder))
     for number, answer in enumerate(findings.basics, 1):
         state = State.BROKEN if answer.mark is Mark.WRONG else State.HELD
         cases.append(CaseResult(f"try.{number}", BASICS, answer.tried, state, answer.found))
@@ -69,6 +71,16 @@ def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
     )
 
 
+def _merged(failures: Iterable[Failure]) -> list[Failure]:
+    """Join the failures that name the same requests, which were lost in one and late in the other."""
+    merged: dict[tuple[str, str], Failure] = {}
+    for failure in failures:
+        key = failure.claim, failure.request or failure.title
+        first = merged.get(key, failure)
+        merged[key] = replace(first, cases=tuple(sorted({*first.cases, *failure.cases})))
+    return list(merged.values())
+
+
 def _failures(findings: Findings, folder: Path) -> Iterator[Failure]:
     for cause in sorted(findings.confirmed, key=lambda one: (causes.severity(one.claim), one.late is None, one.origin)):
         attempt = findings.confirmed[cause]
@@ -79,7 +91,7 @@ def _failures(findings: Findings, folder: Path) -> Iterator[Failure]:
         yield Failure(
             cause.claim,
             f"{' and '.join(ordered)} in {cause.origin}" if ordered else None,
-            attempt.case.title,
+            attempt.case.title + " (this fault did not take effect)" * causes.missed_fault(attempt),
             verdicts.headline(causes.finding_of(attempt, cause.claim)),
             tuple(sorted(one.case.name for one in findings.by_cause[cause])),
             _relative(attempt, folder),
