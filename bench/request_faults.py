@@ -1,7 +1,7 @@
 """`fencepost test` compared with five seeds of `fencepost fuzz` on the planted Redis locks: bugs found, time and
 memory.
 
-python -m bench.request_faults [ADAPTER...] [--times 1] [--no-fuzz]
+python -m bench.request_faults [ADAPTER...] [--times 1] [--seeds 5]
 
 Memory is the peak proportional set size of the whole process tree. It takes half an hour, so it has no `main` and is
 not part of `make bench`.
@@ -17,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -46,40 +47,43 @@ class Measurement(NamedTuple):
     exit_code: int
     seconds: float
     megabytes: float
+    output: str
 
 
 def measure(*words: str) -> Measurement:
     began, peak = time.monotonic(), 0
-    with subprocess.Popen([sys.executable, "-m", "fencepost", *words], stdout=subprocess.DEVNULL) as process:
+    with (
+        tempfile.TemporaryFile("w+") as output,
+        subprocess.Popen([sys.executable, "-m", "fencepost", *words], stdout=output) as process,
+    ):
         root = psutil.Process(process.pid)
         while process.poll() is None:
             peak = max(peak, sum(map(_bytes, [root, *root.children(recursive=True)])))
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(SAMPLE_S)
-    return Measurement(process.returncode, time.monotonic() - began, peak / 1e6)
+        output.seek(0)
+        return Measurement(process.returncode, time.monotonic() - began, peak / 1e6, output.read())
 
 
 def _bytes(process: psutil.Process) -> int:
     with contextlib.suppress(psutil.Error):
-        return process.memory_full_info().pss
+        return int(process.memory_full_info().pss)
     return 0
 
 
-def row(adapter: str, times: int, store: Path, *, fuzz: bool) -> list[str]:
-    tests = [measure("test", adapter, f"--store={store}") for _ in range(times)]
-    failures = json.loads((store / "latest" / "test.json").read_text())["failures"]
-    seconds = median(one.seconds for one in tests)
-    cells = [
-        f"`{adapter}`",
-        " ".join(str(one.exit_code) for one in tests),
-        next((one["request"] for one in failures if one["request"]), ""),
-        f"{seconds:.0f}",
-        f"{max(one.megabytes for one in tests):.0f}",
-        f"{os.getloadavg()[0]:.0f}",
-    ]
-    if fuzz:
-        fuzzed = measure("fuzz", str(entry(adapter, store).file), "--seeds=0..4", f"--store={store}")
-        cells += [str(fuzzed.exit_code), f"{fuzzed.seconds / seconds:.1f}"]
+def _cells(runs: Sequence[Measurement]) -> list[str]:
+    codes = " ".join(str(one.exit_code) for one in runs)
+    return [codes, f"{median(one.seconds for one in runs):.0f}", f"{max(one.megabytes for one in runs):.0f}"]
+
+
+def row(adapter: str, times: int, seeds: int, store: Path) -> list[str]:
+    tests = [measure("test", adapter, "--json", f"--store={store}") for _ in range(times)]
+    failures = [json.loads(one.output or "{}").get("failures", ()) for one in tests]
+    named = dict.fromkeys(next((one["request"] for one in found if one["request"]), "none") for found in failures)
+    cells = [f"`{adapter}`", f"{os.getloadavg()[0]:.0f}", "; ".join(named), *_cells(tests)]
+    if seeds:
+        file = entry(adapter, store).file
+        cells += _cells([measure("fuzz", str(file), f"--seeds=0..{seeds - 1}", f"--store={store}")])
     return cells
 
 
@@ -87,15 +91,15 @@ def compare() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.request_faults", description=__doc__)
     parser.add_argument("adapters", nargs="*", default=[f"planted:{name}" for name in (*BROKEN, *CORRECT)])
     parser.add_argument("--times", type=int, default=1, help="runs of `test` per adapter")
-    parser.add_argument("--no-fuzz", action="store_true")
+    parser.add_argument("--seeds", type=int, default=5, help="seeds of `fuzz` per adapter; 0 leaves it out")
     parser.add_argument("--store", type=Path, help="keep the runs here")
     options = parser.parse_args()
-    head = ["adapter", "test: exit codes", "request named", "s", "MB", "load"]
-    head += [] if options.no_fuzz else ["fuzz: exit code", "fuzz time / test time"]
+    head = ["adapter", "load", "request named", "`test`: exit code", "s", "MB"]
+    head += ["`fuzz`: exit code", "s", "MB"] if options.seeds else []
     print(f"| {' | '.join(head)} |\n{'|---' * len(head)}|")
     for adapter in options.adapters:
         with tempfile.TemporaryDirectory() as scratch:
-            cells = row(adapter, options.times, options.store or Path(scratch), fuzz=not options.no_fuzz)
+            cells = row(adapter, options.times, options.seeds, options.store or Path(scratch))
         print(f"| {' | '.join(cells)} |", flush=True)
 
 

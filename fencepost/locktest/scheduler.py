@@ -25,7 +25,7 @@ from fencepost.locktest.script import Case
 from fencepost.locktest.situations import Situation
 from fencepost.locktest.subject import Subject
 from fencepost.locktest.tracing import Request
-from fencepost.locktest.verdicts import state_of
+from fencepost.locktest.verdicts import EXCLUSION, state_of
 
 CONFIRMATIONS_MAX = 2
 #: A case that passed with more CPU starvation than this may have missed its violation.
@@ -72,8 +72,7 @@ class Scheduler:
         untraced = [*standard_cases.cases(subject), *server_cases.cases(subject)]
         async with self._group:
             self._traces = {one.name: self._start(one.traced(subject)) for one in situations.of(subject)}
-            state, reason = state_of(await self._traces[situations.ACQUIRE.name])
-            if state in (State.NOT_EXERCISED, State.ERROR, State.BROKEN):
+            if (reason := await self._unusable()) is not None:
                 self._findings.unusable = f"the lock does not work without faults: {reason}"
                 return
             if self._selected("try") and not subject.adapter.makes_locks:
@@ -82,6 +81,14 @@ class Scheduler:
             self._start_all(untraced)
             for situation in situations.of(subject):
                 self._spawn(self._enumerate(situation))
+
+    async def _unusable(self) -> str | None:
+        """Return what is broken so thoroughly that every further case would fail for the same reason."""
+        state, reason = state_of(await self._traces[situations.ACQUIRE.name])
+        if state in (State.NOT_EXERCISED, State.ERROR, State.BROKEN):
+            return reason
+        contended = await self._traces.get(situations.REFUSED.name, self._traces[situations.WAIT.name])
+        return None if set(contended.violated).isdisjoint(EXCLUSION) else state_of(contended)[1]
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         self._group.create_task(work)

@@ -74,6 +74,7 @@ class Situation:
 
 
 ACQUIRE = Situation("acquire", "acquiring a free lock", "acquire")
+REFUSED = Situation("refused", "trying a held lock", "acquire", contended=True)
 WAIT = Situation("wait", "waiting for the lock", "acquire", contended=True, wait_s=WAIT_S)
 
 
@@ -82,7 +83,7 @@ def of(subject: Subject) -> Iterator[Situation]:
     yield Situation("release", "releasing", "release")
     yield WAIT
     if not subject.adapter.makes_locks:
-        yield Situation("refused", "trying a held lock", "acquire", contended=True)
+        yield REFUSED
         yield Situation("give-up", "giving up a wait", "acquire", contended=True, wait_s=1)
     if subject.kept_alive:
         yield Situation("hold", "holding the lock", None)

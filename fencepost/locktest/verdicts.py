@@ -11,7 +11,7 @@ from fencepost.locktest.script import KEY
 #: Kinds of `unknown` that follow from the lock's own terms: it never expires, or relies on the server's clock.
 _BY_DESIGN = ("held-forever", ASSUMPTION_BROKEN)
 #: Claims whose exemptions are real overlaps. Those of other claims only count calls that a fault disturbed.
-_EXCLUSION = ("mutual-exclusion", "permits", "read-write")
+EXCLUSION = ("mutual-exclusion", "permits", "read-write")
 
 
 def guarantees(attempt: Attempt) -> dict[str, State]:
@@ -36,7 +36,7 @@ def _state(name: str, claim: ClaimResult, promised: bool) -> State:
     if claim.verdict is Verdict.UNKNOWN:
         by_design = all(one.data.get("kind") in _BY_DESIGN for one in claim.findings if one.verdict is Verdict.UNKNOWN)
         return State.NOT_PROMISED if (claim.findings and by_design) or not promised else State.UNKNOWN
-    if claim.verdict is Verdict.NOT_PROMISED or (name in _EXCLUSION and any(claim.exempted.values())):
+    if claim.verdict is Verdict.NOT_PROMISED or (name in EXCLUSION and any(claim.exempted.values())):
         return State.NOT_PROMISED
     return State.HELD if claim.verdict is Verdict.VALID else State.NOT_EXERCISED
 

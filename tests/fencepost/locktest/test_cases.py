@@ -33,6 +33,10 @@ def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     for request in (Request("SET", 1, True, woken=True), Request("BLPOP", 1, True, answered_late=True)):
         cases += request_cases.cases(subject, situations.WAIT, request)
     assert len({case.name for case in cases}) == len(cases)
+    leases = {
+        (case.name, dict(step.value).get("lease_ms", 0)) for case in cases for step in case.scenario.workload.steps
+    }
+    assert {name for name, lease_ms in leases if lease_ms % 1000} <= {"fractional-lease", "subsecond-lease"}
     assert not [problem for case in cases for problem in ordering.problems(case.scenario)]
     for case in cases if library in OTHER_KINDS else {case.row: case for case in cases}.values():
         (tmp_path / "repro.yaml").write_text(dump(case.scenario))

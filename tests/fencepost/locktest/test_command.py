@@ -66,6 +66,71 @@ def test_an_adapter_that_always_raises_does_not_pass(method, code, tmp_path):
     assert "<b>typo" not in (tmp_path / result["folder"] / "report.html").read_text()
 
 
+USES = """
+class Stem(Correct):
+    def acquire(self, key, *limits):
+        return super().acquire(key.partition(".")[0], *limits)
+
+class WholeSeconds(Correct):
+    def take(self, key, owner, ms):
+        return self.redis.set(key, owner, nx=True, ex=ms / 1000 if ms % 1000 else ms // 1000)
+
+class Open(Correct):
+    def take(self, key, owner, ms):
+        return self.redis.set(key, owner, px=ms)
+
+class Lock:
+    held = False
+    def __init__(self, *arguments):
+        self.client, *self.arguments = arguments
+    def __enter__(self):
+        self.held = self.held or self.client.acquire(*self.arguments)
+        return bool(self.held)
+    def __exit__(self, *_):
+        if self.held and (self.client.release(self.held) or self.client.forgets):
+            self.held = False
+
+class Forgets:
+    server = "redis"
+    packages = ["redis==5.3.1"]
+    unpromised = ["answers"]
+    forgets = True
+    def __init__(self, server):
+        self.client = Correct(server)
+        self.client.forgets = self.forgets
+    def lock(self, *arguments):
+        return Lock(self.client, *arguments)
+
+class Remembers(Forgets):
+    forgets = False
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "only", "broken"),
+    [
+        ("Stem", "names-", ["names-dot"]),
+        ("Remembers", "reuse-after", ["reuse-after-loss"]),
+        ("Forgets", "reuse-after", []),
+        ("WholeSeconds", "release.*.timeout", []),
+    ],
+)
+def test_only_the_case_about_a_mistake_fails(name, only, broken, tmp_path):
+    (tmp_path / "mine.py").write_text(PLANTED + USES)
+    result = result_of(tmp_path, f"mine:{name}", "-k", only)
+    assert [case for failure in result["failures"] for case in failure["cases"]] == broken
+    assert result["exit_code"] == len(broken), result
+
+
+@pytest.mark.slow
+def test_no_fault_is_blamed_for_a_lock_that_excludes_no_client(tmp_path):
+    (tmp_path / "mine.py").write_text(PLANTED + USES)
+    result = result_of(tmp_path, "mine:Open")
+    assert result["exit_code"] == 1
+    assert {case["fault"] for case in result["cases"]} == {"no fault"}
+
+
 @pytest.mark.slow
 def test_a_selection_that_matches_nothing_does_not_pass(tmp_path):
     assert result_of(tmp_path, "planted", "-k", "nothing")["exit_code"] == 3
