@@ -78,6 +78,17 @@ def _failover(subject: Subject, target: str | tuple[str, ...], lagging: tuple[st
     script.heal(*(fault.id for fault in script.faults if fault.id))
     return script
 
+    if target == "one":
+        # The outage outlasts the library's retries. What the call leaves on the other servers must outlast the outage.
+        script = Script(subject, 2 * LEASE_S)
+        script.fault("outage", KILL, subject.base.node_names()[-1:])
+        script.acquire(OWN, VICTIM)
+        script.heal("outage")
+        script.release(OWN)
+        script.acquire("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
+        script.release("reconnect")
+        yield script.case("server-down", FAILOVER, "a client acquires while one server is down", nodes=nodes)
+
 
 def _compete(script: Script, grant: str) -> None:
     """Wait until the rival is served again, then let it try the victim's lock."""

@@ -15,7 +15,7 @@ from nemesis.faults.clients import client_name
 
 #: A longer gap between two requests of a waiter means that it slept or polled.
 SLEEP_NS = 40_000_000
-#: Occurrences of one label that are tested in a call, and in a call that polls.
+#: Occurrences of one label that are tested in a call, and in a call that polls (or one per server).
 REPEATS_MAX, POLLS_MAX = 8, 2
 #: Sent on a timer or when closing, so not reliably part of a call.
 INCIDENTAL = ("ping", "PING", "PONG", "quit")
@@ -59,7 +59,8 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
     # Only the first client of a Redis server has to upload a script.
     if misses := {one.of for one in own if one.label == "error NOSCRIPT"}:
         sent = [one for one in sent if one.index not in misses and one.label != "SCRIPT"]
-    polls = situation.do is None or situation.wait_s > 0
+    polls = situation.do is None or situation.contended  # some libraries retry even an acquire that does not wait
+    nodes = len({one.node for one in sent})
 
     def numbered(records: Sequence[Record]) -> Iterator[Request]:
         seen: Counter[str] = Counter()
@@ -69,12 +70,11 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
         for one in records:
             seen[one.label] += 1
             looping = polls and (one.time > first_sleep or totals[one.label] > REPEATS_MAX)
-            if seen[one.label] <= (POLLS_MAX if looping else REPEATS_MAX):
+            if seen[one.label] <= (max(POLLS_MAX, nodes) if looping else REPEATS_MAX):
                 late = one.time <= woken < replies.get(one.index, 0)
                 yield Request(one.label, seen[one.label], one.index in replies, one.time > woken, late)
 
     before, after = [one for one in sent if one.time <= woken], [one for one in sent if one.time > woken]
     # One more round of polling may or may not slip in while the rival releases.
     polled = {label for label, count in Counter(one.label for one in before).items() if count > POLLS_MAX}
-    nodes = len({one.node for one in sent})
     return [*numbered(before), *(one for one in numbered(after) if one.nth <= nodes or one.label not in polled)]
