@@ -32,7 +32,9 @@ def cases(subject: Subject) -> Iterator[Case]:
         yield from _names(subject)
     yield from _leases(subject)
     yield from _holder_faults(subject)
-    yield from _stale_replies(subject)
+    if subject.networked:
+        yield from _outages(subject)
+        yield from _stale_replies(subject)
     yield from _clocks(subject)
     yield from _usage(subject)
     if "reuse" in subject.adapter.usages():
@@ -157,6 +159,8 @@ def _holder_faults(subject: Subject) -> Iterator[Case]:
         ("holder-cut-off", DISCONNECTED, "the holder's connections go silent", "silent"),
         ("holder-reset", DISCONNECTED, "the holder's connections are refused", "reset"),
     ):
+        if mode and not subject.networked:
+            continue
         script = holding(subject)
         script.fault("fault", CLIENT_DISCONNECT if mode else CLIENT_PAUSE, options={"mode": mode} if mode else None)
         script.take_over()
@@ -165,6 +169,8 @@ def _holder_faults(subject: Subject) -> Iterator[Case]:
         script.late_release(OWN)
         yield script.case(name, row, f"{title} until its lock expires")
 
+
+def _outages(subject: Subject) -> Iterator[Case]:
     script = holding(subject, LONG_S)
     script.fault("outage", CLIENT_DISCONNECT, for_s=LATE_S, options={"mode": "reset"})
     script.use("release", OWN, id=CALL)
@@ -205,7 +211,6 @@ def _stale_replies(subject: Subject) -> Iterator[Case]:
 
 
 def _clocks(subject: Subject) -> Iterator[Case]:
-    one_machine = subject.base.system == "files"  # so its clients have one clock
     for direction, jump_ns in JUMPS_NS.items():
         # A lock that compares clients' clocks fails if the holder's is behind or the rival's is ahead.
         client, role = (RIVAL, "rival") if jump_ns > 0 else (VICTIM, "holder")
@@ -219,7 +224,7 @@ def _clocks(subject: Subject) -> Iterator[Case]:
             f"client-clock-{direction}",
             CLOCK_JUMP,
             f"the {role}'s clock is set {direction} by an hour",
-            promised=not one_machine,
+            promised=subject.networked,  # the clients of one machine have one clock
         )
 
 
@@ -261,7 +266,7 @@ def _reuse(subject: Subject) -> Iterator[Case]:
     script.late_release(OWN)
     yield again(script, "loss", "its grant expired")
 
-    if subject.base.system != "files":
+    if subject.networked:
         script = Script(subject)
         armed = script.last
         script.fault("lost", DROP_REQUEST, step=CALL)

@@ -37,6 +37,11 @@ class Subject:
     def thorough(self) -> bool:
         return self.spec.thorough
 
+    @property
+    def networked(self) -> bool:
+        """Whether clients reach the lock through connections, rather than through one machine's files."""
+        return self.base.system != "files"
+
     def can(self, call: str) -> bool:
         return call in self.adapter.can or self.adapter.may_have_more
 

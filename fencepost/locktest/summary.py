@@ -117,7 +117,7 @@ def _gaps(subject: Subject, findings: Findings, cases: Sequence[CaseResult]) -> 
     """Yield the reasons why a test without failures still proves too little."""
     if findings.unusable is not None:
         yield findings.unusable
-    elif not findings.protocol.get(situations.ACQUIRE) and subject.base.system != "files":
+    elif not findings.protocol.get(situations.ACQUIRE) and subject.networked:
         yield "an acquire sent nothing to the server address that the adapter was given, so no request was tested"
     elif not findings.selected:
         yield "no case matches -k"
