@@ -338,9 +338,13 @@ class Interpreter:
         self._record_notices()
 
     def _record_notices(self) -> None:
-        """Record the loss notices. One that overtakes the completion of its acquire waits for that completion."""
+        """Record the loss notices. One that overtakes the completion of its acquire waits for that completion.
+        So does one during the question whether that lock is lost, whose completion it would look like."""
         for thread, grants in self._grants.items():
+            call = self._dispatcher.outstanding.get(thread)
             for grant in grants:
+                if call is not None and (call.f, call.key) == ("lost", grant.key):
+                    continue
                 if (number := (grant.value or {}).get("grant")) in self._lost:
                     self._lost.remove(number)
                     self._holding.discard(thread)

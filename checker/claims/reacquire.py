@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import groupby
 
 from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
 from checker.claims.fault_windows import Calm
@@ -35,6 +36,8 @@ LONG_LEASE_NS = 300 * NANOSECONDS
 FAILURES_MIN = 3
 #: Outcomes that the workload or the testbed caused.
 _STAGED = ("killed", "died", "request-lost", "reply-lost", "unable", "its process is gone", CANCELLED, STEPPED_DOWN)
+#: How the errors begin after which a library's process may be replaced.
+_OF_PROCESS = ("no answer within ", "the process ended", "raised ")
 
 
 def patience_ns(promises: Promises, lease_ns: int) -> int:
@@ -132,7 +135,7 @@ class _Key:
             if not quiet or self._calm.during(one, quiet[-1][-1].invoke.time):
                 quiet.append([])
             quiet[-1].append(one)
-        for part in quiet:
+        for part in map(self._without_restarts, quiet):
             known = [span for span in self._spans if span.by.outcome == "ok" and span.end >= part[0].invoke.time]
             certain = [one for one in part if one.f == "release" or self._blocker(known, one) is None]
             if len(certain) < FAILURES_MIN or len(self._by_client(certain)) == len(certain):
@@ -145,6 +148,16 @@ class _Key:
             elif not ended and not self._retested(last):
                 headline += f"; the history ends before the {self._bound_ns / NANOSECONDS:g} s allowed for recovery"
                 yield self._finding(Verdict.UNKNOWN, "unrecovered", headline, roles)
+
+    def _without_restarts(self, failures: Sequence[Operation]) -> list[Operation]:
+        """Drop the calls that failed only because the harness was still replacing a library's process."""
+        kept: list[Operation] = []
+        for unsent, group in groupby(failures, lambda one: one.error == "not-connected"):
+            calls = list(group)
+            replaced = unsent and bool(kept) and (kept[-1].error or "").startswith(_OF_PROCESS)
+            if not replaced or _end(calls[-1]) - calls[0].invoke.time >= self._bound_ns:
+                kept += calls
+        return kept
 
     def _retested(self, failure: Operation) -> bool:
         """Return whether a final phase followed, in which the same call worked."""

@@ -171,6 +171,18 @@ def _holder_faults(subject: Subject) -> Iterator[Case]:
 
 
 def _outages(subject: Subject) -> Iterator[Case]:
+    # One lost message does not expose a lock that fails open only once its retries or its health check have failed.
+    modes = () if subject.adapter.makes_locks else (("reset", "are refused"), ("silent", "go silent"))
+    for mode, title in modes:
+        script = _blocked(subject, 2 * LATE_S)
+        script.fault("outage", CLIENT_DISCONNECT, for_s=LATE_S, options={"mode": mode})
+        script.acquire(CALL, VICTIM)
+        script.heal("outage")
+        script.release(CALL)
+        script.release(BLOCKER)
+        title = f"a client tries a held lock while its connections {title}"
+        yield script.case(f"acquire-in-outage-{mode}", DISCONNECTED, title, event="acquire in outage")
+
     script = holding(subject, LONG_S)
     script.fault("outage", CLIENT_DISCONNECT, for_s=LATE_S, options={"mode": "reset"})
     script.use("release", OWN, id=CALL)

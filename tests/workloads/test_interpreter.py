@@ -21,7 +21,8 @@ from workloads.combinators import limit, stagger, time_limit
 from workloads.generator import PENDING, Answer, Context, Generator, Op
 from workloads.interpreter import ABANDONED, CLOSE_S_MAX, NOT_CONNECTED, HarnessError
 from workloads.seeds import Seed
-from workloads.spec import WorkloadSpec
+from workloads.spec import Step, WorkloadSpec
+from workloads.steps import scripted
 
 
 def endless() -> Generator:
@@ -409,3 +410,27 @@ async def test_who_holds_a_lock_is_known_from_grant_to_release(tmp_path: Path) -
     assert set(interpreter.holding()) == {0}
     await interpreter.run(limit(1, Repeat(lambda _thread, _: Op(0, "release", "k", {"token": 1}))))
     assert not interpreter.holding()
+
+
+async def test_a_loss_notice_does_not_complete_the_question_about_that_lock(tmp_path: Path) -> None:
+    class Deposed(FakeClient):
+        gone = False
+
+        def report_losses(self, listener):
+            self.listener = listener
+
+        async def acquire(self, key, lease_ms, wait_ms):
+            return Outcome("ok", {"grant": 1})
+
+        async def lost(self, key, token):
+            self.listener(token)
+            return Outcome("fail", error="held")
+
+    class Cluster(FakeCluster):
+        async def connect(self, node, _thread):
+            return Deposed(self, node, 0)
+
+    cluster = Cluster(tmp_path)
+    steps = [Step(0, 0, "acquire", "a", (("lease_ms", 1000), ("wait_ms", 0)), "g"), Step(0, 0, "lost", "a", grant="g")]
+    await cluster.interpreter(1).run(scripted(steps))
+    assert [one.f for one in checker.read(cluster.path).operations] == ["acquire", "lost", "lost"]

@@ -229,3 +229,10 @@ def test_a_lock_must_become_usable_again(promises, lines, expected):
 )
 def test_recovery_needs_more_than_ready_servers(answer, expected):
     assert outcome(check("recovery", USED + RESTART + final(5) + acquire(6, 2, answer, took=9, wait_s=9))) == expected
+
+
+@pytest.mark.parametrize(("restart_s", "verdict"), [(1, "valid"), (60, "invalid")])
+def test_replacing_a_process_is_no_failure_of_its_library(restart_s, verdict):
+    unsent = [line for share in (0, 0.5, 1) for line in acquire(80 + share * restart_s, 5, "fail not-connected")]
+    lines = acquire(1, 1) + release(2, 1) + acquire(3, 1, "info no answer within 8 s", took=8) + unsent
+    assert outcome(check("available", lines + acquire(150, 5))) == verdict
