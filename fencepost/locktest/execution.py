@@ -64,7 +64,7 @@ class Executor:
 
     async def run(self, case: Case) -> Attempt:
         folder = self._new_folder(case.name)
-        scenario = _with_prefix(case.scenario, f"c{next(self._numbers)}-")
+        scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
         options = analysis.options(scenario, self._tokens_span_keys)
         await asyncio.to_thread(evidence.prepare_case, scenario, case.title, folder, self._folder)
         began, interrupts = time.monotonic(), Interrupts()
@@ -149,8 +149,3 @@ async def _spare_capacity() -> None:
         await asyncio.sleep(LAG_S_MAX)
         if time.monotonic() - before < 2 * LAG_S_MAX:
             return
-
-
-def _with_prefix(scenario: Scenario, prefix: str) -> Scenario:
-    steps = tuple(replace(step, key=prefix + step.key) for step in scenario.workload.steps or ())
-    return replace(scenario, workload=replace(scenario.workload, prefix=prefix, steps=steps))

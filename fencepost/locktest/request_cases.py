@@ -17,8 +17,8 @@ from fencepost.locktest.tracing import Request
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
 from nemesis.signals import HEALED, TIMEOUT
 
-#: A grant that a lost message orphans must live long enough for the checker to see the lock stuck.
-ORPHAN_LEASE_S = 7.0
+#: A grant that a lost message orphans must live long enough for the checker to see the lock stuck, on a busy machine.
+ORPHAN_LEASE_S = 9.0
 #: How long a message is held in the hope that the client times out. Common defaults are 5, 10, 30 and 60 s.
 TIMEOUT_S, THOROUGH_TIMEOUT_S = 6.0, 65.0
 #: Wake-up signals that expire commonly live for a second.

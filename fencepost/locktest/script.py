@@ -51,6 +51,13 @@ class Case:
     def name(self) -> str:
         return self.scenario.name
 
+    def prefixed(self, prefix: str) -> Case:
+        """Return the case with that prefix before the name of each lock."""
+        workload = self.scenario.workload
+        steps = tuple(replace(step, key=prefix + step.key) for step in workload.steps or ())
+        workload = replace(workload, prefix=prefix + workload.prefix, steps=steps)
+        return replace(self, scenario=replace(self.scenario, workload=workload))
+
 
 class Script:
     """An acquire's id also names its grant. `last` holds the signals that the next step or fault waits for."""

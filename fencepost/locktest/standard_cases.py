@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost.locktest.request_cases import STALLED, THOROUGH_TIMEOUT_S, TIMEOUT_S
-from fencepost.locktest.script import EXPIRY_SLACK_S, KEY, RIVAL, STUCK_S, VICTIM, WITNESS, Case, Script
+from fencepost.locktest.script import EXPIRY_SLACK_S, KEY, OTHER_KEY, RIVAL, STUCK_S, VICTIM, WITNESS, Case, Script
 from fencepost.locktest.situations import BLOCKER, CALL, NO_FAULT, OWN, QUEUE_S
 from fencepost.locktest.subject import Subject
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, DROP_REQUEST, HOLD_REPLY
@@ -100,19 +100,16 @@ def _waits(subject: Subject) -> Iterator[Case]:
 
 def _names(subject: Subject) -> Iterator[Case]:
     """Libraries turn names into keys, paths or numbers, and may lose a part of them on the way."""
-    stem = "k" * 40
-    for name, held, other, title in (
-        ("dot", "job.eu", "job.us", "two lock names differ only after a dot"),
-        ("long", f"{stem}1", f"{stem}2", "two long lock names differ only at the end"),
+    for name, prefix, title in (
+        ("dot", "job.", "two lock names differ only after a dot"),
+        ("long", "job-" * 10, "two long lock names differ only at the end"),
     ):
-        script = Script(subject, LATE_S)
-        script.acquire(OWN, VICTIM, key=held)
-        script.acquire("other", RIVAL, key=other, retry_s=1)
+        script = holding(subject, LATE_S)
+        script.acquire("other", RIVAL, key=OTHER_KEY, retry_s=1)
         script.release("other")
-        script.acquire("witness", RIVAL, key=held)
-        script.release("witness")
+        script.probe("witness", RIVAL)
         script.release(OWN)
-        yield script.case(f"names-{name}", NO_FAULT, title, event="names")
+        yield script.case(f"names-{name}", NO_FAULT, title, event="names").prefixed(prefix)
 
 
 def _leases(subject: Subject) -> Iterator[Case]:
