@@ -64,6 +64,17 @@ def _failovers(subject: Subject, nodes: int) -> Iterator[Case]:
     title = f"{'one server' if target == 'one' else f'the {target}'} is killed under a holder"
     yield script.case("failover", FAILOVER, title, nodes=nodes)
 
+    if target == "one":
+        # The outage outlasts the library's retries. What the call leaves on the other servers must outlast the outage.
+        script = Script(subject, 2 * LEASE_S)
+        script.fault("outage", KILL, subject.base.node_names()[-1:])
+        script.acquire(OWN, VICTIM)
+        script.heal("outage")
+        script.release(OWN)
+        script.acquire("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
+        script.release("reconnect")
+        yield script.case("server-down", FAILOVER, "a client acquires while one server is down", nodes=nodes)
+
 
 def _failover(subject: Subject, target: str | tuple[str, ...], lagging: tuple[str, str] | None) -> Script:
     """Kill `target` under a holder, after cutting the link between the `lagging` primary and replica."""
@@ -77,17 +88,6 @@ def _failover(subject: Subject, target: str | tuple[str, ...], lagging: tuple[st
     script.probe("degraded", VICTIM)
     script.heal(*(fault.id for fault in script.faults if fault.id))
     return script
-
-    if target == "one":
-        # The outage outlasts the library's retries. What the call leaves on the other servers must outlast the outage.
-        script = Script(subject, 2 * LEASE_S)
-        script.fault("outage", KILL, subject.base.node_names()[-1:])
-        script.acquire(OWN, VICTIM)
-        script.heal("outage")
-        script.release(OWN)
-        script.acquire("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
-        script.release("reconnect")
-        yield script.case("server-down", FAILOVER, "a client acquires while one server is down", nodes=nodes)
 
 
 def _compete(script: Script, grant: str) -> None:

@@ -135,8 +135,7 @@ def _leases(subject: Subject) -> Iterator[Case]:
         script.acquire(OWN, VICTIM, lease_s=lease_s)
         script.question(OWN)
         script.acquire("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s)
-        script.release("waiter")
-        script.release(OWN)
+        script.release("waiter")  # releasing the first grant too would exempt a waiter that slept until then
         yield script.case(
             name, NO_FAULT, f"a lease of {lease_s:g} s expires while another client waits", event="fraction"
         )
