@@ -22,7 +22,6 @@ from cluster.errors import PlaceError
 from cluster.extras import install_command
 from cluster.plurals import counted
 from cluster.systems.base import python_here
-from cluster.venvs.cache import cache_folder, key, locked, publish
 
 #: The URL or path of a mirror.
 CHANNEL_VARIABLE = "FENCEPOST_CONDA_CHANNEL"
@@ -57,6 +56,8 @@ def unavailable() -> str | None:
 def install(specs: Sequence[str], say: Callable[[str], object], *, container: bool = False) -> Environment:
     """Return the cached environment for these match specs, such as `etcd=3.4`, installing it first if necessary.
     Raises PlaceError."""
+    from cluster.venvs.cache import cache_folder, key, locked  # agents import this module, and lack those libraries
+
     channel = os.environ.get(CHANNEL_VARIABLE) or "conda-forge"
     folder = cache_folder() / "servers" / key(specs, channel, platform.machine(), container)
     prefix = CONTAINER_PREFIX if container else str(folder)
@@ -95,6 +96,8 @@ async def _install(folder: Path, prefix: str, channel: str, specs: Sequence[str]
     from rattler.exceptions import SolverError
     from rattler.install import InstallerReporter
     from rattler.package import BuildString
+
+    from cluster.venvs.cache import publish
 
     subdir = rattler.Subdir({"x86_64": "linux-64", "arm64": "linux-aarch64"}.get(m := platform.machine(), f"linux-{m}"))
     platforms = [subdir, rattler.Subdir("noarch")]
