@@ -232,7 +232,7 @@ def test_of_too_many_findings_the_scenarios_are_left(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(fuzz_command, "KEPT_MAX", 1)
-    watch = fuzz_command._Watch(Console(width=200), tmp_path)
+    watch = fuzz_command._Reporter(Console(width=200), tmp_path)
     plan = shipped("every-node-grants", expect=Expectation(), place="sim", time_limit_ns=4 * 10**9, coverage={})
     for seed in (3, 4):
         watch.observe(Tally(), fuzz.work(Job(replace(plan, seed=seed), seed, exact=True)))
