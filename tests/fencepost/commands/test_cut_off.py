@@ -135,5 +135,5 @@ def test_folders_of_killed_simulations_go_with_the_next(tmp_path, monkeypatch):
     theirs, ours = tmp_path / "fencepost-sim-999999999-x", tmp_path / f"fencepost-sim-{os.getpid()}-y"
     theirs.mkdir()
     ours.mkdir()
-    simulation._remove_those_of_the_dead.__wrapped__()
+    simulation._remove_stale_directories.__wrapped__()
     assert (theirs.exists(), ours.exists()) == (False, True)

@@ -77,8 +77,8 @@ def test_late_copies_small_chunks_and_short_elections_are_simulated():
 
 def test_batches_leave_short_elections_their_time():
     base = shipped("mutex-kills", time_limit_ns=2 * 10**9, nemesis=())
-    plan = things._odd(things._odd(base, batch_ms=50), election_ms=100)
-    assert plan == things._odd(things._odd(base, election_ms=100), batch_ms=50)
+    plan = things._with_simulation(things._with_simulation(base, batch_ms=50), election_ms=100)
+    assert plan == things._with_simulation(things._with_simulation(base, election_ms=100), batch_ms=50)
     assert simulate(plan).failure is None
 
 
