@@ -24,13 +24,14 @@ from fencepost.suites import latest_releases
 
 #: Adapter variants to test besides the first class of each file.
 USES = ("etcd3:With", "etcd3gw:With", "postgresql-advisory:Pooled", "sherlock:WithoutExpiry")
+VARIANTS = tuple(name for name in adapters.MERGED.values() if name.partition(":")[2][0].isupper())  # not programs
 #: The node counts of systems that need several servers. All others get one, so that each fault reaches every client.
 NODES = {"redis-independent": 3, "redis-sentinel": 3, "postgresql-pgbouncer": 2}
 HEAD = "| adapter | release | runs with a violation | claims, and in how many runs |\n|---|---|---|---|\n"
 
 
 def names() -> list[str]:
-    return sorted([*adapter.shipped(adapters.SHIPPED), *USES])
+    return sorted([*adapter.shipped(adapters.SHIPPED), *USES, *VARIANTS])
 
 
 def entry(name: str, folder: Path) -> SuiteEntry:

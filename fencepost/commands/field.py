@@ -1,19 +1,23 @@
-"""`fencepost field`: generates the page of findings about third-party locks."""
+"""`fencepost field`: generates the findings page."""
 
 from __future__ import annotations
 
-import json
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, TypeVar
 
+import msgspec
 import typer
 
 from fencepost.commands.app import EPILOG, StoreOption, expect_writable, make_console, write_file
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.field import facts, observations, page
-from fencepost.field.observations import Seen
+from fencepost.field.observations import Seen, Tested
 from fencepost.files import write_json, write_text
 from fencepost.store import index
+
+T = TypeVar("T")
+#: The suffixes of the data files beside the page.
+RUNS, TESTS = ".json", ".tests.json"
 
 app = typer.Typer()
 
@@ -22,39 +26,47 @@ app = typer.Typer()
 def field(
     folder: StoreOption = Path("store"),
     out: Annotated[
-        Path, typer.Option("--out", metavar="FILE", help="The Markdown page. Its data is written beside it as JSON.")
+        Path, typer.Option("--out", metavar="FILE", help="The page. Its data is written beside it as JSON.")
     ] = Path("docs/findings.md"),
 ) -> None:
-    """Write the page of findings about third-party locks.
+    """Write the findings page from a store's field scenarios and library tests.
 
-    Scenarios that have runs in the store are updated from them; the others keep their earlier results.
+    Whatever has no run in the store keeps its previous figures.
     """
     expect_writable(out)
-    data = out.with_suffix(".json")
-    if out == data:
-        raise UserError(f"--out: found {out}, which is the data file; expected a Markdown file, such as findings.md")
-    stories = facts.read()
+    if out.suffix == RUNS:
+        raise UserError(f"--out: found {out}, where the data is written; expected a page, such as findings.md")
+    known = facts.read()
     runs = index.runs(folder, keep=False) if folder.is_dir() else []
-    known = told(data)
-    names = [name for story in stories for name in (story.name, story.control) if name is not None]
-    found = {
-        name: one for name in names if (one := observations.of(facts.FIELD / f"{name}.yaml", folder, runs)) is not None
+    old_runs, old_tests = saved(out.with_suffix(RUNS), Seen), saved(out.with_suffix(TESTS), Tested)
+    seen = {
+        name: one
+        for name in known.scenarios
+        if (one := observations.of(facts.file_of(name), folder, runs) or old_runs.get(name))
     }
-    all_ = {name: one for name in names if (one := found.get(name, known.get(name))) is not None}
-    write_file(out, lambda path: write_text(path, page.page(stories, all_)))
-    write_file(data, lambda path: write_json(path, {name: one.to_dict() for name, one in all_.items()}))
+    tested = {
+        name: test
+        for name in known.libraries
+        if (test := observations.tested(name, folder, runs) or old_tests.get(name))
+    }
+    write_file(out, lambda path: write_text(path, page.page(known, seen, tested)))
+    write_file(out.with_suffix(RUNS), lambda path: write_json(path, msgspec.to_builtins(seen)))
+    write_file(out.with_suffix(TESTS), lambda path: write_json(path, msgspec.to_builtins(tested)))
     console = make_console(False)
-    console.print(f"written     {out} and {data}: {len(found)} of {len(names)} scenarios from {folder}", markup=False)
-    if missing := [name for name in names if name not in all_]:
+    console.print(f"written     {out}: {len(seen)} scenarios and {len(tested)} libraries", markup=False)
+    missing = [name for name in known.scenarios if name not in seen]
+    missing += [f"test {name}" for name in known.libraries if name not in tested]
+    if missing:
         console.print(f"never run   {', '.join(missing)}", markup=False, soft_wrap=True)
     raise Finished(Exit.UNKNOWN if missing else Exit.VALID)
 
 
-def told(data: Path) -> dict[str, Seen]:
-    """Read the results that the page was last generated from. Raises UserError."""
+def saved(data: Path, kind: type[T]) -> dict[str, T]:
+    """Return the data of the previous page. Raises UserError."""
     if not data.exists():
         return {}
     try:
-        return {name: Seen(**one) for name, one in json.loads(data.read_text(encoding="utf-8")).items()}
-    except (OSError, ValueError, TypeError, AttributeError) as problem:
-        raise UserError(f"{data} is not findings data ({type(problem).__name__}: {problem})") from None
+        entries = msgspec.json.decode(data.read_bytes(), type=dict[str, object])
+        return {name: msgspec.convert(one, kind) for name, one in entries.items()}
+    except (OSError, msgspec.DecodeError) as problem:
+        raise UserError(f"{data} is not the data of a findings page: {problem}") from None

@@ -1,1 +1,1 @@
-"""Locks that others wrote: what is known of each story beside what its runs say, and the page that tells both."""
+"""Generates docs/findings.md from facts about other projects' locks and from runs of their scenarios."""

@@ -1,99 +1,110 @@
-"""`workloads/field/facts.toml`: what no run can know of a story. A table for each scenario:
-
-[redis-lost-reply]
-library = "redis-py"                      # as people call it; its version comes from the runs
-kind = "breaks"                           # or documented, corrected, holds
-promise = '"Returns True once the lock is acquired"'
-source = "Lock.acquire"                   # where the library's own documentation has that
-happened = "one reply of a healthy server is lost: ..."
-report = "https://github.com/..."         # a public report, if one is known
-
-Where nothing breaks, `happened` says what the lock went through, and there is neither promise nor report.
-"""
+"""Reads `workloads/field/facts.toml`: the parts of the findings page that runs cannot supply."""
 
 from __future__ import annotations
 
-import tomllib
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, fields
+from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Annotated, Literal
+
+import msgspec
 
 import workloads
 from fencepost.exits import UserError
-from fencepost.scenario import Scenario, ScenarioError, load
-from fencepost.scenario.yaml_file import choice
+from fencepost.scenario import ScenarioError, load
 
 FIELD = Path(workloads.__file__).parent / "field"
 FILE = FIELD / "facts.toml"
 
-KINDS = ("breaks", "documented", "corrected", "holds")
-#: Of a scenario that shows the same without what breaks the promise.
+#: The suffix of a scenario that lacks the cause of a violation and is otherwise the same.
 CONTROL = "-control"
 
+Kind = Literal["bug", "documented", "fixed", "holds"]
+#: A GitHub issue or pull request, as owner/repository#number.
+Report = Annotated[str, msgspec.Meta(pattern=r"^[\w.-]+/[\w.-]+#\d+$")]
 
-@dataclass(frozen=True, slots=True)
-class Story:
-    """One scenario's. `report` is empty where no public report is known."""
+_NEEDED: dict[Kind, tuple[str, ...]] = {
+    "bug": ("title", "promise", "workaround"),
+    "documented": ("promise", "workaround"),
+    "fixed": ("promise",),
+    "holds": (),
+}
+
+
+class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One cause, with all scenarios that show it."""
+
+    kind: Kind
+    library: str
+    happened: str
+    title: str = ""
+    #: What the project's own documentation says, with the source in parentheses.
+    promise: str = ""
+    #: Only if more is known than the version that the first scenario ran.
+    affected: str = ""
+    #: Only if the control does not run a fixed release.
+    fixed_in: str = ""
+    workaround: str = ""
+    reports: tuple[Report, ...] = ()
+    remark: str = ""
+    #: "both": a script found it, and `fencepost fuzz` finds it too.
+    found_by: Literal["script", "search", "both"] = "script"
+    #: Default: the scenario with the entry's name.
+    scenarios: tuple[str, ...] = ()
+
+    @property
+    def controls(self) -> tuple[str, ...]:
+        return tuple(name + CONTROL for name in self.scenarios if file_of(name + CONTROL).exists())
+
+
+class Library(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A row of the table of guarantees. `see` names the entries that explain its failures."""
 
     name: str
-    library: str
-    kind: str
-    happened: str
-    promise: str = ""
-    source: str = ""
-    report: str = ""
+    see: tuple[str, ...] = ()
+
+
+class Facts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    findings: dict[str, Entry]
+    #: By adapter.
+    libraries: dict[str, Library] = {}
 
     @property
-    def file(self) -> Path:
-        return FIELD / f"{self.name}.yaml"
-
-    @property
-    def control(self) -> str | None:
-        """The scenario in which the promise holds."""
-        return None if self.kind == "holds" else f"{self.name}{CONTROL}"
-
-    def scenario(self) -> Scenario:
-        """Raises ScenarioError."""
-        return load(self.file)
+    def scenarios(self) -> list[str]:
+        return [name for entry in self.findings.values() for name in (*entry.scenarios, *entry.controls)]
 
 
-def read(file: Path = FILE) -> list[Story]:
-    """Raises UserError with every problem that was found."""
+def file_of(scenario: str) -> Path:
+    return FIELD / f"{scenario}.yaml"
+
+
+def read(file: Path = FILE) -> Facts:
+    """Return the facts, checked against the scenarios. Raises UserError."""
     try:
-        tables = tomllib.loads(file.read_text(encoding="utf-8"))
+        facts = msgspec.toml.decode(file.read_bytes(), type=Facts)
     except OSError as problem:
-        raise UserError(f"{file} can't be read: {problem.strerror or problem}") from None
-    except ValueError as problem:
-        raise UserError(f"{file} is no TOML: {problem}") from None
-    if complaints := [f"{file}: {name}: {one}" for name, said in tables.items() for one in _complaints(name, said)]:
-        raise UserError("\n".join(complaints))
-    return [Story(name, **said) for name, said in tables.items()]
+        raise UserError(f"{file} cannot be read: {problem.strerror or problem}") from None
+    except (msgspec.DecodeError, UnicodeDecodeError) as problem:
+        raise UserError(f"{file}: {problem}") from None
+    for name, entry in facts.findings.items():
+        facts.findings[name] = msgspec.structs.replace(entry, scenarios=entry.scenarios or (name,))
+    if problems := [f"{file}: {problem}" for problem in _problems(facts)]:
+        raise UserError("\n".join(problems))
+    return facts
 
 
-def _complaints(name: str, said: Any) -> Iterator[str]:
-    if not isinstance(said, Mapping):
-        yield "found no table of facts"
-        return
-    known = [field.name for field in fields(Story) if field.name != "name"]
-    yield from (f"found an unknown field {one}; expected {choice(one, known)}" for one in said if one not in known)
-    yield from (f"{one} has to be some words" for one in said if not (isinstance(said[one], str) and said[one].strip()))
-    kind = said.get("kind")
-    if kind not in KINDS:
-        yield f"found the kind {kind!r}; expected {choice(str(kind), KINDS)}"
-        return
-    needed = ("library", "happened") if kind == "holds" else ("library", "happened", "promise", "source")
-    yield from (f"found no {one}" for one in needed if one not in said)
-    yield from _mismatch(name, kind)
-
-
-def _mismatch(name: str, kind: str) -> Iterator[str]:
-    """What its scenarios say otherwise."""
-    try:
-        breaks = bool(load(FIELD / f"{name}.yaml").expect.invalid)
-        if breaks == (kind == "holds"):
-            yield f"its scenario expects {'a' if breaks else 'no'} violation, and its kind is {kind}"
-        if breaks and load(FIELD / f"{name}{CONTROL}.yaml").expect.invalid:
-            yield "its control expects a violation"
-    except ScenarioError as problem:
-        yield str(problem)
+def _problems(facts: Facts) -> Iterator[str]:
+    yield from (f"{name} is in several entries" for name, count in Counter(facts.scenarios).items() if count > 1)
+    for adapter, library in facts.libraries.items():
+        yield from (f"{adapter}: there is no entry {name}" for name in library.see if name not in facts.findings)
+    for name, entry in facts.findings.items():
+        yield from (f"{name}: {field} is missing" for field in _NEEDED[entry.kind] if not getattr(entry, field))
+        for scenario in entry.scenarios:
+            try:
+                violates = bool(load(file_of(scenario)).expect.invalid)
+                if violates == (entry.kind == "holds"):
+                    yield f"{name}: kind is {entry.kind}, but {scenario} expects {'a' if violates else 'no'} violation"
+                elif violates and load(file_of(scenario + CONTROL)).expect.invalid:
+                    yield f"{name}: the control of {scenario} expects a violation"
+            except ScenarioError as problem:
+                yield f"{name}: {problem}"

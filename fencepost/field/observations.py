@@ -1,94 +1,105 @@
-"""What the runs in a store say of a story: how often it happened, after how long, and with which versions.
+"""Summarizes a store's runs of the field scenarios, and its results of `fencepost test`.
 
-Only runs of the story as it is, and with the versions of the newest one, count. The numbers are kept beside the page
-that shows them, so a story that was not run again keeps its own.
+The summaries are saved beside the page, so whatever was not run again keeps its figures.
 """
 
 from __future__ import annotations
 
 import re
-import statistics
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
+
+import msgspec
 
 from cluster import requirements
-from fencepost.files import document
+from fencepost.locktest import result
+from fencepost.locktest.result import State
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario, ScenarioError, adapters, load, read
 from fencepost.store import index
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+")
+#: One failure decides a claim. A case outside the promises, or without evidence, does not outweigh those that held.
+_PRECEDENCE = (State.BROKEN, State.UNKNOWN, State.HELD, State.NOT_PROMISED, State.NOT_EXERCISED)
 
 
-@dataclass(frozen=True, slots=True)
-class Seen:
-    """`as_expected` of the `runs` ended as the scenario expects; where it expects a violation, that showed after
-    `after_s`, the median. `packages` are those that the adapter asks for, `server` the system's name and version."""
+class Versions(msgspec.Struct, frozen=True):
+    """`packages` are the adapter's own requirements, the library first. `server` is a name and a version."""
+
+    packages: dict[str, str]
+    server: str
+
+    @property
+    def library(self) -> str:
+        """The version of the library or, for a server's own lock, of the server."""
+        return next(iter(self.packages.values()), self.server.rpartition(" ")[2])
+
+
+class Seen(Versions, frozen=True):
+    """How many of a scenario's runs ended as it expects."""
 
     runs: int
     as_expected: int
-    after_s: float | None
-    packages: Mapping[str, str]
-    server: str
 
-    def to_dict(self) -> dict[str, Any]:
-        return {**asdict(self), "packages": dict(self.packages)}
+
+class Tested(Versions, frozen=True):
+    """The state of each claim over all cases of a test."""
+
+    cases: int
+    claims: dict[str, State]
 
 
 def of(file: Path, store: Path, runs: Iterable[index.Run]) -> Seen | None:
-    """Of one scenario; None where it has no run that came to a verdict."""
+    """Count the finished runs of a scenario as it is now, with the versions of the newest. `runs` are newest first."""
     scenario = load(file)
-    library = adapters.of(scenario)
-    names = [requirements.bare(one) for one in ([] if library is None else library.packages)]
-    if library is not None and library.program is not None:
-        names = [library.program.library]
-    found: list[tuple[RunFolder, bool, tuple[dict[str, str], str]]] = []
+    found: list[tuple[Versions, bool]] = []
     for run in runs:
         if run.scenario == scenario.name and run.expected is not None and run.verdict in ("valid", "invalid"):
             folder = RunFolder(store / run.folder)
-            if not _same(folder, scenario):
-                continue
-            versions = _versions(folder, names)
-            if found and versions != found[0][2]:
-                continue
-            found.append((folder, run.expected, versions))
+            if _same(folder, scenario):
+                found.append((_versions(folder, scenario.library), run.expected))
     if not found:
         return None
-    claims = scenario.expect.invalid
-    after = [at for folder, expected, _ in found if expected and (at := _first(folder, claims)) is not None]
-    packages, server = found[0][2]
-    as_expected = sum(expected for _, expected, _ in found)
-    return Seen(len(found), as_expected, round(statistics.median(after), 1) if after else None, packages, server)
+    newest = found[0][0]
+    outcomes = [expected for versions, expected in found if versions == newest]
+    return Seen(newest.packages, newest.server, len(outcomes), sum(outcomes))
+
+
+def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> Tested | None:
+    """Summarize the newest complete `fencepost test` of an adapter on its own server. `runs` are newest first."""
+    for folder in (RunFolder(store / run.folder) for run in runs if run.scenario.startswith("test-")):
+        done = result.read(folder.path)
+        if done is None or done.library != adapter or done.problems:
+            continue
+        scenario = read(folder.scenario)
+        if scenario.test is None or scenario.test.only or scenario.system != adapters.find(adapter, None).server:
+            continue
+        if any(case.state is State.ERROR for case in done.cases):
+            continue
+        claims = {
+            claim: min((row[claim] for row in done.guarantees.values()), key=_PRECEDENCE.index) for claim in done.claims
+        }
+        versions = _versions(folder, adapter)
+        return Tested(versions.packages, versions.server, len(done.cases), claims)
+    return None
 
 
 def _same(folder: RunFolder, scenario: Scenario) -> bool:
-    """Whether the run did what the scenario says, in whatever release of the library."""
+    """Return whether the run did what the scenario says, with any release of the library."""
     try:
         ran = read(folder.scenario)
     except ScenarioError:
         return False
-    story = scenario.library, scenario.nodes, scenario.workload, scenario.nemesis
-    return (ran.library, ran.nodes, ran.workload, ran.nemesis) == story
+    fields = ("library", "nodes", "workload", "nemesis", "checks", "expect")
+    return all(getattr(ran, field) == getattr(scenario, field) for field in fields)
 
 
-def _versions(folder: RunFolder, names: Sequence[str]) -> tuple[dict[str, str], str]:
-    recorded = folder.recorded()
-    installed = recorded.get("library", {}).get("packages", {})
-    system = recorded.get("system", {})
+def _versions(folder: RunFolder, adapter: str | None) -> Versions:
+    names: list[str] = []
+    if adapter is not None:
+        found = adapters.find(adapter, None)
+        names = [found.program.library] if found.program else [requirements.bare(one) for one in found.packages]
+    installed, system = folder.section("library").get("packages", {}), folder.section("system")
     version = _VERSION.search(str(system.get("version", "")))
     server = " ".join([str(system.get("name", "")), *([version.group()] if version else [])])
-    return {name: installed[name] for name in names if name in installed}, server
-
-
-def _first(folder: RunFolder, claims: Sequence[str]) -> float | None:
-    """When the first of these claims was seen to be violated, in seconds since the load began."""
-    told = document(folder.results).get("claims", {})
-    ends = [
-        max(one["completed_s"] for one in finding["operations"] if one.get("completed_s") is not None)
-        for claim in claims
-        for finding in told.get(claim, {}).get("findings", ())
-        if any(one.get("completed_s") is not None for one in finding.get("operations", ()))
-    ]
-    return min(ends, default=None)
+    return Versions({name: installed[name] for name in names if name in installed}, server)

@@ -1,108 +1,165 @@
-"""`docs/findings.md`: what was seen of locks that people run, from the facts about each story and from its runs."""
+"""Renders docs/findings.md."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+import textwrap
+from collections.abc import Mapping, Sequence
+from functools import partial
 
-from fencepost.field.facts import Story
-from fencepost.field.observations import Seen
+from fencepost.field.facts import Entry, Facts, Kind, file_of
+from fencepost.field.observations import Seen, Tested
+from fencepost.locktest.result import State
+from fencepost.scenario import load
 
 HEAD = """\
-# Locks that people run
+# Findings
 
-What Fencepost has seen of locks that others wrote, with
-{servers}.
-Each row is a scenario in `workloads/field/`. Beside each broken promise stands a control, the same without what breaks
-it, in which it holds: `redis-extend-retry-control` for `redis-extend-retry`.
-
-```sh
-.venv/bin/fencepost run workloads/field/sherlock-half-second.yaml
-.venv/bin/fencepost explain
-```
-
-```sh for an hour and a half
-.venv/bin/fencepost suite workloads/suites/field.yaml              # all of them
-.venv/bin/fencepost suite workloads/suites/field.yaml --newest     # each library's newest release
-.venv/bin/fencepost suite workloads/suites/field-controls.yaml     # what holds, twenty times
-.venv/bin/fencepost field                                          # write this page from the store's runs
-```
-
-The suite passes when each broken promise shows, and everything else holds. "5 of 5" runs showed what the row says; the
-time is the median from the start of the load. What no run can know, such as where a promise stands, is in
+What Fencepost found in other projects' locks. `fencepost field` generates this page from runs and from
 `workloads/field/facts.toml`.
 
-On two cores the suite takes about 8 minutes, and some more the first time, when it installs the libraries. A run takes
-2 s of processor time on average. The twenty runs of each control take 55 minutes with `--jobs 12`.
+## Libraries by guarantee
+
+Each row is one [`fencepost test`](guides/test.md) of a shipped adapter. *Held* means that no case violated the claim,
+which is not a proof: some entries below need a setting, call or race that the test lacks. A dash means that the claim
+does not apply.
 """
 
-TITLES = {
-    "breaks": ("Promises that break", '"No fault" means that the server and all clients were well.'),
-    "documented": ("Documented, or by design", ""),
-    "corrected": ("Corrected since", "The control is the same with the release that corrected it."),
-    "holds": ("Promises that held", ""),
+METHOD = """\
+## How to read the entries
+
+Each entry is one cause. It has a scenario that shows it, and a control, `NAME-control`, that passes without the cause.
+
+```sh
+fencepost run sherlock-half-second
+fencepost explain
+```
+
+```sh for twenty minutes
+fencepost suite field             # every scenario and control
+fencepost suite field --newest    # with each library's newest release
+```
+
+A *script* is a scenario written from a library's source or a public report; a *search* is `fencepost fuzz`. Versions
+other than those named were not tested. Workarounds follow from the control or from the source. Reports were searched
+for in a snapshot of GitHub's issues; tooz and etcd3gw use Launchpad, which was not searched.
+"""
+
+#: The table's columns, by claim.
+COLUMNS = {
+    "mutual-exclusion": "One holder",
+    "fencing": "Tokens increase",
+    "told": "Loss is reported",
+    "available": "Free lock is granted",
+    "answers": "Release is truthful",
+    "timely": "Wait limit is kept",
 }
+#: The headings of bugs, most severe first, and the claims that belong under each.
+SEVERITIES = {
+    "two holders": ("mutual-exclusion", "permits", "read-write", "protects", "fencing", "resource", "told"),
+    "a free lock is unavailable": ("available", "recovery"),
+    "wrong answers and missed timeouts": ("answers", "timely"),
+}
+FOUND_BY = {"script": "script", "search": "search", "both": "script and search"}
+
+_CELLS = {State.BROKEN: "**broken**", State.NOT_PROMISED: "-"}
+_TABLES: dict[Kind, tuple[str, tuple[str, ...]]] = {
+    "documented": ("Documented behaviour and pitfalls", ("No.", "Library", "What happens", "Workaround", "Evidence")),
+    "fixed": ("Fixed", ("No.", "Affected", "What happened", "Fixed by", "Evidence")),
+    "holds": ("No violation found", ("Library", "Faults", "Passed")),
+}
+_wrapped = partial(textwrap.fill, width=120, break_long_words=False, break_on_hyphens=False)
 
 
-def page(stories: Sequence[Story], seen: Mapping[str, Seen]) -> str:
-    """A broken promise that no run has shown is not told."""
-    lines = [*_lines([one for one in stories if _told(one, seen)], seen)]
-    if unseen := [f"`{one.name}`" for one in stories if one.name not in seen]:
-        lines += ["", "## Not counted yet", "", f"No run of these is counted here: {', '.join(unseen)}."]
-    return "\n".join(lines) + "\n"
+def page(facts: Facts, seen: Mapping[str, Seen], tested: Mapping[str, Tested]) -> str:
+    """Return the page. It omits an entry until a run has shown its violation and a control has passed."""
+    published = {name: entry for name, entry in facts.findings.items() if _confirmed(entry, seen)}
+    kinds = ["bug", *_TABLES]
+    names = sorted(published, key=lambda name: (kinds.index(published[name].kind), _severity(published[name])))
+    numbers = {name: number for number, name in enumerate(names, 1)}
+    blocks = [HEAD, _guarantees(facts, tested, numbers), _servers([*seen.values(), *tested.values()]), METHOD]
+    for severity, heading in enumerate(SEVERITIES):
+        if bugs := [name for name in names if published[name].kind == "bug" and _severity(published[name]) == severity]:
+            blocks += [f"## Bugs: {heading}", *(_bug(numbers[name], published[name], seen) for name in bugs)]
+    for kind, (title, columns) in _TABLES.items():
+        if rows := [_row(numbers[name], published[name], seen) for name in names if published[name].kind == kind]:
+            blocks += [f"## {title}", _table(columns, rows)]
+    return "\n\n".join(block.rstrip("\n") for block in blocks) + "\n"
 
 
-def _told(story: Story, seen: Mapping[str, Seen]) -> bool:
-    return story.name in seen and (story.kind == "holds" or seen[story.name].as_expected > 0)
+def _confirmed(entry: Entry, seen: Mapping[str, Seen]) -> bool:
+    if entry.kind == "holds":
+        return all(name in seen for name in entry.scenarios)
+    return all(name in seen and seen[name].as_expected for name in (*entry.scenarios, *entry.controls))
 
 
-def _lines(stories: Sequence[Story], seen: Mapping[str, Seen]) -> Iterator[str]:
-    # Those of one kind differ in how they are started, which the scenarios tell.
-    servers = sorted({re.sub(r"[-_:]\S*", "", one.server) for one in seen.values()})
-    servers = [one for one in servers if not one.startswith("files")]  # a folder, whose version is Python's
-    yield HEAD.format(servers=", ".join(servers) or "no server yet").rstrip("\n")
-    for kind, (title, remark) in TITLES.items():
-        rows = sorted((one for one in stories if one.kind == kind), key=lambda one: one.name)
-        if not rows:
-            continue
-        yield from ("", f"## {title}", "")
-        if remark:
-            yield from (remark, "")
-        if kind == "holds":
-            yield from ("| library | what happened to it | held in | scenario |", "|---|---|---|---|")
-            yield from (_held(one, seen[one.name]) for one in rows)
-        else:
-            yield "| library | promise, and where it stands | what happened | seen in | public report | scenario |"
-            yield "|---|---|---|---|---|---|"
-            yield from (_broken(one, seen) for one in rows)
+def _severity(entry: Entry) -> int:
+    violated = {claim for name in entry.scenarios for claim in load(file_of(name)).expect.invalid}
+    return next(
+        (rank for rank, claims in enumerate(SEVERITIES.values()) if violated & set(claims)), len(SEVERITIES) - 1
+    )
 
 
-def _held(story: Story, seen: Seen) -> str:
-    return _row(_library(story, seen), story.happened, _often(seen), f"`{story.name}`")
+def _guarantees(facts: Facts, tested: Mapping[str, Tested], numbers: Mapping[str, int]) -> str:
+    rows = []
+    for adapter, library in facts.libraries.items():
+        if (test := tested.get(adapter)) is not None:
+            states = (test.claims.get(claim, State.NOT_PROMISED) for claim in COLUMNS)
+            see = ", ".join(map(str, sorted(numbers[name] for name in library.see if name in numbers)))
+            cells = (_CELLS.get(state, state) for state in states)
+            rows.append([f"{library.name} {test.library}", f"`{adapter}`", str(test.cases), *cells, see])
+    return _table(("Library", "Adapter", "Cases", *COLUMNS.values(), "Entries"), rows)
 
 
-def _broken(story: Story, seen: Mapping[str, Seen]) -> str:
-    own, control = seen[story.name], seen.get(story.control or "")
-    often = _often(own) + ("" if own.after_s is None else f", after {own.after_s:g} s")
-    held = "control not run" if control is None else f"control held in {_often(control)}"
-    if story.kind == "corrected" and control is not None:
-        held += f" with {_library(story, control)}"
-    report = f"<{story.report}>" if story.report else "no public report known"
-    promise = f"{story.promise} ({story.source})"
-    return _row(_library(story, own), promise, story.happened, f"{often}; {held}", report, f"`{story.name}`")
+def _servers(observed: Sequence[Seen | Tested]) -> str:
+    # Setups such as redis-sentinel run the same program as redis. `files` is only a directory.
+    servers = {re.sub(r"[-_:]\S*", "", one.server) for one in observed if not one.server.startswith("files")}
+    return _wrapped(f"Servers: {', '.join(sorted(servers))}.")
 
 
-def _library(story: Story, seen: Seen) -> str:
-    """The first package under the name that people call it."""
-    packages = list(seen.packages.items())
-    if not packages:
-        return f"{story.library} {seen.server.rpartition(' ')[2]}"
-    return ", ".join([f"{story.library} {packages[0][1]}", *(f"{name} {version}" for name, version in packages[1:])])
+def _bug(number: int, entry: Entry, seen: Mapping[str, Seen]) -> str:
+    version = seen[entry.scenarios[0]].library
+    affected = f"{entry.affected}; newest tried: {version}" if entry.affected else f"{version}, the newest tried"
+    reports = f"Reported: {_links(entry)}." if entry.reports else "No report found."
+    items = (
+        f"Promise: {entry.promise}.",
+        f"Affected: {affected}. Workaround: {entry.workaround}.",
+        " ".join(filter(None, [reports, entry.remark, f"Found by {_evidence(entry, seen)}."])),
+    )
+    listed = "\n".join(_wrapped(item, initial_indent="- ", subsequent_indent="  ") for item in items)
+    return f"### {number}. {entry.library}: {entry.title}\n\n{_wrapped(entry.happened)}\n\n{listed}"
 
 
-def _often(seen: Seen) -> str:
-    return f"{seen.as_expected} of {seen.runs}"
+def _row(number: int, entry: Entry, seen: Mapping[str, Seen]) -> list[str]:
+    library = f"{entry.library} {seen[entry.scenarios[0]].library}"
+    if entry.kind == "holds":
+        return [library, entry.happened, f"{_names(entry)}: {_count(entry.scenarios, seen)}"]
+    happened = f"{entry.happened} Documentation: {entry.promise}." if entry.kind == "documented" else entry.happened
+    remedy = entry.workaround if entry.kind == "documented" else entry.fixed_in or seen[entry.controls[0]].library
+    return [str(number), library, f"{happened} {_links(entry)}".strip(), remedy, _evidence(entry, seen)]
 
 
-def _row(*cells: str) -> str:
-    return f"| {' | '.join(cell.replace('|', chr(92) + '|') for cell in cells)} |"
+def _evidence(entry: Entry, seen: Mapping[str, Seen]) -> str:
+    counts = f"shown in {_count(entry.scenarios, seen)}, control passed {_count(entry.controls, seen)}"
+    return f"{FOUND_BY[entry.found_by]}: {_names(entry)} ({counts})"
+
+
+def _names(entry: Entry) -> str:
+    return ", ".join(f"`{name}`" for name in entry.scenarios)
+
+
+def _count(scenarios: Sequence[str], seen: Mapping[str, Seen]) -> str:
+    return f"{sum(seen[name].as_expected for name in scenarios)}/{sum(seen[name].runs for name in scenarios)}"
+
+
+def _links(entry: Entry) -> str:
+    # GitHub redirects an issue's address to a pull request with that number.
+    links = (f"[{one.partition('/')[2]}](https://github.com/{one.replace('#', '/issues/')})" for one in entry.reports)
+    return ", ".join(links)
+
+
+def _table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    def line(cells: Sequence[str]) -> str:
+        return "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |"
+
+    return "\n".join([line(columns), "|---" * len(columns) + "|", *map(line, rows)])

@@ -90,7 +90,7 @@ class Provenance:
             "folder": str(adapter.root),
             "promises": adapters.promised(adapter).to_dict(),
             "packages": {identity.name: identity.version} if identity.version else {},
-            "adapter": adapter.file.name,
+            "adapter": adapter.module,
             "shipped": adapter.root == adapters.SHIPPED.resolve(),
         }
 

@@ -37,12 +37,26 @@ from fencepost.scenario.model import Scenario
 
 #: The directory of the shipped adapters.
 SHIPPED = Path(workloads.__file__).parent / "field" / "adapters"
-#: Former names of shipped adapter classes, mapped to the adapters that replaced them.
-MOVED = {
-    "kazoo:LongSession": "kazoo-long-session",
-    "python-redis-lock:FromUrl": "python-redis-lock-from-url",
-    "python-redis-lock:Kept": "python-redis-lock-kept",
-    "tooz-etcd:Apart": "tooz-etcd-apart",
+#: Former adapter files, and the class or variant that each has become. Their other classes kept their names.
+MERGED = {
+    "curator-no-listener": "curator:no_listener",
+    "kazoo-kept": "kazoo:Kept",
+    "kazoo-long-session": "kazoo:LongSession",
+    "laravel-files": "laravel:files",
+    "laravel-timeout": "laravel:timeout",
+    "portalocker-unfenced": "portalocker:Unfenced",
+    "python-redis-lock-from-url": "python-redis-lock:FromUrl",
+    "python-redis-lock-kept": "python-redis-lock:Kept",
+    "redis-extend": "redis-py:Extended",
+    "redis-from-url": "redis-py:FromUrl",
+    "redis-impatient": "redis-py:Impatient",
+    "redis-zero-timeout": "redis-py:ZeroTimeout",
+    "sherlock-eager": "sherlock:Eager",
+    "symfony-initial-ttl": "symfony:initial_ttl",
+    "symfony-pdo": "symfony:pdo",
+    "symfony-predis": "symfony:predis",
+    "symfony-timeout": "symfony:timeout",
+    "tooz-etcd-apart": "tooz-etcd:Apart",
 }
 
 
@@ -163,11 +177,12 @@ def find(name: str, scenario: Path | None) -> Adapter:
         folders[:0] = earlier
     try:
         return _with_stored_wheels(program_file.find(name, folders))
-    except UnknownNameError:
-        moved = MOVED.get(name.replace("_", "-"))
-        if moved is None or adapter.find(name.partition(":")[0], folders).root != SHIPPED.resolve():
+    except adapter.NoSuchAdapterError:
+        module, _, class_name = name.partition(":")
+        if (merged := MERGED.get(module.replace("_", "-"))) is None:
             raise
-        return replace(adapter.find(moved, [SHIPPED]), name=name)
+        wanted = f"{merged.partition(':')[0]}:{class_name}" if class_name else merged
+        return replace(program_file.find(wanted, [SHIPPED]), name=name)
 
 
 def moved(scenario: Scenario, target: Path) -> Scenario:

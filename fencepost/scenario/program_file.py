@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any, get_args
@@ -30,17 +31,18 @@ OPTIONAL_CALLS = ("renew", "held", "token", "acquire_shared", "lost")
 
 def find(name: str, folders: Sequence[Path]) -> Adapter:
     """Return the adapter of either kind. A name without a suffix prefers Python. Raises UnknownNameError."""
-    if name.lower().endswith(SUFFIXES):
+    stem, _, variant = name.rpartition(":") if re.search(r":\w+$", name) else (name, "", "")
+    if stem.lower().endswith(SUFFIXES):
         for folder in folders:
-            if (file := folder / Path(name).expanduser()).is_file():
-                return read(name, file)
-        raise UnknownNameError(f"there is no {name} in {', '.join(dict.fromkeys(map(str, folders)))}")
+            if (file := folder / Path(stem).expanduser()).is_file():
+                return read(name, file, variant)
+        raise UnknownNameError(f"there is no {stem} in {', '.join(dict.fromkeys(map(str, folders)))}")
     try:
         return adapter.find(name, folders)
     except adapter.NoSuchAdapterError:
-        for file in (folder / f"{name}{suffix}" for folder in folders for suffix in SUFFIXES):
+        for file in (folder / f"{stem}{suffix}" for folder in folders for suffix in SUFFIXES):
             if file.is_file() and not _is_scenario(file):
-                return read(name, file)
+                return read(name, file, variant)
         raise
 
 
@@ -52,19 +54,35 @@ def _is_scenario(file: Path) -> bool:
     return root.has_field("workload") or root.has_field("scenarios")
 
 
-def read(name: str, file: Path) -> Adapter:
+def read(name: str, file: Path, variant: str = "") -> Adapter:
     """Read a program adapter. Raises UnknownNameError listing every problem in the file."""
     if _is_scenario(file):
         raise UnknownNameError(f"{file} is a scenario or a suite; an adapter has `server` and `command`")
     try:
         root = open_yaml(file, "an adapter")
-        found = _adapter(name, file.resolve(), root.fields(FIELDS))
+        fields = root.fields((*FIELDS, "variants"))
+        variants: dict[str, Fields] = fields.get("variants", _variants, {})
+        if variant in variants:
+            fields = replace(fields, items=fields.items | variants[variant].items)
+        elif variant:
+            root.document.finish()  # a mistake in `variants` is the better explanation
+            raise InvalidValueError(f"no variant {variant!r}", choice(variant, variants) if variants else "`variants`")
+        found = _adapter(name, file.resolve(), fields)
         root.document.finish()
     except InvalidValueError as problem:
         raise UnknownNameError(f"{file}: found {problem.found}; expected {problem.remedy}") from None
     except ScenarioError as problem:
         raise UnknownNameError(str(problem)) from None
-    return found
+    return replace(found, module=f"{found.module}:{variant}") if variant else found
+
+
+def _variants(item: Item) -> dict[str, Fields]:
+    if not isinstance(item.node, yaml.MappingNode):
+        raise InvalidValueError(item.found(), "a mapping such as {NAME: {command: ...}}")
+    names = [Item(item.document, item.path, key).text("a name") for key, _ in item.node.value]
+    if wrong := [name for name in names if not name.isidentifier()]:
+        raise InvalidValueError(repr(wrong[0]), "a name of letters, digits and underscores")
+    return {name: one.fields(FIELDS) for name, one in item.fields(names).items.items()}
 
 
 def _adapter(name: str, file: Path, fields: Fields) -> Adapter:

@@ -1,4 +1,4 @@
-# The same with a server that stands still for 3 s, and gets the clearing once.
+# Control for celery-once-late-clear: the pause is shorter than the socket timeout.
 name: celery-once-late-clear-control
 library: celery-once
 version: "3.0.1"

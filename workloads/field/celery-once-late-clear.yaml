@@ -1,5 +1,5 @@
-# celery-once clears a task's lock by its name, whoever has it. The server stands still for 7.5 s while a task ends: its
-# clearing is sent a second time, after the next copy was queued, and a third copy begins beside that one.
+# celery-once deletes a lock by name, whichever task holds it. Redis is paused for 7.5 s during a release, so redis-py 8
+# retries the DEL. It arrives after the next task has acquired the lock, and a third task starts.
 name: celery-once-late-clear
 library: celery-once
 version: "3.0.1"

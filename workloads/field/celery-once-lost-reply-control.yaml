@@ -1,4 +1,4 @@
-# The same with every reply.
+# Control for celery-once-lost-reply: no reply is lost.
 name: celery-once-lost-reply-control
 library: celery-once
 version: "3.0.1"

@@ -1,6 +1,5 @@
-# celery-once's README: "If it isn't, the task will run as normal". One reply of a healthy server is lost: the command
-# is sent again, and refused by the key that the first one has set. `AlreadyQueued` is raised, and no copy of the task
-# can be queued until the lock expires, after an hour by default.
+# A reply to an acquire is lost. redis-py retries the command, which is refused by the key that the first attempt set.
+# celery-once raises `AlreadyQueued` until the lock expires.
 name: celery-once-lost-reply
 library: celery-once
 version: "3.0.1"

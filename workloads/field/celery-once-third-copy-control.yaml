@@ -1,4 +1,4 @@
-# The same with a first copy that ends in time.
+# Control for celery-once-third-copy: the first task ends in time.
 name: celery-once-third-copy-control
 library: celery-once
 version: "3.0.1"

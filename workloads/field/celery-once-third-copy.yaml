@@ -1,6 +1,5 @@
-# celery-once's README: "If an attempt is made to run the task again before it completes an AlreadyQueued exception will
-# be raised". A first copy runs for longer than its lock lives, and a second one begins. When the first one ends, it
-# clears the lock of the second, and a third one begins. There is no fault.
+# A task outlives its celery-once lock, and a second one starts, as documented. When the first ends, it deletes the
+# second's lock, and a third starts.
 name: celery-once-third-copy
 library: celery-once
 version: "3.0.1"

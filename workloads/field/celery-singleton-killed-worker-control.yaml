@@ -1,4 +1,4 @@
-# The same with a worker that ends its task.
+# Control for celery-singleton-killed-worker: the worker finishes its task.
 name: celery-singleton-killed-worker-control
 library: celery-singleton
 version: "0.3.1"

@@ -1,5 +1,4 @@
-# celery-singleton's README says that "the lock remains" when a worker crashes, unless `lock_expiry` is set. A worker is
-# killed, and its task can never be queued again.
+# A celery-singleton worker is killed. Without `lock_expiry`, its task can never be queued again.
 name: celery-singleton-killed-worker
 library: celery-singleton
 version: "0.3.1"

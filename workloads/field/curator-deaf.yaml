@@ -1,7 +1,7 @@
-# A holder without a listener is paused beyond its session. `isOwnedByCurrentThread` stays true while another client
-# holds the lock.
+# A Curator holder without a connection listener is paused beyond its session timeout. `isOwnedByCurrentThread` stays
+# true while another client holds the lock.
 name: curator-deaf
-library: curator-no-listener
+library: curator:no_listener
 nodes: 1
 time_limit: 24s
 workload:

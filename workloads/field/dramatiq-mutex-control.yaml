@@ -1,4 +1,4 @@
-# The same with a first one that leaves in time.
+# Control for dramatiq-mutex: the first holder leaves in time.
 name: dramatiq-mutex-control
 library: dramatiq
 version: "2.2.1"

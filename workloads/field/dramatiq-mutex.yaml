@@ -1,6 +1,5 @@
-# dramatiq's documentation of ConcurrentRateLimiter: "You can use a concurrent rate limiter of size 1 to get a
-# distributed mutex". Somebody stays inside for longer than its ttl, and a second one enters. When the first one leaves,
-# it takes the second one's place off the count, and a third one enters. There is no fault.
+# A holder of dramatiq's mutex outlives the TTL, and a second one enters, as documented. When the first leaves, it
+# decrements the second's count, and a third enters.
 name: dramatiq-mutex
 library: dramatiq
 version: "2.2.1"

@@ -1,4 +1,4 @@
-# The same with leases that outlive the wait.
+# Control for etcd-lock-dead-lease: the lease outlasts the wait.
 name: etcd-lock-dead-lease-control
 library: etcd-lock-service
 nodes: 1

@@ -1,6 +1,4 @@
-# etcd's documentation of Lock: "The lock is held until Unlock is called on the key or the lease associate with the
-# owner expires". A client waits for longer than its lease lives. It is told that it has the lock, and so is the next
-# one. There is no fault.
+# A waiter's lease expires while it waits. etcd 3.4 still grants it the lock, and grants it to the next client too.
 name: etcd-lock-dead-lease
 library: etcd-lock-service
 nodes: 1

@@ -1,4 +1,4 @@
-# The same with a lease of its own.
+# Control for etcd-lock-no-lease: the client sends a 70 s lease.
 name: etcd-lock-no-lease-control
 library: etcd-lock-service
 nodes: 1

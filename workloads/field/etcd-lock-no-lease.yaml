@@ -1,6 +1,5 @@
-# etcd's documentation of Lock: "The lock is held until Unlock is called on the key or the lease associate with the
-# owner expires". Who gives no lease gets one of 60 s, which nobody keeps alive: then the next one has the lock as well.
-# There is no fault.
+# A client calls etcd's Lock without a lease and assumes that it holds the lock for 70 s. etcd attaches a 60 s lease
+# that is never renewed.
 name: etcd-lock-no-lease
 library: etcd-lock-service:NoLease
 nodes: 1

@@ -1,4 +1,4 @@
-# etcd's own lock, whose tokens are revisions, while members are killed, stopped and cut off, and holders stand still.
+# etcd's own lock, with revisions as tokens, while the leader is killed, paused and partitioned, and holders are paused.
 name: etcd-lock
 library: etcd-lock
 nodes: 3

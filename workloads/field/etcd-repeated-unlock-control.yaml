@@ -1,4 +1,4 @@
-# The same without the repetition.
+# Control for etcd-repeated-unlock: the Unlock is not repeated.
 name: etcd-repeated-unlock-control
 library: etcd-lock-service:OneLease
 nodes: 1

@@ -1,6 +1,5 @@
-# etcd's documentation of Unlock: "The next Lock caller waiting for the lock will then be woken up and given ownership".
-# The reply to an unlock is lost. The client locks again with the same lease, and repeats the unlock, which frees its
-# present lock: somebody else gets it.
+# The reply to an etcd Unlock is lost. The client locks again with the same lease and then repeats the Unlock, which
+# frees its new lock.
 name: etcd-repeated-unlock
 library: etcd-lock-service:OneLease
 nodes: 1

@@ -1,4 +1,4 @@
-# The same with a holder that leaves within 10 s.
+# Control for etcd3-with: the holder releases within 10 s.
 name: etcd3-with-control
 library: etcd3:With
 nodes: 1

@@ -1,5 +1,4 @@
-# python-etcd3's documentation has its Lock "used as a context manager, with the lock being acquired and released as you
-# would expect". `with` goes in after 10 s, whether or not it has got the lock. There is no fault.
+# python-etcd3's `with lock:` enters after 10 s even if the lock was not acquired.
 name: etcd3-with
 library: etcd3:With
 nodes: 1

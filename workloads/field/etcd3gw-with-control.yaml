@@ -1,4 +1,4 @@
-# The same with a program that calls `acquire`, and believes what it answers.
+# Control for etcd3gw-with: the client calls `acquire` and checks its result.
 name: etcd3gw-with-control
 library: etcd3gw
 version: "2.8.0"

@@ -1,5 +1,4 @@
-# etcd3gw's Lock can be used in a `with` statement: "Use the lock as a contextmanager". That goes in whether or not it has
-# got the lock. There is no fault.
+# etcd3gw's `with lock:` enters even if the lock was not acquired.
 name: etcd3gw-with
 library: etcd3gw:With
 version: "2.8.0"

@@ -1,6 +1,6 @@
-# The same with a connection that holds.
+# Control for kazoo-dead-contender: the connection does not break.
 name: kazoo-dead-contender-control
-library: kazoo-long-session
+library: kazoo:LongSession
 nodes: 1
 version: "2.11.0"
 time_limit: 25s

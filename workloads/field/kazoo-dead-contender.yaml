@@ -1,8 +1,7 @@
-# kazoo's documentation of Lock.release: "Release the lock immediately". A client gives up waiting, and its connection
-# breaks while it takes its place in the queue back. It is connected again within its session, and the place stays: when
-# the holder has released the lock, nobody gets it as long as that client lives.
+# A kazoo waiter times out, and its connection breaks while it deletes its queue node. The session survives, so the node
+# stays and blocks every later client.
 name: kazoo-dead-contender
-library: kazoo-long-session
+library: kazoo:LongSession
 nodes: 1
 version: "2.11.0"
 time_limit: 25s

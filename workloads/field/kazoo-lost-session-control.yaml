@@ -1,6 +1,6 @@
-# The same with a program that gives back first what it has lost.
+# Control for kazoo-lost-session: the client first releases the lost lock.
 name: kazoo-lost-session-control
-library: kazoo-kept
+library: kazoo:Kept
 nodes: 1
 version: "2.11.0"
 time_limit: 32s

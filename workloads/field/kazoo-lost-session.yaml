@@ -1,11 +1,10 @@
-# kazoo's documentation says of a lost session: "Locks will need to be re-acquired after the state transitions to
-# CONNECTED again". A program stands still for longer than its session lives, and then acquires with the same object: it
-# never gets the lock, which is free.
+# A kazoo client is paused beyond its session timeout. When it acquires again with the same object, it fails although
+# the lock is free.
 name: kazoo-lost-session
-library: kazoo-kept
+library: kazoo:Kept
 nodes: 1
 version: "2.11.0"
-time_limit: 62s
+time_limit: 48s
 workload:
   kind: mutex
   clients: 1
@@ -16,8 +15,8 @@ workload:
   steps:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 0}, grant: lost}
     - {at: 15s, client: 0, do: lost, key: k1, grant: lost}
-    - {at: 48s, client: 0, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 8000}, grant: again}
-    - {at: 58s, client: 0, do: release, key: k1, grant: again}
+    - {at: 24s, client: 0, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 20000}, grant: again}
+    - {at: 45s, client: 0, do: release, key: k1, grant: again}
 nemesis:
   - {fault: client-pause, target: [client-0], at: 2s, for: 10s}
 checks: [mutual-exclusion, available]

@@ -1,4 +1,4 @@
-# The same with a pause that is shorter than the session.
+# Control for kazoo-paused-holder: the pause is shorter than the session timeout.
 name: kazoo-paused-holder-control
 library: kazoo
 nodes: 1

@@ -1,6 +1,5 @@
-# kazoo's documentation says that a lock is lost with its session. A holder stands still for longer than that, somebody
-# else gets the lock and writes; when the first one goes on, it writes before it hears of its loss. The numbers of
-# ZooKeeper's nodes tell the two apart, where the resource looks at them.
+# A kazoo holder is paused beyond its session timeout, and another client acquires the lock and writes. The first then
+# writes before it learns of the loss.
 name: kazoo-paused-holder
 library: kazoo
 nodes: 1

@@ -1,4 +1,4 @@
-# The same with nobody else in the queue.
+# Control for kazoo-timeout: no other client waits.
 name: kazoo-timeout-control
 library: kazoo
 version: "2.11.0"

@@ -1,5 +1,4 @@
-# kazoo's documentation of Lock.acquire: "timeout: Don't wait forever to acquire the lock". A client waits for at most 3 s
-# behind others that give up one after another. It begins anew with each of them.
+# A kazoo client with a 3 s timeout queues behind waiters that give up one by one. Its timeout restarts each time.
 name: kazoo-timeout
 library: kazoo
 version: "2.11.0"

@@ -1,7 +1,7 @@
 # With a read timeout of 2 s, a release times out and phpredis keeps the connection. Each call then reads the previous
 # reply: two holders.
 name: laravel-old-replies
-library: laravel-timeout
+library: laravel:timeout
 time_limit: 18s
 workload:
   kind: mutex

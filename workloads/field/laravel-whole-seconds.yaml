@@ -1,6 +1,6 @@
 # No fault: the file store keeps whole seconds, so a 3 s lock is granted again after 2.5 s.
 name: laravel-whole-seconds
-library: laravel-files
+library: laravel:files
 time_limit: 18s
 workload:
   kind: mutex

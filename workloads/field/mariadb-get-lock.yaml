@@ -1,5 +1,4 @@
-# MariaDB's GET_LOCK, by PyMySQL. A client stands still, one is killed, the server stands still and is killed: one
-# holder at a time while sessions last, and answers in time.
+# MariaDB's GET_LOCK through PyMySQL, while clients and the server are paused and killed.
 name: mariadb-get-lock
 library: mariadb-get-lock
 version: "1.2.4"

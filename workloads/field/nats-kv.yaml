@@ -1,5 +1,4 @@
-# A key in a bucket of NATS, by nats-py. A client stands still, one is killed, the server stands still and is killed:
-# one holder at a time, and revisions that grow.
+# A NATS key-value entry as a lock, with revisions as tokens, while clients and the server are paused and killed.
 name: nats-kv
 library: nats-kv
 version: "2.17.0"

@@ -1,5 +1,4 @@
-# PALs. A client stands still, one is killed, the server stands still and is killed: writers are alone while sessions
-# last, and answers come in time.
+# PALs' read and write locks while clients and the server are paused and killed.
 name: pals-read-write
 library: pals
 version: "0.4.0"

@@ -1,4 +1,4 @@
-# The same with a connection to PostgreSQL itself.
+# Control for pgbouncer-advisory: the clients connect directly to PostgreSQL.
 name: pgbouncer-advisory-control
 library: postgresql-advisory
 time_limit: 8s

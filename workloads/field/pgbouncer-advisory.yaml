@@ -1,6 +1,5 @@
-# pgbouncer's documentation says that advisory locks of a session never work where it lends a connection for one
-# transaction. The second client is lent the connection that has the first one's lock, and gets it as well. There is no
-# fault.
+# With transaction pooling, pgbouncer gives a second client the connection that holds the first one's advisory lock, so
+# both acquire it.
 name: pgbouncer-advisory
 library: postgresql-advisory:Pooled
 nodes: 2

@@ -1,4 +1,4 @@
-# The same with a Redis that writes to its disk at once.
+# Control for portalocker-fence-after-restart: Redis syncs every write.
 name: portalocker-fence-after-restart-control
 library: portalocker
 version: "4.5.0"

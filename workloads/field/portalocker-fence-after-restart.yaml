@@ -1,5 +1,5 @@
-# portalocker's README has the fencing tokens of its Redis lock increase "monotonically". Redis is killed and is back,
-# with the configuration that it comes with, and they begin anew.
+# Redis with default persistence is killed and restarted. It loses portalocker's counter, so fencing tokens start again
+# at 1.
 name: portalocker-fence-after-restart
 library: portalocker
 system: redis_by_default:Plain

@@ -1,4 +1,4 @@
-# portalocker's lock on Redis, whose tokens grow, while holders stand still and its server does.
+# portalocker's Redis lock with fencing tokens, while holders and the server are paused.
 name: portalocker-holders-stand-still
 library: portalocker
 version: "4.5.0"

@@ -1,6 +1,6 @@
-# The same with portalocker 4.5.0, which waits until its subscription is confirmed.
+# Control for portalocker-late-subscribe: portalocker 4.5.0, which waits for the confirmation.
 name: portalocker-late-subscribe-control
-library: portalocker-unfenced:Patient
+library: portalocker:Patient
 version: "4.5.0"
 time_limit: 48s
 workload:

@@ -1,8 +1,7 @@
-# portalocker 4.1.0 subscribes, and counts the subscribers by another connection without waiting for that. A waiter's
-# packets are lost now and then, and sent again. When its subscription is late, it takes the holder's for its own, and
-# has the lock as well.
+# portalocker 4.1.0 counts subscribers before its own subscription is confirmed. When packet loss delays that, a waiter
+# mistakes the holder's subscription for its own and acquires the lock too.
 name: portalocker-late-subscribe
-library: portalocker-unfenced:Patient
+library: portalocker:Patient
 version: "4.1.0"
 time_limit: 48s
 workload:

@@ -1,6 +1,6 @@
-# The same with portalocker 4.5.0.
+# Control for portalocker-stopped-holder: portalocker 4.5.0.
 name: portalocker-stopped-holder-control
-library: portalocker-unfenced
+library: portalocker:Unfenced
 version: "4.5.0"
 time_limit: 18s
 workload:

@@ -1,6 +1,6 @@
-# portalocker 4.1.0: a holder stands still, and somebody else gets the lock. The first one goes on, and is never told.
+# A portalocker 4.1.0 holder is paused, and another client acquires the lock. The first is never notified.
 name: portalocker-stopped-holder
-library: portalocker-unfenced
+library: portalocker:Unfenced
 version: "4.1.0"
 time_limit: 18s
 workload:

@@ -1,4 +1,4 @@
-# PostgreSQL's advisory locks in a session, while holders stand still and are killed, and the server does and is.
+# PostgreSQL's session-level advisory locks while clients and the server are paused and killed.
 name: postgresql-advisory
 library: postgresql-advisory
 seed: 1

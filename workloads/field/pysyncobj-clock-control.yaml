@@ -1,4 +1,4 @@
-# The same with equal clocks.
+# Control for pysyncobj-clock: the clocks agree.
 name: pysyncobj-clock-control
 library: pysyncobj
 version: "0.3.17"

@@ -1,6 +1,4 @@
-# pysyncobj's documentation of ReplLockManager: "lock will be released automatically if no response from holder for more
-# than autoUnlockTime seconds". A holder renews its lock all the time. A client whose clock is 6 s ahead gets it as
-# well.
+# A pysyncobj holder renews its lock continuously. A client whose clock is 6 s ahead acquires it too.
 name: pysyncobj-clock
 library: pysyncobj
 version: "0.3.17"

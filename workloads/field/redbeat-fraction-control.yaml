@@ -1,4 +1,4 @@
-# The same with 3 s.
+# Control for redbeat-fraction: a timeout of 3 s.
 name: redbeat-fraction-control
 library: redbeat
 version: "2.4.2"

@@ -1,5 +1,5 @@
-# celery-redbeat, `redbeat_lock_timeout`: "Unless refreshed the lock will expire after this time, in seconds". No fault:
-# each tick cuts the time down to whole seconds. A lock of 2.99 s ends after 2 s, and a second scheduler gets it.
+# celery-redbeat truncates its lock timeout to whole seconds at each tick. A 2.99 s lock ends after 2 s, and a second
+# scheduler acquires it.
 name: redbeat-fraction
 library: redbeat
 version: "2.4.2"

@@ -1,4 +1,4 @@
-# The same with celery-redbeat 2.1.0, which ends then.
+# Control for redbeat-two-schedulers: celery-redbeat 2.1.0, whose scheduler stops.
 name: redbeat-two-schedulers-control
 library: redbeat
 version: "2.1.0"

@@ -1,5 +1,5 @@
-# celery-redbeat 2.0.0: "RedBeat uses a distributed lock to prevent multiple instances running". A second scheduler
-# waits for it, and one reply is lost. Celery logs the error and goes on: both schedulers send tasks.
+# A celery-redbeat 2.0.0 scheduler waits for the lock, and one reply is lost. Celery logs the error and continues, so
+# two schedulers send tasks.
 name: redbeat-two-schedulers
 library: redbeat
 version: "2.0.0"

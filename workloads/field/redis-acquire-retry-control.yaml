@@ -1,4 +1,4 @@
-# The same while the server goes on.
+# Control for redis-acquire-retry: the server is not paused.
 name: redis-acquire-retry-control
 library: redis-py:WithoutTimeout
 version: "8.2.1"

@@ -1,4 +1,4 @@
-# The same with the usual time-out of 5 s, which the server's moment stays below.
+# Control for redis-acquire-retry-fast: the default socket timeout of 5 s.
 name: redis-acquire-retry-fast-control
 library: redis-py:WithoutTimeout
 version: "8.2.1"

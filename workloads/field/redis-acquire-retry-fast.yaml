@@ -1,6 +1,6 @@
-# As redis-acquire-retry, with a socket time-out of 0.5 s: then a moment in which the server stands still is enough.
+# As redis-acquire-retry, with a socket timeout of 0.5 s and a pause of 1.5 s.
 name: redis-acquire-retry-fast
-library: redis-impatient
+library: redis-py:Impatient
 version: "8.2.1"
 time_limit: 14s
 workload:

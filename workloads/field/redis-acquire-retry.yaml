@@ -1,6 +1,5 @@
-# redis-py's documentation of Lock.acquire: "returns True once the lock has been acquired". One client alone asks for a
-# free lock while the server stands still for longer than redis-py's time-out of 5 s. The command is sent again, and
-# refused by the key that the first one has set: nobody ever gets the lock.
+# Redis is paused beyond redis-py's 5 s socket timeout during an acquire. The retry is refused by the key that the first
+# attempt set. The lock has no expiry, so it stays forever.
 name: redis-acquire-retry
 library: redis-py:WithoutTimeout
 version: "8.2.1"

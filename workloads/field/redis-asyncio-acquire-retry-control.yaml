@@ -1,4 +1,4 @@
-# The same with every reply.
+# Control for redis-asyncio-acquire-retry: no reply is lost.
 name: redis-asyncio-acquire-retry-control
 library: redis-asyncio
 version: "8.2.1"

@@ -1,5 +1,4 @@
-# redis.asyncio has the same Lock, and the same promise: "returns True once the lock has been acquired". One reply of a
-# healthy server is lost: the command is sent again, and refused by the key that the first one has set.
+# As redis-lost-reply, with redis.asyncio.
 name: redis-asyncio-acquire-retry
 library: redis-asyncio
 version: "8.2.1"

@@ -1,4 +1,4 @@
-# The same with redis-py 7.2.0, which keeps the lock until it is released.
+# Control for redis-asyncio-cancel-release: redis-py 7.2.0.
 name: redis-asyncio-cancel-release-control
 library: redis-asyncio:Impatient
 version: "7.2.0"

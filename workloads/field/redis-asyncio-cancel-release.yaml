@@ -1,4 +1,5 @@
-# redis-py 7.1.0: a release that is given up while the server is away can't be repeated, and the lock stays for ever.
+# In redis-py 7.1.0, an asynchronous release that is cancelled during an outage cannot be repeated, and the lock stays
+# forever.
 name: redis-asyncio-cancel-release
 library: redis-asyncio:Impatient
 version: "7.1.0"

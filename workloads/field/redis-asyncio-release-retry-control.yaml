@@ -1,4 +1,4 @@
-# The same with a server that goes on.
+# Control for redis-asyncio-release-retry: the server is not paused.
 name: redis-asyncio-release-retry-control
 library: redis-asyncio
 version: "8.2.1"

@@ -1,6 +1,5 @@
-# redis-py, `redis.asyncio.lock.Lock.release`: "Releases the already acquired lock". The server stands still for 7 s
-# while the only client releases. The command is sent again, and finds no lock: `release` has freed it, and raises
-# `LockNotOwnedError`.
+# Redis is paused beyond redis-py's 5 s socket timeout during a release. The retry finds no lock, so a successful
+# release in redis.asyncio raises `LockNotOwnedError`.
 name: redis-asyncio-release-retry
 library: redis-asyncio
 version: "8.2.1"

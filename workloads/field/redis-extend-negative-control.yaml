@@ -1,6 +1,6 @@
-# The same with redis-py 8.2.1.
+# Control for redis-extend-negative: redis-py 8.2.1.
 name: redis-extend-negative-control
-library: redis-extend:Shortened
+library: redis-py:Shortened
 version: "8.2.1"
 time_limit: 6s
 workload:

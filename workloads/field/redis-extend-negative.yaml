@@ -1,6 +1,6 @@
-# redis-py 8.1.0: a holder adds -20 s to its 10 s. `extend` says True, and the lock is gone. There is no fault.
+# In redis-py 8.1.0, `extend` with a negative time returns True and deletes the lock.
 name: redis-extend-negative
-library: redis-extend:Shortened
+library: redis-py:Shortened
 version: "8.1.0"
 time_limit: 6s
 workload:

@@ -1,6 +1,6 @@
-# The same while the server goes on.
+# Control for redis-extend-retry: the server is not paused.
 name: redis-extend-retry-control
-library: redis-extend
+library: redis-py:Extended
 version: "8.2.1"
 time_limit: 32s
 workload:

@@ -1,8 +1,6 @@
-# redis-py's documentation of Lock.extend: "Adds more time to an already acquired lock". A holder adds 10 s while the
-# server stands still for longer than redis-py's time-out of 5 s. The command is sent again, and adds 20 s: nobody else
-# gets the lock when its time is over.
+# Redis is paused beyond redis-py's 5 s socket timeout during `extend`. The retry adds the time twice.
 name: redis-extend-retry
-library: redis-extend
+library: redis-py:Extended
 version: "8.2.1"
 time_limit: 32s
 workload:

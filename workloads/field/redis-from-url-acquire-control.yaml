@@ -1,6 +1,6 @@
-# The same with every reply.
+# Control for redis-from-url-acquire: no reply is lost.
 name: redis-from-url-acquire-control
-library: redis-from-url
+library: redis-py:FromUrl
 version: "8.2.1"
 time_limit: 20s
 workload:

@@ -1,8 +1,7 @@
-# redis-py's documentation of Lock says of a lock without a time-out that it "will remain locked until release() is
-# called". One reply to a client made by `from_url` is lost: `acquire` raises, and so does `release`, as it knows of no
-# lock. The key stays, and nobody ever gets the lock.
+# A reply to an acquire is lost, on a redis-py client that does not retry. `acquire` raises, `release` has no token, and
+# a lock without an expiry stays forever.
 name: redis-from-url-acquire
-library: redis-from-url
+library: redis-py:FromUrl
 version: "8.2.1"
 time_limit: 20s
 workload:

@@ -1,6 +1,6 @@
-# The same with a program that goes on.
+# Control for redis-lock-already-started: the holder is not paused.
 name: redis-lock-already-started-control
-library: python-redis-lock-kept
+library: python-redis-lock:Kept
 version: "4.0.1"
 time_limit: 18s
 workload:

@@ -1,8 +1,7 @@
-# python-redis-lock's README has `acquire` answer whether the lock was got. A program uses one object again and again, and
-# once stands still for longer than the lock lives. From then on `acquire` raises AlreadyStarted, and has taken the lock
-# all the same: nobody works with it, and nobody else gets it until its expiry is over.
+# A python-redis-lock holder is paused until its lock expires. When it reuses the object, `acquire` takes the lock and
+# then raises `AlreadyStarted`.
 name: redis-lock-already-started
-library: python-redis-lock-kept
+library: python-redis-lock:Kept
 version: "4.0.1"
 time_limit: 18s
 workload:

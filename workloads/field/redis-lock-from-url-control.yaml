@@ -1,6 +1,6 @@
-# The same with redis-py 5, which has no time-out of its own.
+# Control for redis-lock-from-url: redis-py 5, which has no default socket timeout.
 name: redis-lock-from-url-control
-library: python-redis-lock-from-url
+library: python-redis-lock:FromUrl
 version: python-redis-lock==4.0.1 redis==5.3.1
 time_limit: 24s
 workload:

@@ -1,7 +1,7 @@
-# python-redis-lock's documentation of `timeout`: "the maximum number of seconds to block". With a client of redis-py 8
-# made by `from_url`, whose own time-out is 5 s, a waiter gets an exception then. There is no fault.
+# A python-redis-lock client waits for up to 12 s. With a redis-py 8 client from `from_url`, the 5 s socket timeout
+# raises first.
 name: redis-lock-from-url
-library: python-redis-lock-from-url
+library: python-redis-lock:FromUrl
 version: "4.0.1"
 time_limit: 24s
 workload:

@@ -1,4 +1,4 @@
-# The same with a holder that lives, and releases the lock.
+# Control for redis-lock-killed-holder: the holder releases the lock.
 name: redis-lock-killed-holder-control
 library: python-redis-lock
 version: "4.0.1"

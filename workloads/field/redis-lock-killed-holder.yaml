@@ -1,5 +1,5 @@
-# python-redis-lock's README has `expire` with `auto_renewal` as the remedy for a lock that "remains in redis forever"
-# after a crash. A holder is killed, and its lock expires. That wakes nobody: a waiter sleeps on beside a free lock.
+# A python-redis-lock holder is killed, and its lock expires within 3 s. Expiry wakes no waiter, so one that waits for
+# up to 18 s does not notice.
 name: redis-lock-killed-holder
 library: python-redis-lock
 version: "4.0.1"

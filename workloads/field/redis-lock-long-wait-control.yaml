@@ -1,4 +1,4 @@
-# The same with redis-py 5, which has no time-out of its own.
+# Control for redis-lock-long-wait: redis-py 5, which has no default socket timeout.
 name: redis-lock-long-wait-control
 library: python-redis-lock:Redis5
 version: "4.0.1"

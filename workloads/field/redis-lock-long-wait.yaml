@@ -1,5 +1,5 @@
-# python-redis-lock's documentation of `timeout`: "the maximum number of seconds to block". With redis-py 8, whose own
-# time-out is 5 s, a client that waits for at most 10 s has no answer after 20 s. There is no fault.
+# A python-redis-lock client waits for up to 10 s. redis-py 8 retries the BLPOP after every 5 s socket timeout, so there
+# is no answer after 20 s.
 name: redis-lock-long-wait
 library: python-redis-lock
 version: "4.0.1"

@@ -1,4 +1,4 @@
-# The same with python-redis-lock 3.4.0, which keeps a signal for a second.
+# Control for redis-lock-lost-signal: python-redis-lock 3.4.0, which keeps the signal for 1 s.
 name: redis-lock-lost-signal-control
 library: python-redis-lock:Redis4
 version: "3.4.0"

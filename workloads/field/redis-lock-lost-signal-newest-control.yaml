@@ -1,4 +1,4 @@
-# The same with a delay that is shorter than the signal lasts.
+# Control for redis-lock-lost-signal-newest: the delay is shorter than the signal's lifetime.
 name: redis-lock-lost-signal-newest-control
 library: python-redis-lock:Redis5
 version: "4.0.1"

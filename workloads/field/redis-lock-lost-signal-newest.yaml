@@ -1,6 +1,5 @@
-# python-redis-lock's documentation of `signal_expire`: "Increase it for very slow clients". A waiter is refused, and
-# what it sends next takes 2.5 s. Meanwhile the lock is released, whose signal lasts for a second: the waiter sleeps on
-# beside a free lock.
+# A python-redis-lock waiter's BLPOP is delayed by 2.5 s. The release signal expires after 1 s, so the waiter is not
+# woken.
 name: redis-lock-lost-signal-newest
 library: python-redis-lock:Redis5
 version: "4.0.1"

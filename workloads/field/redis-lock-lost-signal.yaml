@@ -1,5 +1,4 @@
-# python-redis-lock 3.3.1: a waiter is refused, and what it sends next takes a second. Meanwhile the lock is released,
-# and the waiter sleeps on beside a free lock.
+# In python-redis-lock 3.3.1, a release between a waiter's SET and BLPOP does not wake it.
 name: redis-lock-lost-signal
 library: python-redis-lock:Redis4
 version: "3.3.1"

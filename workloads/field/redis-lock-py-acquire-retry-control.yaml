@@ -1,4 +1,4 @@
-# The same with a server that goes on.
+# Control for redis-lock-py-acquire-retry: the server is not paused.
 name: redis-lock-py-acquire-retry-control
 library: redis-lock-py
 version: "1.3.0"

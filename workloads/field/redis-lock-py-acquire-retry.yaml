@@ -1,6 +1,5 @@
-# redis-lock-py's documentation of acquire: "True if the lock was acquired, False otherwise". The server stands still
-# for longer than redis-py's time-out of 5 s while the only client acquires. The command is sent again, and refused by
-# the key that the first one has set: nobody gets the lock until it expires.
+# Redis is paused beyond redis-py's 5 s socket timeout during an acquire. The retry is refused by the key that the first
+# attempt set. The redis-lock-py lock is unavailable until it expires.
 name: redis-lock-py-acquire-retry
 library: redis-lock-py
 version: "1.3.0"

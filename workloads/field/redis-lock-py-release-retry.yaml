@@ -1,6 +1,5 @@
-# redis-lock-py, `RedisLock.release`: "`True` if the lock was successfully released". The server stands still for 7 s
-# while the only client releases. The command is sent again, and finds no lock: `release` has freed it, and raises
-# `LockNotOwnedError`.
+# Redis is paused beyond redis-py's 5 s socket timeout during a release. The retry finds no lock, so a successful
+# release in redis-lock-py raises `LockNotOwnedError`.
 name: redis-lock-py-release-retry
 library: redis-lock-py
 version: "1.3.0"

@@ -1,4 +1,4 @@
-# The same with every reply.
+# Control for redis-lock-release-retry: no reply is lost.
 name: redis-lock-release-retry-control
 library: python-redis-lock
 version: "4.0.1"

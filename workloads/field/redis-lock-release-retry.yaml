@@ -1,6 +1,5 @@
-# python-redis-lock's documentation of `release`: "Releases the lock, that was acquired with the same object". One reply
-# of a healthy server is lost: the command is sent again, and finds no lock. `release` has freed it, and raises
-# `NotAcquired`.
+# A reply to a release is lost. redis-py retries the command, which finds no lock, so a successful release in
+# python-redis-lock raises `NotAcquired`.
 name: redis-lock-release-retry
 library: python-redis-lock
 version: "4.0.1"

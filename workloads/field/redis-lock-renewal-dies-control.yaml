@@ -1,4 +1,4 @@
-# The same with Redis away between two renewals.
+# Control for redis-lock-renewal-dies: the outage falls between two renewals.
 name: redis-lock-renewal-dies-control
 library: python-redis-lock:Redis5
 version: "4.0.1"

@@ -1,4 +1,4 @@
-# The same with Redis away between two renewals.
+# Control for redis-lock-renewal-dies-longer: the outage falls between two renewals.
 name: redis-lock-renewal-dies-longer-control
 library: python-redis-lock
 version: "4.0.1"

@@ -1,5 +1,4 @@
-# The same as redis-lock-renewal-dies with redis-py 8, which tries again for some seconds: Redis is away for 7.5 s when
-# a renewal is due, and still has the lock when it is back.
+# As redis-lock-renewal-dies, with redis-py 8 and an outage of 7.5 s, which outlasts its retries.
 name: redis-lock-renewal-dies-longer
 library: python-redis-lock
 version: "4.0.1"

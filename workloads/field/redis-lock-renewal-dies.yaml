@@ -1,6 +1,5 @@
-# python-redis-lock's README has `auto_renewal` "ensure the lock is held for as long as the Python process is running". Redis
-# is away for less than two seconds when a renewal is due, and still has the lock when it is back. The thread that renews
-# has ended without a word, and somebody else gets the lock.
+# Redis is down for 1.8 s when python-redis-lock's renewal is due. The exception ends the renewal thread, the lock
+# expires, and a second client acquires it.
 name: redis-lock-renewal-dies
 library: python-redis-lock:Redis5
 version: "4.0.1"

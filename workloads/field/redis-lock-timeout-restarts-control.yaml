@@ -1,4 +1,4 @@
-# The same with a lock that stays with its first holder.
+# Control for redis-lock-timeout-restarts: the lock is not released during the wait.
 name: redis-lock-timeout-restarts-control
 library: python-redis-lock:Redis5
 version: "4.0.1"

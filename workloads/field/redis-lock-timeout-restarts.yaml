@@ -1,6 +1,5 @@
-# python-redis-lock's documentation of `timeout`: "the maximum number of seconds to block". A client waits for at most
-# 12 s. The lock is released, and taken again before the waiter gets to it, which stands still for a second so that it
-# surely loses that race. Its 12 s begin anew.
+# A python-redis-lock client waits for up to 12 s. It is woken by a release, loses the race for the lock, and its
+# timeout restarts. The pause makes it lose reliably.
 name: redis-lock-timeout-restarts
 library: python-redis-lock:Redis5
 version: "4.0.1"

@@ -1,4 +1,4 @@
-# The same with every reply.
+# Control for redis-lost-reply: no reply is lost.
 name: redis-lost-reply-control
 library: redis-py:WithoutTimeout
 version: "8.2.1"

@@ -1,5 +1,5 @@
-# redis-py's documentation of Lock.acquire: "returns True once the lock has been acquired". The server is well, and one
-# reply to the only client is lost. The command is sent again, and refused by the key that the first one has set.
+# A reply to an acquire is lost. redis-py retries the command, which is refused by the key that the first attempt set.
+# The lock has no expiry, so it stays forever.
 name: redis-lost-reply
 library: redis-py:WithoutTimeout
 version: "8.2.1"

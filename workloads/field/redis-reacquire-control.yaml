@@ -1,6 +1,6 @@
-# The same with redis-py 8.2.1.
+# Control for redis-reacquire: redis-py 8.2.1.
 name: redis-reacquire-control
-library: redis-zero-timeout
+library: redis-py:ZeroTimeout
 version: "8.2.1"
 time_limit: 6s
 workload:

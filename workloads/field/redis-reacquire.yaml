@@ -1,6 +1,6 @@
-# redis-py 8.1.0: a lock with `timeout=0` has no expiry. `reacquire` says True, and deletes it. There is no fault.
+# In redis-py 8.1.0, `reacquire` on a lock with `timeout=0` returns True and deletes the lock.
 name: redis-reacquire
-library: redis-zero-timeout
+library: redis-py:ZeroTimeout
 version: "8.1.0"
 time_limit: 6s
 workload:

@@ -1,6 +1,6 @@
-# The same with redis-py 8.2.1, which keeps the lock until it is released.
+# Control for redis-release-outage: redis-py 8.2.1.
 name: redis-release-outage-control
-library: redis-from-url
+library: redis-py:FromUrl
 version: "8.2.1"
 time_limit: 16s
 workload:

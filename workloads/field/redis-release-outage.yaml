@@ -1,6 +1,6 @@
-# redis-py 8.1.0: a release that failed while the server was down can't be repeated, and the lock stays for ever.
+# In redis-py 8.1.0, a release that failed during an outage cannot be repeated, and the lock stays forever.
 name: redis-release-outage
-library: redis-from-url
+library: redis-py:FromUrl
 version: "8.1.0"
 time_limit: 16s
 workload:

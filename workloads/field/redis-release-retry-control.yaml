@@ -1,4 +1,4 @@
-# The same with every reply.
+# Control for redis-release-retry: no reply is lost.
 name: redis-release-retry-control
 library: redis-py:WithoutTimeout
 version: "8.2.1"

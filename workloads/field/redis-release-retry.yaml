@@ -1,5 +1,5 @@
-# redis-py's documentation of Lock.release: "Releases the already acquired lock". One reply of a healthy server is lost:
-# the command is sent again, and finds no lock. The holder is told that the lock was not its own any more, which it was.
+# A reply to a release is lost. redis-py retries the command, which finds no lock, so a successful release raises
+# `LockNotOwnedError`.
 name: redis-release-retry
 library: redis-py:WithoutTimeout
 version: "8.2.1"

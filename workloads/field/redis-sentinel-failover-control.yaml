@@ -1,4 +1,4 @@
-# The same with a replica that has heard of the lock.
+# Control for redis-sentinel-failover: the lock is replicated before the failover.
 name: redis-sentinel-failover-control
 library: redis-sentinel:Trusting
 version: "8.2.1"

@@ -1,5 +1,5 @@
-# Redis' documentation of Sentinel: it "does not guarantee that acknowledged writes are retained during failures". The
-# primary grants a lock that its replica does not hear of, and is killed. The replica takes over, and grants it again.
+# The Redis primary grants a lock that does not reach its replica, and is killed. Sentinel promotes the replica, which
+# grants it again.
 name: redis-sentinel-failover
 library: redis-sentinel:Trusting
 version: "8.2.1"

@@ -1,5 +1,5 @@
-# redis-py 2.10.6 sets a key, and its expiry by a second command. A client is killed while the reply to the first one is
-# on its way. The key stays for ever.
+# redis-py 2.10.6 sets a key and its expiry with two commands. A client is killed between them, and the key stays
+# forever.
 name: redis2-killed-client
 library: redis-setnx
 version: "2.10.6"

@@ -1,4 +1,4 @@
-# The same with redis-py 3.0, which does both by one command.
+# Control for redis2-late-delete: redis-py 3.0.0, which uses a script.
 name: redis2-late-delete-control
 library: redis-setnx
 version: "3.0.0"

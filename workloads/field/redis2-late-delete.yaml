@@ -1,5 +1,4 @@
-# redis-py 2.10.6 looks whether it has the lock, and deletes it by a second command. The way to the server is slow: when
-# that arrives, the lease is over, and it deletes the next client's lock.
+# redis-py 2.10.6 releases with GET and then DEL. A delayed DEL deletes the next holder's lock.
 name: redis2-late-delete
 library: redis-setnx
 version: "2.10.6"

@@ -1,4 +1,4 @@
-# The same with redis-py 3.0, which sets both by one command.
+# Control for redis2-lost-reply: redis-py 3.0.0, which uses one command.
 name: redis2-lost-reply-control
 library: redis-setnx
 version: "3.0.0"

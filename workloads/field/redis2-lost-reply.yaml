@@ -1,5 +1,5 @@
-# redis-py 2.10.6 sets a key, and its expiry by a second command. One reply to the first command is lost: it is sent
-# again, and refused, so nobody sets the expiry. The key stays for ever.
+# redis-py 2.10.6 sets a key and its expiry with two commands. The first reply is lost and the retry is refused, so the
+# key never expires.
 name: redis2-lost-reply
 library: redis-setnx
 version: "2.10.6"

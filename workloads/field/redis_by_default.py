@@ -1,4 +1,4 @@
-"""Redis as Debian's package configures it: on the disk now and then, so that a kill costs what is newest."""
+"""Redis with its default persistence: occasional snapshots, so a kill loses recent writes."""
 
 from cluster.systems.redis import Redis
 

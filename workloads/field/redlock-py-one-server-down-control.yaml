@@ -1,4 +1,4 @@
-# The same with all three servers.
+# Control for redlock-py-one-server-down: all servers are up.
 name: redlock-py-one-server-down-control
 library: redlock-py
 nodes: 3

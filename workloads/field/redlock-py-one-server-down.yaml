@@ -1,5 +1,4 @@
-# redlock-py's README has `lock` answer with the lock, or False. With one of three servers down it raises, and leaves
-# the keys that it has set on the others: nobody has the lock, and nobody gets it until they expire.
+# With one of three servers down, redlock-py's `lock` raises and leaves its keys on the other two until they expire.
 name: redlock-py-one-server-down
 library: redlock-py
 nodes: 3

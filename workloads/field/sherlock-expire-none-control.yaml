@@ -1,4 +1,4 @@
-# The same with an expiry.
+# Control for sherlock-expire-none: the lock has an expiry.
 name: sherlock-expire-none-control
 library: sherlock
 version: "0.4.1"

@@ -1,5 +1,4 @@
-# sherlock's documentation of RedisLock says of `expire`: "If explicitly set to None, lock will not expire". No key is
-# kept at all, so two clients hold the lock at once, without any fault.
+# With `expire=None`, sherlock deletes its key at once, so every client acquires the lock.
 name: sherlock-expire-none
 library: sherlock:WithoutExpiry
 version: "0.4.1"

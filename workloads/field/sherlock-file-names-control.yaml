@@ -1,4 +1,4 @@
-# The same with backup-jp.
+# Control for sherlock-file-names: the second name is backup-jp.
 name: sherlock-file-names-control
 library: sherlock-files
 version: "0.4.1"

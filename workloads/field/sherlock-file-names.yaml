@@ -1,6 +1,4 @@
-# sherlock's documentation of FileLock: "lock_name: name of the lock to uniquely identify the lock between processes".
-# Whoever holds backup.eu keeps everybody from backup.us: the file is named after what comes before the dot. There is no
-# fault.
+# sherlock's FileLock replaces a name's suffix, so backup.eu and backup.us are the same lock.
 name: sherlock-file-names
 library: sherlock-files
 version: "0.4.1"

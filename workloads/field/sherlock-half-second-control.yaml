@@ -1,4 +1,4 @@
-# The same with a whole second.
+# Control for sherlock-half-second: an expiry of 1 s.
 name: sherlock-half-second-control
 library: sherlock
 version: "0.4.1"

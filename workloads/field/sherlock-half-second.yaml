@@ -1,5 +1,4 @@
-# sherlock's documentation of RedisLock gives `expire` as a float: ":param float expire: set lock expiry time". With half a
-# second the key is set, its expiry is refused, `acquire` raises, and nobody gets the lock any more. There is no fault.
+# With `expire=0.5`, sherlock sets the key, fails to set its expiry and raises. The key stays forever.
 name: sherlock-half-second
 library: sherlock
 version: "0.4.1"

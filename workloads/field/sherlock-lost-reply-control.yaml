@@ -1,4 +1,4 @@
-# The same with every reply.
+# Control for sherlock-lost-reply: no reply is lost.
 name: sherlock-lost-reply-control
 library: sherlock
 version: "0.4.1"

@@ -1,6 +1,5 @@
-# sherlock's documentation of `acquire`: "Acquire a lock, blocking or non-blocking". One reply of a healthy server is
-# lost: the command is sent again, and refused by the key that the first one has set. Nobody gets the lock until it
-# expires.
+# A reply to an acquire is lost. redis-py retries the command, which is refused by the key that the first attempt set.
+# The sherlock lock is unavailable until it expires.
 name: sherlock-lost-reply
 library: sherlock
 version: "0.4.1"

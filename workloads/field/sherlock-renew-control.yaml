@@ -1,4 +1,4 @@
-# The same with sherlock 0.4.1.
+# Control for sherlock-renew: sherlock 0.4.1.
 name: sherlock-renew-control
 library: sherlock
 version: "0.4.1"

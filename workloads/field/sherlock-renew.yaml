@@ -1,4 +1,4 @@
-# sherlock 0.4.0: `renew` gives the lock back, and says True. There is no fault.
+# In sherlock 0.4.0, `renew` releases the lock and returns True.
 name: sherlock-renew
 library: sherlock
 version: "0.4.0"

@@ -1,7 +1,6 @@
-# sherlock's documentation of `timeout`: "set timeout to acquire lock". A client that waits for at most 20 s asks
-# two thousand times a second. Only its sleeps are counted, and not what the questions take. There is no fault.
+# sherlock's timeout counts only its sleeps. With a network delay of 40 ms, a 40 s wait takes about 56 s.
 name: sherlock-timeout
-library: sherlock-eager
+library: sherlock:Patient
 version: "0.4.1"
 time_limit: 75s
 workload:
@@ -16,6 +15,9 @@ workload:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 0}, grant: held}
     - {at: 500ms, client: 1, do: acquire, key: k2, value: {lease_ms: 70000, wait_ms: 0}, grant: before}
     - {at: 1s, client: 1, do: release, key: k2, grant: before}
-    - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 20000}, grant: late}
+    - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 40000}, grant: late}
+    - {at: 62s, client: 0, do: release, key: k1, grant: held}
+nemesis:
+  - {fault: delay, cuts: [[client-1, n1]], delay: 40ms, at: 1500ms, for: 60s}
 checks: [mutual-exclusion, timely]
 expect: {invalid: [timely]}

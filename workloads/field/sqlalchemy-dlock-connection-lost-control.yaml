@@ -1,4 +1,4 @@
-# The same while PostgreSQL goes on, so that the other client is refused.
+# Control for sqlalchemy-dlock-connection-lost: PostgreSQL is not restarted.
 name: sqlalchemy-dlock-connection-lost-control
 library: sqlalchemy-dlock
 version: "0.9.0"
@@ -15,4 +15,5 @@ workload:
     - {at: 13s, client: 1, do: acquire, key: k1, value: {lease_ms: 20000, wait_ms: 0}, grant: next}
     - {at: 15s, client: 0, do: lost, key: k1, grant: lost}
     - {at: 18s, client: 1, do: release, key: k1, grant: next}
+    - {at: 19s, client: 0, do: release, key: k1, grant: lost}
 checks: [told]

@@ -1,6 +1,6 @@
 # Control for symfony-300s: the store's initialTtl equals the lease.
 name: symfony-300s-control
-library: symfony-initial-ttl
+library: symfony:initial_ttl
 time_limit: 28s
 workload:
   kind: mutex

@@ -1,6 +1,6 @@
 # Control for symfony-old-replies: Predis with the same timeout.
 name: symfony-old-replies-control
-library: symfony-predis
+library: symfony:predis
 time_limit: 22s
 workload:
   kind: mutex

@@ -1,7 +1,7 @@
 # With a read timeout of 2 s, two calls time out and phpredis keeps the connection. Their replies answer the next
 # acquire: two holders.
 name: symfony-old-replies
-library: symfony-timeout
+library: symfony:timeout
 time_limit: 22s
 workload:
   kind: mutex

@@ -1,6 +1,6 @@
 # No fault: `PdoStore` keeps whole seconds, so a 3 s lock is granted again after 2.5 s.
 name: symfony-whole-seconds
-library: symfony-pdo
+library: symfony:pdo
 time_limit: 18s
 workload:
   kind: mutex

@@ -1,4 +1,4 @@
-# The same with a program that goes on.
+# Control for tooz-etcd-acquired: the holder is not paused.
 name: tooz-etcd-acquired-control
 library: tooz-etcd
 nodes: 1
@@ -14,7 +14,6 @@ workload:
   steps:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: first}
     - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 12000}, grant: second}
-    - {at: 14s, client: 0, do: lost, key: k1, grant: first}
-    - {at: 17s, client: 1, do: release, key: k1, grant: second}
-    - {at: 18s, client: 0, do: release, key: k1, grant: first}
-checks: [mutual-exclusion, told]
+    - {at: 16s, client: 0, do: release, key: k1, grant: first}
+    - {at: 18s, client: 1, do: release, key: k1, grant: second}
+checks: [mutual-exclusion, answers]

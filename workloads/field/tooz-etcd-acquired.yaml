@@ -1,5 +1,5 @@
-# tooz's lock on etcd says by `acquired` whether it is held. A program stands still for longer than its lock lives.
-# Another client gets it, and `acquired` still says True to the first.
+# A tooz holder on etcd is paused until its lock expires, and another client acquires it. The first one's release must
+# report the loss. The undocumented `acquired` property does not.
 name: tooz-etcd-acquired
 library: tooz-etcd
 nodes: 1
@@ -15,10 +15,8 @@ workload:
   steps:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: first}
     - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 12000}, grant: second}
-    - {at: 14s, client: 0, do: lost, key: k1, grant: first}
-    - {at: 17s, client: 1, do: release, key: k1, grant: second}
-    - {at: 18s, client: 0, do: release, key: k1, grant: first}
+    - {at: 16s, client: 0, do: release, key: k1, grant: first}
+    - {at: 18s, client: 1, do: release, key: k1, grant: second}
 nemesis:
   - {fault: client-pause, target: [client-0], at: 1s, for: 9s}
-checks: [mutual-exclusion, told]
-expect: {invalid: [told]}
+checks: [mutual-exclusion, answers]

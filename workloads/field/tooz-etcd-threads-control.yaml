@@ -1,6 +1,6 @@
-# The same with an object for each.
+# Control for tooz-etcd-threads: each thread has its own object.
 name: tooz-etcd-threads-control
-library: tooz-etcd-apart
+library: tooz-etcd:Apart
 version: "9.2.0"
 nodes: 1
 time_limit: 14s
@@ -13,9 +13,8 @@ workload:
   hold: 10ms..50ms
   steps:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: first}
-    - {at: 500ms, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 2000}, grant: second}
+    - {at: 500ms, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 2000}, grant: second, thread: 1}
     - {at: 3s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 6000}, grant: other}
-    - {at: 10s, client: 0, do: lost, key: k1, grant: first}
     - {at: 11s, client: 1, do: release, key: k1, grant: other}
     - {at: 11s, client: 0, do: release, key: k1, grant: first}
-checks: [told]
+checks: [mutual-exclusion]

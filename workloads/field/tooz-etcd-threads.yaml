@@ -1,7 +1,5 @@
-# tooz says of its driver for etcd that it is DISTRIBUTED_ACROSS_THREADS: threads are kept apart as processes are. One
-# has the lock, which heartbeats keep alive, and another one of the same program waits for it with the same object for 2
-# s. From then on the heartbeats renew what the second one has asked for: another program gets the lock, and `acquired`
-# still says True to the first thread. There is no fault.
+# One thread holds a tooz lock on etcd, and another waits with the same object. Heartbeats then renew the waiter's lease
+# instead, and another process acquires the lock.
 name: tooz-etcd-threads
 library: tooz-etcd
 version: "9.2.0"
@@ -16,10 +14,9 @@ workload:
   hold: 10ms..50ms
   steps:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: first}
-    - {at: 500ms, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 2000}, grant: second}
+    - {at: 500ms, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 2000}, grant: second, thread: 1}
     - {at: 3s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 6000}, grant: other}
-    - {at: 10s, client: 0, do: lost, key: k1, grant: first}
     - {at: 11s, client: 1, do: release, key: k1, grant: other}
     - {at: 11s, client: 0, do: release, key: k1, grant: first}
-checks: [told]
-expect: {invalid: [told]}
+checks: [mutual-exclusion]
+expect: {invalid: [mutual-exclusion]}

@@ -1,4 +1,4 @@
-# The same without the try in vain.
+# Control for tooz-file-failed-try: there is no failed attempt.
 name: tooz-file-failed-try-control
 library: tooz-files
 version: "9.2.0"

@@ -1,6 +1,5 @@
-# tooz's documentation of `release`: "Attempts to release the lock, returns true if released". On files a program tries
-# a lock in vain, and then gets it and gives it back, which is said to have worked. But the file is still locked, and
-# other programs never get it. There is no fault.
+# After one failed attempt on a tooz file lock, `is_still_owner()` stays True after a release. A program that releases
+# again corrupts the count, and its next release leaves the file locked.
 name: tooz-file-failed-try
 library: tooz-files
 version: "9.2.0"
@@ -14,7 +13,7 @@ workload:
   hold: 10ms..50ms
   steps:
     - {at: 0s, client: 1, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 0}, grant: other}
-    - {at: 1s, client: 0, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 0}, grant: in-vain}
+    - {at: 1s, client: 0, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 0}, grant: refused}
     - {at: 2s, client: 1, do: release, key: k1, grant: other}
     - {at: 3s, client: 0, do: acquire, key: k1, value: {lease_ms: 5000, wait_ms: 0}, grant: mine}
     - {at: 4s, client: 0, do: release, key: k1, grant: mine}

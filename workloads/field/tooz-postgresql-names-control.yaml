@@ -1,4 +1,4 @@
-# The same with tenant-101.
+# Control for tooz-postgresql-names: the second name is tenant-101.
 name: tooz-postgresql-names-control
 library: tooz-postgresql
 version: "9.2.0"

@@ -1,5 +1,4 @@
-# tooz's documentation of get_lock says of the name that it "is used to identify it across all nodes". On PostgreSQL 16
-# bits of its hash are: whoever holds tenant-11 keeps everybody from tenant-100. There is no fault.
+# tooz's PostgreSQL driver uses 16 bits of a name's hash, so tenant-11 and tenant-100 are the same lock.
 name: tooz-postgresql-names
 library: tooz-postgresql
 version: "9.2.0"

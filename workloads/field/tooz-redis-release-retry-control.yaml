@@ -1,4 +1,4 @@
-# The same with every reply.
+# Control for tooz-redis-release-retry: no reply is lost.
 name: tooz-redis-release-retry-control
 library: tooz-redis
 version: "9.2.0"

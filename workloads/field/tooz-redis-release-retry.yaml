@@ -1,5 +1,5 @@
-# tooz's documentation of `release`: "returns true if released (false if not)". One reply of a healthy Redis is lost:
-# the command is sent again, and finds no lock. `release` has freed it, and answers False.
+# A reply to a release is lost. redis-py retries the command, which finds no lock, so a successful release in tooz
+# returns False.
 name: tooz-redis-release-retry
 library: tooz-redis
 version: "9.2.0"

@@ -1,4 +1,4 @@
-# The same with a Redis that writes to its disk at once.
+# Control for tooz-redis-restart: Redis syncs every write.
 name: tooz-redis-restart-control
 library: tooz-redis
 version: "9.2.0"

@@ -1,6 +1,4 @@
-# tooz's documentation says of its Redis driver that it is durable "when setup with AOF mode". Redis is killed and is
-# back, with the configuration that it comes with: another client gets the lock, and `acquired` still says True to the
-# first.
+# Redis with default persistence is killed and restarted. It loses a tooz lock, and a second client acquires it.
 name: tooz-redis-restart
 library: tooz-redis
 system: redis_by_default:Plain
@@ -23,4 +21,4 @@ workload:
 nemesis:
   - {fault: kill, target: [n1], at: 2s, for: 1s}
 checks: [mutual-exclusion, told]
-expect: {invalid: [told]}
+expect: {invalid: [mutual-exclusion]}

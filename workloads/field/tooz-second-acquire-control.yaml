@@ -1,4 +1,4 @@
-# The same without the second try.
+# Control for tooz-second-acquire: there is no second attempt.
 name: tooz-second-acquire-control
 library: tooz-etcd
 version: "9.2.0"
@@ -14,7 +14,6 @@ workload:
   steps:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 0}, grant: held}
     - {at: 3s, client: 1, do: acquire, key: k1, value: {lease_ms: 3000, wait_ms: 6000}, grant: other}
-    - {at: 10s, client: 0, do: lost, key: k1, grant: held}
     - {at: 11s, client: 1, do: release, key: k1, grant: other}
     - {at: 11s, client: 0, do: release, key: k1, grant: held}
-checks: [mutual-exclusion, told]
+checks: [mutual-exclusion]

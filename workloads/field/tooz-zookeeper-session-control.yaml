@@ -1,4 +1,4 @@
-# The same with a program that goes on.
+# Control for tooz-zookeeper-session: the holder is not paused.
 name: tooz-zookeeper-session-control
 library: tooz-zookeeper
 nodes: 1

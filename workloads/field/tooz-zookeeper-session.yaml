@@ -1,5 +1,5 @@
-# tooz's documentation of `Lock.acquired`: whether the lock is acquired. A program stands still for longer than its
-# session lives. Another client gets the lock, and `acquired` still says True to the first.
+# A tooz holder on ZooKeeper is paused beyond its session timeout, and another client acquires the lock.
+# `is_still_owner()` must report the loss.
 name: tooz-zookeeper-session
 library: tooz-zookeeper
 nodes: 1
@@ -21,4 +21,3 @@ workload:
 nemesis:
   - {fault: client-pause, target: [client-0], at: 1s, for: 11s}
 checks: [mutual-exclusion, told]
-expect: {invalid: [told]}

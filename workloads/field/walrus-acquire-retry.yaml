@@ -1,6 +1,5 @@
-# walrus, `Lock.acquire`: "Returns `True` if the lock was acquired". The server stands still for 7 s while the only
-# client acquires. The command is sent again, and refused by the key that the first one has set. Nobody gets the lock
-# until it expires.
+# Redis is paused beyond redis-py's 5 s socket timeout during an acquire. The retry is refused by the key that the first
+# attempt set. The walrus lock is unavailable until it expires.
 name: walrus-acquire-retry
 library: walrus
 version: "0.9.8"

@@ -1,4 +1,4 @@
-# The same with a server that goes on.
+# Control for walrus-release-retry: the server is not paused.
 name: walrus-release-retry-control
 library: walrus
 version: "0.9.8"

@@ -1,6 +1,5 @@
-# walrus' documentation of Lock.release: "Returns True if the lock was released". The server stands still for longer
-# than redis-py's time-out of 5 s while the only client releases. The command is sent again, and finds no lock: the
-# answer is False, at which `with` raises.
+# Redis is paused beyond redis-py's 5 s socket timeout during a release. The retry finds no lock, so a successful
+# release in walrus returns False.
 name: walrus-release-retry
 library: walrus
 version: "0.9.8"

@@ -1,4 +1,4 @@
-# The same with a ttl of a whole second.
+# Control for walrus-short-ttl: a `ttl` of 1 s.
 name: walrus-short-ttl-control
 library: walrus:Blocking
 version: "0.9.8"

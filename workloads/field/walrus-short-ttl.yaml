@@ -1,6 +1,4 @@
-# walrus' documentation of Lock.acquire: it "will block until the lock becomes free (either by being released or
-# expiring)". A waiter whose ttl is below a second waits for a release without a limit, and sleeps on when the lock
-# expires.
+# A walrus waiter with a `ttl` below 1 s blocks in BLPOP without a limit, and does not notice that the lock expires.
 name: walrus-short-ttl
 library: walrus:Blocking
 version: "0.9.8"

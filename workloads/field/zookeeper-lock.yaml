@@ -1,6 +1,5 @@
-# kazoo's lock on ZooKeeper, whose tokens are numbers of its nodes, while members are killed, stopped and cut off, and holders
-# stand still. Who gives up while its server is away can leave its place in the queue behind (Lock._best_effort_cleanup),
-# and keeps others out until its session ends: so nobody asks here whether a free lock can be had.
+# kazoo's lock, with sequence numbers as tokens, while the leader is killed, paused and partitioned, and holders are
+# paused. `available` is not checked, because these faults can trigger kazoo-dead-contender.
 name: zookeeper-lock
 library: kazoo
 nodes: 3

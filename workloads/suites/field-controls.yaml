@@ -1,6 +1,6 @@
 suite: field-controls
 description: >-
-  Locks that people run, where their promises hold, twenty times each: a violation here is a false alarm.
+  The scenarios of the suite `field` that expect no violation, twenty times each, to detect false alarms.
 scenarios:
   - {scenario: celery-once-late-clear-control, seeds: 0..19}
   - {scenario: celery-once-lost-reply-control, seeds: 0..19}
@@ -66,6 +66,7 @@ scenarios:
   - {scenario: sherlock-renew-control, seeds: 0..19}
   - {scenario: sherlock-timeout-control, seeds: 0..19}
   - {scenario: sqlalchemy-dlock-connection-lost-control, seeds: 0..19}
+  - {scenario: tooz-etcd-acquired, seeds: 0..19}
   - {scenario: tooz-etcd-acquired-control, seeds: 0..19}
   - {scenario: tooz-etcd-threads-control, seeds: 0..19}
   - {scenario: tooz-file-failed-try-control, seeds: 0..19}
@@ -73,6 +74,7 @@ scenarios:
   - {scenario: tooz-redis-release-retry-control, seeds: 0..19}
   - {scenario: tooz-redis-restart-control, seeds: 0..19}
   - {scenario: tooz-second-acquire-control, seeds: 0..19}
+  - {scenario: tooz-zookeeper-session, seeds: 0..19}
   - {scenario: tooz-zookeeper-session-control, seeds: 0..19}
   - {scenario: walrus-acquire-retry-control, seeds: 0..19}
   - {scenario: walrus-release-retry-control, seeds: 0..19}

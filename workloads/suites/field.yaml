@@ -1,7 +1,6 @@
 suite: field
 description: >-
-  Locks that people run, in pinned versions: each broken promise has to show, and each control, and each lock that keeps
-  its promises, has to hold.
+  Other projects' locks, in pinned versions. Every known violation must occur, and every other scenario must pass.
 scenarios:
   - celery-once-late-clear
   - celery-once-late-clear-control

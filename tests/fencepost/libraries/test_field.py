@@ -1,49 +1,56 @@
-"""The page about locks that people run: its facts fit the scenarios, and it says what its data say."""
+"""The field scenarios and their adapters, and the findings page that is generated from them."""
 
-from __future__ import annotations
-
+import ast
 import json
 import re
 from collections import Counter
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from cluster.libraries import adapter
 from cluster.registry import UnknownNameError
-from fencepost import scenario
-from fencepost.commands.field import told
+from fencepost.commands.field import RUNS, TESTS, saved
 from fencepost.exits import UserError
 from fencepost.field import facts, observations, page
+from fencepost.field.observations import Seen
+from fencepost.locktest.result import LockTestResult, State
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.suite_file import SuiteEntry, load
 from fencepost.store import index
 from fencepost.suites import latest_releases
 from tests.docs.markdown import DOCS
 
-STORIES = facts.read()
+FACTS = facts.read()
+PAGE = DOCS / "findings.md"
+SEEN, TESTED = saved(PAGE.with_suffix(RUNS), Seen), saved(PAGE.with_suffix(TESTS), observations.Tested)
 
 
-def test_every_scenario_of_the_field_is_in_its_suite_and_has_its_facts() -> None:
+def test_every_scenario_is_in_the_suite_and_has_facts():
     in_suite = {entry.file.stem for entry in load(shipped.resolve(Path("field"))).entries}
-    assert in_suite == {file.stem for file in facts.FIELD.glob("*.yaml")}
-    assert in_suite == {name for story in STORIES for name in (story.name, story.control) if name is not None}
+    assert in_suite == {file.stem for file in facts.FIELD.glob("*.yaml")} == set(FACTS.scenarios)
 
 
-def test_whatever_expects_no_violation_is_run_again_and_again() -> None:
-    again = Counter(entry.file for entry in load(shipped.resolve(Path("field-controls"))).entries)
-    assert set(again) == {file for file in facts.FIELD.glob("*.yaml") if not scenario.load(file).expect.invalid}
-    assert set(again.values()) == {20}
+def test_every_scenario_without_a_violation_is_in_the_suite_of_controls():
+    repeats = Counter(entry.file.stem for entry in load(shipped.resolve(Path("field-controls"))).entries)
+    violating = {name for entry in FACTS.findings.values() if entry.kind != "holds" for name in entry.scenarios}
+    assert repeats == dict.fromkeys(set(FACTS.scenarios) - violating, 20)
 
 
-def test_every_adapter_has_fewer_than_40_lines() -> None:
-    lines = {file.name: len(file.read_text().splitlines()) for file in adapters.SHIPPED.glob("*.py")}
-    assert lines
-    assert not {name: count for name, count in lines.items() if count >= 40}
+def test_every_adapter_class_has_fewer_than_40_lines():
+    classes = [
+        (file.name, node)
+        for file in adapters.SHIPPED.glob("*.py")
+        for node in ast.parse(file.read_text()).body
+        if isinstance(node, ast.ClassDef)
+    ]
+    assert classes
+    assert not [(file, node.name) for file, node in classes if node.end_lineno - node.lineno >= 39]
 
 
 @pytest.mark.parametrize("name", adapter.shipped(adapters.SHIPPED))
-def test_an_adapter_gives_its_library_the_whole_lease(name: str) -> None:
+def test_an_adapter_gives_its_library_the_whole_lease(name):
     """With a shorter one its locks end early, and the library is blamed."""
     found = adapters.find(name, None)
     if adapters.promised(found).lease in ("ends", "renewed"):
@@ -51,73 +58,122 @@ def test_an_adapter_gives_its_library_the_whole_lease(name: str) -> None:
         assert "lease_s" in uses
 
 
-@pytest.mark.parametrize("name", [*adapters.MOVED, "python_redis_lock:Kept"])
-def test_a_class_that_has_moved_is_found_by_its_old_name_unless_the_file_is_ones_own(name: str, tmp_path: Path) -> None:
-    module, class_name = name.replace("-", "_").split(":")
-    found = adapters.find(name, tmp_path / "copied.yaml")
-    assert (found.name, found.class_name) == (name, class_name)
-    (tmp_path / f"{module}.py").write_text((adapters.SHIPPED / f"{module}.py").read_text())
-    with pytest.raises(UnknownNameError, match=f"has no class {class_name}"):
-        adapters.find(name, tmp_path / "copied.yaml")
+def test_merged_adapters_keep_their_names_and_settings():
+    for name, merged in adapters.MERGED.items():
+        assert adapters.find(name, None).file == adapters.find(merged, None).file
+    for name, class_name, lease in [
+        ("redis-extend", "Extended", "ends"),
+        ("redis_extend:Shortened", "Shortened", "ends"),
+        ("redis-from-url:FromUrl", "FromUrl", "never"),
+        ("portalocker", "Portalocker", "session"),
+        ("portalocker-unfenced:Patient", "Patient", "session"),
+        ("python-redis-lock:Kept", "Kept", "renewed"),
+    ]:
+        found = adapters.find(name, None)
+        assert (found.name, found.class_name, adapters.promised(found).lease) == (name, class_name, lease)
+    assert "token" not in adapters.find("portalocker-unfenced", None).can
+    assert (adapters.find("symfony-pdo", None).server, adapters.find("symfony", None).server) == ("postgresql", "redis")
 
 
-def test_the_page_is_what_its_data_and_the_facts_make_of_it() -> None:
-    found = DOCS / "findings.md"
-    assert found.read_text() == page.page(STORIES, told(found.with_suffix(".json")))
+def test_a_users_file_hides_a_merged_adapter(tmp_path):
+    (tmp_path / "redis_extend.py").write_text("class Mine: ...")
+    with pytest.raises(UnknownNameError, match="has no class Extended"):
+        adapters.find("redis-extend:Extended", tmp_path / "scenario.yaml")
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("variants", "complaint"),
     [
-        ("[sherlock-expire-none]\nlibrary = 'sherlock'\nkind = 'broken'", "found the kind 'broken'"),
-        ("[sherlock-expire-none]\nlibrary = 'sherlock'\nkind = 'breaks'\nhappened = 'it did'", "found no promise"),
-        (
-            "[sherlock-expire-none]\nlibrary = 'x'\nkind = 'holds'\nhappened = 'it did'",
-            "expects a violation, and its kind",
-        ),
-        ("[no-such-story]\nlibrary = 'x'\nkind = 'holds'\nhappened = 'it did'", "no such file"),
-        ("[etcd-lock]\nlibrary = 'etcd'\nkind = 'holds'\nhapened = 'it did'", "unknown field hapened"),
-        ("[etcd-lock", "is no TOML"),
+        ("{fast: {server: redis}}", "no variant 'slow'.*fast"),
+        ("{slow: {comand: x}}", "comand"),
+        ("{very-slow: {server: redis}}", "letters, digits and underscores"),
+        ("[slow]", "a mapping"),
     ],
 )
-def test_wrong_facts_are_named(text: str, complaint: str, tmp_path: Path) -> None:
-    (tmp_path / "facts.toml").write_text(text)
+def test_a_wrong_variant_of_a_program_is_named(variants, complaint, tmp_path):
+    (tmp_path / "mine.yaml").write_text(f"server: files\ncommand: 'true'\nvariants: {variants}")
+    with pytest.raises(UnknownNameError, match=complaint):
+        adapters.find("mine.yaml:slow", tmp_path / "scenario.yaml")
+
+
+def test_the_page_is_up_to_date():
+    assert PAGE.read_text() == page.page(FACTS, SEEN, TESTED)
+
+
+def test_the_page_explains_every_broken_guarantee():
+    assert set(TESTED) == set(FACTS.libraries)
+    broken = [name for name, test in TESTED.items() if State.BROKEN in test.claims.values()]
+    assert not [name for name in broken if not FACTS.libraries[name].see]
+
+
+@pytest.mark.parametrize(
+    ("name", "fields", "complaint"),
+    [
+        ("sherlock-expire-none", "kind = 'broken'", "'broken'"),
+        ("sherlock-expire-none", "kind = 'bug'", "workaround is missing"),
+        ("sherlock-expire-none", "kind = 'holds'", "expects a violation"),
+        ("no-such-scenario", "kind = 'holds'", "no-such-scenario"),
+        ("etcd-lock", "kind = 'holds'\nreport = 'x'", "unknown field `report`"),
+        ("etcd-lock", "kind = 'holds'\nreports = ['issue 1']", "reports"),
+        ("etcd-lock", "kind = 'holds'\n[libraries]\nx = {name = 'x', see = ['y']}", "no entry y"),
+        ("etcd-lock", "[", "facts.toml"),
+    ],
+)
+def test_wrong_facts_are_named(name, fields, complaint, tmp_path):
+    (tmp_path / "facts.toml").write_text(f"[findings.{name}]\nlibrary = 'x'\nhappened = 'y'\n{fields}")
     with pytest.raises(UserError, match=complaint):
         facts.read(tmp_path / "facts.toml")
 
 
-def recorded(store: Path, time: str, version: str, *, shown: bool) -> None:
-    """A run of sherlock-expire-none, as far as the page looks at it."""
-    folder = store / "sherlock-expire-none" / time
+def record(folder, text, version, *, violated):
+    """Write the parts of a run directory that the page reads."""
     folder.mkdir(parents=True)
-    (folder / "scenario.yaml").write_text((facts.FIELD / "sherlock-expire-none.yaml").read_text())
+    (folder / "scenario.yaml").write_text(text)
     packages = {"sherlock": version, "redis": "8.2.1", "pip": "25.0"}
     system = {"name": "redis", "version": "Redis server v=7.0.15 sha=0"}
     (folder / "versions.json").write_text(json.dumps({"system": system, "library": {"packages": packages}}))
-    finding = {"operations": [{"completed_s": 0.5}, {"completed_s": 0.25}]}
-    claim = {"verdict": "invalid" if shown else "valid", "findings": [finding] if shown else []}
-    run = {"scenario": "sherlock-expire-none", "seed": 0, "expected": shown, "exit_code": int(shown)}
-    results = {"verdict": claim["verdict"], "claims": {"mutual-exclusion": claim}, "run": run}
-    (folder / "results.json").write_text(json.dumps(results))
+    run = {"scenario": folder.parent.name, "seed": 0, "expected": violated, "exit_code": int(violated)}
+    (folder / "results.json").write_text(json.dumps({"verdict": "invalid" if violated else "valid", "run": run}))
 
 
-def test_runs_of_the_newest_versions_are_counted(tmp_path: Path) -> None:
-    recorded(tmp_path, "2026-01-01T00-00-00Z", "0.4.0", shown=True)
-    recorded(tmp_path, "2026-01-02T00-00-00Z", "0.4.1", shown=False)
-    recorded(tmp_path, "2026-01-03T00-00-00Z", "0.4.1", shown=True)
-    found = observations.of(facts.FIELD / "sherlock-expire-none.yaml", tmp_path, index.runs(tmp_path, keep=False))
-    assert found == observations.Seen(2, 1, 0.5, {"sherlock": "0.4.1", "redis": "8.2.1"}, "redis 7.0.15")
-    (story,) = (one for one in STORIES if one.name == "sherlock-expire-none")
-    text = page.page([story], {story.name: found})
-    assert "| sherlock 0.4.1, redis 8.2.1 |" in text
-    assert "| 1 of 2, after 0.5 s; control not run |" in text
-    never = observations.Seen(2, 0, None, found.packages, found.server)
-    assert story.promise not in page.page([story], {story.name: never}), "a promise that no run has broken"
+def test_only_runs_of_the_newest_versions_are_counted(tmp_path):
+    file = facts.file_of("sherlock-expire-none")
+    for day, version, violated in [(1, "0.4.0", True), (2, "0.4.1", False), (3, "0.4.1", True)]:
+        record(tmp_path / file.stem / f"2026-01-0{day}T00-00-00Z", file.read_text(), version, violated=violated)
+    found = observations.of(file, tmp_path, index.runs(tmp_path, keep=False))
+    assert found == Seen({"sherlock": "0.4.1", "redis": "8.2.1"}, "redis 7.0.15", runs=2, as_expected=1)
+
+
+@pytest.mark.parametrize(("shown", "control", "published"), [(1, 2, True), (0, 2, False), (1, 0, False)])
+def test_a_bug_is_published_only_with_a_violation_and_a_passing_control(shown, control, published):
+    name = "sherlock-expire-none"
+    seen = {
+        one: Seen({"sherlock": "0.4.1"}, "redis 7.0.15", runs=2, as_expected=count)
+        for one, count in [(name, shown), (name + facts.CONTROL, control)]
+    }
+    text = " ".join(page.page(FACTS, seen, {}).split())
+    assert (FACTS.findings[name].title in text) == published
+    assert ("(shown in 1/2, control passed 2/2)" in text) == published
+
+
+def test_the_table_takes_the_newest_complete_test(tmp_path):
+    rows = {
+        "no fault": {"mutual-exclusion": State.HELD, "available": State.HELD, "told": State.NOT_EXERCISED},
+        "threads": {"mutual-exclusion": State.NOT_PROMISED, "available": State.BROKEN, "told": State.NOT_EXERCISED},
+    }
+    for day, settings, problems in [(1, "standard", []), (2, "{only: [release]}", []), (3, "standard", ["SIGINT"])]:
+        folder = tmp_path / "test-sherlock" / f"2026-01-0{day}T00-00-00Z"
+        record(folder, f"library: sherlock\ntest: {settings}", f"0.{day}", violated=True)
+        result = LockTestResult("sherlock", "redis", "invalid", 1, 1, "", rows, [], problems, [], {}, [])
+        (folder / "test.json").write_bytes(msgspec.json.encode(result))
+    found = observations.tested("sherlock", tmp_path, index.runs(tmp_path, keep=False))
+    assert found.library == "0.1"
+    assert found.claims == {"mutual-exclusion": State.HELD, "available": State.BROKEN, "told": State.NOT_EXERCISED}
 
 
 def test_the_newest_release_takes_the_place_of_the_pinned_one(monkeypatch: pytest.MonkeyPatch) -> None:
     newest = {"sherlock": "0.5.0", "redis": "8.2.1"}
-    monkeypatch.setattr(latest_releases.environment, "newest", lambda name, _: newest[name])
+    monkeypatch.setattr(latest_releases.venvs, "newest", lambda name: newest[name])
     names = ("sherlock-renew", "redis-release-retry", "redis-release-outage", "etcd-lock")
     entries = [SuiteEntry(facts.FIELD / f"{name}.yaml") for name in names]
     found = [one.version for one in latest_releases.with_newest(entries, print)]

@@ -1,4 +1,4 @@
-"""etcd's gateway for JSON, which stands in for a client library in the adapters of etcd's own lock."""
+"""etcd's JSON gateway, which replaces a client library in the adapters for etcd's own lock."""
 
 import base64
 import json

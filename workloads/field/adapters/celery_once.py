@@ -1,4 +1,4 @@
-"""celery-once's lock on Redis: taken when a task is queued, and cleared when it has run. Nobody waits for it."""
+"""celery-once's Redis lock: acquired when a task is queued and released when it ends. It never waits."""
 
 import math
 

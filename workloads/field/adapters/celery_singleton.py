@@ -1,4 +1,4 @@
-"""celery-singleton's lock on Redis: taken when a task is queued, and cleared when it has run. Nobody waits for it."""
+"""celery-singleton's Redis lock: acquired when a task is queued and released when it ends. It never waits."""
 
 from uuid import uuid4
 
@@ -6,7 +6,7 @@ from celery_singleton.backends.redis import RedisBackend
 
 
 class CelerySingleton:
-    """By default there is no expiry. What people expect of a task is that its lock ends with its worker."""
+    """The default has no expiry. `session` is what a user may expect, not what the library promises."""
 
     server = "redis"
     packages = ["celery-singleton==0.3.1", "celery==5.7.0", "redis==8.2.1"]

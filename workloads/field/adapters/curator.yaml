@@ -13,3 +13,6 @@ version: dpkg-query -W -f '${source:Upstream-Version}' libcurator-recipes-java |
 calls: [held]
 promises: {lease: session, survives: [restart, failover, minority]}
 unpromised: [answers]
+variants:
+  no_listener:
+    command: java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp "$BUILD:$BUILD/*" Curator no-listener

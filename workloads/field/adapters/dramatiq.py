@@ -1,4 +1,4 @@
-"""dramatiq's mutex on Redis: a limit of one at a time. Nobody waits for it."""
+"""dramatiq's mutex on Redis: a concurrency limit of one. It never waits."""
 
 from dramatiq.rate_limits import ConcurrentRateLimiter
 from dramatiq.rate_limits.backends import RedisBackend

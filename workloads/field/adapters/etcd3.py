@@ -21,7 +21,7 @@ class Etcd3:
 
 
 class With(Etcd3):
-    """As a `with` statement does."""
+    """Uses the lock as a `with` statement does."""
 
     unpromised = ["answers", "timely", "second-release"]
 

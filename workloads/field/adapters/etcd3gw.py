@@ -1,4 +1,4 @@
-"""etcd3gw's lock on etcd. Its `acquire` never waits, so whoever wants to wait asks again."""
+"""etcd3gw's lock on etcd. Its `acquire` never waits, so the adapter polls."""
 
 import math
 import time
@@ -26,7 +26,7 @@ class Etcd3gw:
 
 
 class With(Etcd3gw):
-    """As a `with` statement does."""
+    """Uses the lock as a `with` statement does."""
 
     unpromised = ["answers", "second-release"]
 

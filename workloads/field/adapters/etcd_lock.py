@@ -1,4 +1,4 @@
-"""etcd's own lock, by its gateway for JSON. The revision that created a lock's key is its fencing token."""
+"""etcd's own lock through its JSON gateway. The revision that created the lock's key is the fencing token."""
 
 import math
 import time
@@ -25,11 +25,11 @@ class EtcdLock:
         except TimeoutError:
             self.call("lease/revoke", ID=lease)
             return None
-        # A lease runs from its grant, not from that of the lock: so it begins anew here, if it isn't over.
+        # The lease has been running during the wait, so restart it.
         self.call("lease/keepalive", ID=lease)
         if found := self.call("kv/range", key=lock["key"]).get("kvs"):
             return lock["key"], int(found[0]["create_revision"])
-        # It was over, and etcd says "locked" all the same (etcd-lock-dead-lease): so queue again.
+        # etcd 3.4 reports success even if the lease expired during the wait (etcd-lock-dead-lease).
         return self.acquire(key, lease_s, max(0, end - time.monotonic()))
 
     def release(self, lock):

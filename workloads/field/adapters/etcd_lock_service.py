@@ -1,4 +1,4 @@
-"""etcd's lock service as its documentation describes it, by the gateway for JSON."""
+"""etcd's lock service, used as documented, through its JSON gateway."""
 
 import functools
 import math
@@ -20,7 +20,7 @@ class EtcdLockService:
     def acquire(self, key, lease_s, wait_s):
         lease = self.lease(lease_s)
         lock = self.call("lock/lock", wait_s or 10, name=encoded(key), lease=lease)["key"]
-        self.call("lease/keepalive", ID=lease)  # it runs from its own grant, not from that of the lock
+        self.call("lease/keepalive", ID=lease)  # the lease has been running during the wait
         return lock
 
     def release(self, lock):
@@ -28,9 +28,13 @@ class EtcdLockService:
 
 
 class OneLease(EtcdLockService):
+    """Uses one lease for all its locks."""
+
     lease = functools.cache(EtcdLockService.lease)
 
 
 class NoLease(EtcdLockService):
+    """Sends no lease, so etcd creates one of 60 s."""
+
     def lease(self, lease_s):
         return 0

@@ -1,4 +1,6 @@
-"""kazoo's lock on ZooKeeper. It belongs to its client's session; its node's number is a fencing token."""
+"""kazoo's lock on ZooKeeper. It ends with the client's session, and its sequence number is the fencing token."""
+
+import functools
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import LockTimeout, SessionExpiredError
@@ -11,11 +13,14 @@ class Kazoo:
 
     def __init__(self, server):
         nodes = ",".join(f"{node.host}:{node.port}" for node in server.nodes)
-        self.client = KazooClient(nodes, timeout=4)
+        self.client = KazooClient(nodes, timeout=self.promises["session_timeout_s"])
         self.client.start()
 
+    def lock_for(self, key):
+        return self.client.Lock(f"/{key}")
+
     def acquire(self, key, lease_s, wait_s):
-        lock = self.client.Lock(f"/{key}")
+        lock = self.lock_for(key)
         try:
             if not lock.acquire(blocking=wait_s > 0, timeout=wait_s or None):
                 return None
@@ -26,7 +31,7 @@ class Kazoo:
 
     def release(self, lock):
         lock.release()
-        if not self.held(lock):  # kazoo is content when the lock's node is gone, and so was the lock, perhaps long ago
+        if not self.held(lock):  # kazoo's release succeeds even if the lock was lost with the session
             raise SessionExpiredError
 
     def held(self, lock):
@@ -34,3 +39,19 @@ class Kazoo:
 
     def token(self, lock):
         return int(lock.node[-10:])
+
+
+class LongSession(Kazoo):
+    """Uses kazoo's default session timeout."""
+
+    promises = {"lease": "session", "session_timeout_s": 10, "survives": ["restart", "failover", "minority"]}
+
+
+class Kept(Kazoo):
+    """Reuses one object per lock."""
+
+    lock_for = functools.cache(Kazoo.lock_for)
+
+    def release(self, lock):
+        lock.release()
+        return self.held(lock)

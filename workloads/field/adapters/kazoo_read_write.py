@@ -1,4 +1,4 @@
-"""kazoo's locks for readers and writers on ZooKeeper. They belong to their client's session."""
+"""kazoo's read and write locks on ZooKeeper. They end with the client's session."""
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import LockTimeout

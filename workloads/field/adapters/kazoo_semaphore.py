@@ -1,4 +1,4 @@
-"""kazoo's semaphore on ZooKeeper. A permit belongs to its client's session."""
+"""kazoo's semaphore on ZooKeeper. A permit ends with the client's session."""
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import LockTimeout

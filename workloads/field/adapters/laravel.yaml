@@ -4,3 +4,6 @@ name: laravel
 server: redis
 command: php programs/laravel.php redis
 version: dpkg-query -W -f '${source:Upstream-Version}' php-illuminate-cache | cut -d+ -f1
+variants:
+  files: {server: files, command: php programs/laravel.php files}
+  timeout: {command: php programs/laravel.php redis-timeout}  # a read timeout of 2 s

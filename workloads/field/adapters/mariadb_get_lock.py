@@ -1,4 +1,4 @@
-"""MariaDB's GET_LOCK, each on a connection of its own, with which it ends."""
+"""MariaDB's GET_LOCK. Each lock has its own connection and ends with it."""
 
 import pymysql
 from _access import tls_context

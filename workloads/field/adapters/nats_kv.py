@@ -1,4 +1,4 @@
-"""A key in a bucket of NATS, whose time to live is the lease. Who creates it has the lock; its revision is a token."""
+"""A lock made of a NATS key-value entry. The bucket's TTL is the lease, and the revision is the fencing token."""
 
 import asyncio
 import time

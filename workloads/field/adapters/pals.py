@@ -1,4 +1,4 @@
-"""PALs' locks on PostgreSQL, for readers and writers. Each has a connection from a pool, with which it ends."""
+"""PALs' read and write locks on PostgreSQL. Each lock has a pooled connection and ends with it."""
 
 import pals
 

@@ -1,31 +1,56 @@
-"""portalocker's lock on Redis, with fencing tokens. It is a subscription, and ends with its connection."""
+"""portalocker's lock on Redis. It is a subscription, and ends with its connection."""
 
+import redis
 from portalocker import RedisLock
 from portalocker.exceptions import AlreadyLocked
 
 
-class Portalocker:
+class Common:
     server = "redis"
     packages = ["portalocker[redis]==4.5.0", "redis==8.2.1"]
-    promises = {"lease": "session", "survives": [], "tokens": "per-key"}
+    promises = {"lease": "session", "survives": []}
+    options = {}
 
     def __init__(self, server):
-        self.where = {"host": server.host, "port": server.port}
+        self.connection = {"redis_kwargs": {"host": server.host, "port": server.port}}
 
     def acquire(self, key, lease_s, wait_s):
-        lock = RedisLock(key, redis_kwargs=self.where, fencing=True, interrupt_on_lost=False)
+        lock = RedisLock(key, **self.connection, **self.options)
         try:
             return lock.acquire(timeout=wait_s, check_interval=0.1, fail_when_locked=not wait_s)
         except AlreadyLocked:
             return None
+
+    def held(self, lock):
+        return not getattr(lock, "lost", False)  # `lost` was added in 4.2.0
+
+
+class Portalocker(Common):
+    """With fencing tokens."""
+
+    promises = {"lease": "session", "survives": [], "tokens": "per-key"}
+    options = {"fencing": True, "interrupt_on_lost": False}
 
     def release(self, lock):
         lost = lock.lost
         lock.release()
         return not lost
 
-    def held(self, lock):
-        return not lock.lost
-
     def token(self, lock):
         return lock.fence_token
+
+
+class Unfenced(Common):
+    """Without fencing tokens, which old releases lack."""
+
+    def release(self, lock):
+        lock.release()
+
+
+class Patient(Unfenced):
+    """Uses the program's own client, and waits 20 s before it considers a holder dead."""
+
+    options = {"unavailable_timeout": 20}
+
+    def __init__(self, server):
+        self.connection = {"connection": redis.Redis(server.host, server.port, decode_responses=True)}

@@ -1,4 +1,4 @@
-"""PostgreSQL's advisory locks, each on a connection of its own, with which it ends."""
+"""PostgreSQL's advisory locks. Each lock has its own connection and ends with it."""
 
 import psycopg
 from _access import postgresql_options
@@ -31,10 +31,11 @@ class AdvisoryLock:
         connection.close()
 
     def held(self, connection):
-        return not connection.closed
+        query = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND granted AND pid = pg_backend_pid()"
+        return not connection.closed and connection.execute(query).fetchone() is not None
 
 
 class Pooled(AdvisoryLock):
-    """Through a pooler that lends a connection for one transaction."""
+    """Connects through pgbouncer in transaction pooling mode."""
 
     server = "postgresql-pgbouncer"

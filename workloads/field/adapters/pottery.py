@@ -1,4 +1,4 @@
-"""pottery's Redlock, on several servers that know nothing of each other."""
+"""pottery's Redlock on independent Redis servers."""
 
 import redis
 from pottery import Redlock

@@ -1,4 +1,4 @@
-"""pysyncobj's ReplLockManager: the programs themselves agree, without a server."""
+"""pysyncobj's ReplLockManager. The clients form their own Raft cluster, so there is no server."""
 
 import socket
 import time
@@ -17,7 +17,7 @@ class Pysyncobj:
     def __init__(self, server):
         files = {name: Path(server.folder, name) for name in server.clients}
         own = files.pop(server.client)
-        if not own.exists():  # a program that was killed comes back with its address and its journal
+        if not own.exists():  # a restarted client keeps its address and journal
             with socket.create_connection((server.host, server.port)) as connection:
                 host = connection.getsockname()[0]
             with socket.create_server((host, 0)) as free:

@@ -1,4 +1,4 @@
-"""python-redis-lock's Lock, which a thread renews."""
+"""python-redis-lock's Lock with automatic renewal."""
 
 import math
 
@@ -15,11 +15,11 @@ class PythonRedisLock:
     def __init__(self, server):
         self.redis = redis.Redis(server.host, server.port)
 
-    def lock(self, key, lease_s):
+    def lock_for(self, key, lease_s):
         return redis_lock.Lock(self.redis, key, expire=math.ceil(lease_s), auto_renewal=True)
 
     def acquire(self, key, lease_s, wait_s):
-        lock = self.lock(key, lease_s)
+        lock = self.lock_for(key, lease_s)
         return lock if lock.acquire(blocking=wait_s > 0, timeout=math.ceil(wait_s) or None) else None
 
     def release(self, lock):
@@ -32,3 +32,21 @@ class Redis5(PythonRedisLock):
 
 class Redis4(PythonRedisLock):
     packages = ["python-redis-lock==4.0.1", "redis==4.6.0"]
+
+
+class FromUrl(PythonRedisLock):
+    """Uses a client from `from_url`, which does not retry commands."""
+
+    def __init__(self, server):
+        self.redis = redis.Redis.from_url(f"redis://{server.host}:{server.port}/0")
+
+
+class Kept(PythonRedisLock):
+    """Reuses one object per lock."""
+
+    def __init__(self, server):
+        super().__init__(server)
+        self.locks = {}
+
+    def lock_for(self, key, lease_s):
+        return self.locks.setdefault(key, super().lock_for(key, lease_s))

@@ -1,4 +1,4 @@
-"""celery-redbeat's lock, which lets one scheduler at a time send tasks. After a tick what is due is sent."""
+"""celery-redbeat's lock, which lets one scheduler at a time send tasks. A completed tick counts as a grant."""
 
 from celery import Celery, beat
 from celery.signals import beat_init
@@ -19,7 +19,7 @@ class Redbeat:
         app = Celery(broker="memory://")
         app.conf.update(beat_max_loop_interval=1, **options)
         service = beat.Service(app, scheduler_cls=RedBeatScheduler)
-        beat_init.send(sender=service)  # as it does when it begins
+        beat_init.send(sender=service)  # as `celery beat` does at startup
         service.scheduler.tick()
         return service.scheduler
 

@@ -1,4 +1,4 @@
-"""redis-py's asynchronous Lock, which stays until it is released."""
+"""redis-py's asynchronous Lock, without an expiry."""
 
 import asyncio
 
@@ -23,7 +23,7 @@ class RedisAsyncio:
 
 
 class Impatient(RedisAsyncio):
-    """A program that gives up a release after a moment, and tries again later."""
+    """Cancels a release that takes longer than 0.2 s."""
 
     async def release(self, lock):
         await asyncio.wait_for(lock.release(), 0.2)

@@ -1,4 +1,4 @@
-"""redis-lock-py's lock, whose waiters subscribe to its release."""
+"""redis-lock-py's lock, whose waiters subscribe to release messages."""
 
 import math
 
@@ -16,7 +16,7 @@ class RedisLockPy:
         self.redis = redis.Redis(server.host, server.port)
 
     def acquire(self, key, lease_s, wait_s):
-        # It refuses to wait for no time at all.
+        # The library rejects a timeout of 0.
         lock = RedisLock(self.redis, key, blocking_timeout=wait_s or 0.05, expire_timeout=math.ceil(lease_s))
         return lock if lock.acquire() else None
 

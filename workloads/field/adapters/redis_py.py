@@ -1,4 +1,4 @@
-"""redis-py's Lock, with a lease."""
+"""redis-py's Lock."""
 
 import redis
 from _access import redis_options
@@ -26,11 +26,60 @@ class RedisPy:
         return lock.owned()
 
 
-class WithoutTimeout(RedisPy):
-    """By default a lock has no time-out, and stays until it is released."""
+class Extended(RedisPy):
+    """Renews by adding time."""
+
+    def renew(self, lock):
+        return lock.extend(lock.timeout)
+
+
+class Shortened(RedisPy):
+    """Renews by subtracting more time than the lock has left."""
+
+    def renew(self, lock):
+        return lock.extend(-2 * lock.timeout)
+
+
+class ZeroTimeout(RedisPy):
+    """Passes `timeout=0`, which means no expiry."""
 
     promises = {"lease": "never"}
 
     def acquire(self, key, lease_s, wait_s):
+        return super().acquire(key, 0, wait_s)
+
+
+class WithoutTimeout(RedisPy):
+    """Uses the default: no expiry."""
+
+    promises = {"lease": "never"}
+
+    def acquire(self, key, lease_s, wait_s):
+        return super().acquire(key, None, wait_s)
+
+    def renew(self, lock):
+        return lock.owned()  # there is no expiry to reset, and `reacquire` would raise
+
+
+class Impatient(WithoutTimeout):
+    """Uses a socket timeout of 0.5 s."""
+
+    def __init__(self, server):
+        self.redis = redis.Redis(server.host, server.port, socket_timeout=0.5)
+
+
+class FromUrl(WithoutTimeout):
+    """Uses a client from `from_url`, which does not retry commands, and tries to release after a failed acquire."""
+
+    certain = (redis.exceptions.LockError,)
+
+    def __init__(self, server):
+        self.redis = redis.Redis.from_url(f"redis://{server.host}:{server.port}/0")
+
+    def acquire(self, key, lease_s, wait_s):
         lock = self.redis.lock(key)
-        return lock if lock.acquire(blocking=wait_s > 0, blocking_timeout=wait_s) else None
+        try:
+            return lock if lock.acquire(blocking=wait_s > 0, blocking_timeout=wait_s) else None
+        except (redis.ConnectionError, redis.TimeoutError):
+            lock.release()
+            raise

@@ -1,4 +1,4 @@
-"""redis-py's Lock on the server that sentinels call the primary. A replica that takes over may lack writes."""
+"""redis-py's Lock on the primary that Sentinel reports. A promoted replica may lack recent writes."""
 
 import redis
 from redis.sentinel import Sentinel
@@ -23,6 +23,6 @@ class RedisSentinel:
 
 
 class Trusting(RedisSentinel):
-    """A program that counts on its lock to outlive a failover."""
+    """Assumes that the lock survives a failover, which Redis does not promise."""
 
     promises = {"survives": ["restart", "failover", "minority"]}

@@ -1,4 +1,4 @@
-"""redis-py's Lock as it was before 3.0, of several commands: SETNX and PEXPIRE, GET and DEL."""
+"""redis-py's Lock before 3.0, which used separate commands: SETNX and PEXPIRE, GET and DEL."""
 
 import redis
 from redis.lock import Lock

@@ -1,4 +1,4 @@
-"""redlock-py's Redlock, on several servers that know nothing of each other."""
+"""redlock-py's Redlock on independent Redis servers."""
 
 import time
 
@@ -6,7 +6,7 @@ from redlock import MultipleRedlockException, Redlock
 
 
 class RedlockPy:
-    """Who gets an exception has no lock, and nothing that it could give back."""
+    """After an exception the caller has no lock object, so there is nothing to release."""
 
     server = "redis-independent"
     packages = ["redlock-py==1.0.8", "redis==8.2.1"]

@@ -1,5 +1,7 @@
 """sherlock's lock on Redis."""
 
+import math
+
 import redis
 import sherlock
 
@@ -7,13 +9,14 @@ import sherlock
 class Sherlock:
     server = "redis"
     packages = ["sherlock==0.4.1", "redis==8.2.1"]
+    retry_s = 0.05
 
     def __init__(self, server):
         self.redis = redis.Redis(server.host, server.port)
 
     def acquire(self, key, lease_s, wait_s):
         lock = sherlock.RedisLock(
-            key, client=self.redis, expire=self.expire(lease_s), timeout=wait_s, retry_interval=0.05
+            key, client=self.redis, expire=self.expire(lease_s), timeout=wait_s, retry_interval=self.retry_s
         )
         try:
             return lock if lock.acquire(blocking=wait_s > 0) else None
@@ -31,9 +34,24 @@ class Sherlock:
 
 
 class WithoutExpiry(Sherlock):
-    """As its documentation has it: "If explicitly set to None, lock will not expire"."""
+    """Passes `expire=None`, which is documented as no expiry."""
 
     promises = {"lease": "never"}
 
     def expire(self, lease_s):
         return None
+
+
+class Patient(Sherlock):
+    """Polls at the default interval, and rounds the lease up to whole seconds."""
+
+    retry_s = 0.1
+
+    def expire(self, lease_s):
+        return math.ceil(lease_s)
+
+
+class Eager(Patient):
+    """Polls 200 times as often as the default."""
+
+    retry_s = 0.0005

@@ -1,4 +1,4 @@
-"""sherlock's lock on files, under names as programs have them."""
+"""sherlock's file lock, with realistic lock names."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""sqlalchemy-dlock's lock on PostgreSQL, each on a connection of its own, with which it ends."""
+"""sqlalchemy-dlock's lock on PostgreSQL. Each lock has its own connection and ends with it."""
 
 from sqlalchemy import create_engine
 from sqlalchemy_dlock import create_sadlock

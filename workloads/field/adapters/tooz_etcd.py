@@ -1,4 +1,4 @@
-"""tooz's lock on etcd, which heartbeats keep alive. A program gets each lock once and uses it again."""
+"""tooz's lock on etcd, renewed by heartbeats. This driver does not implement `is_still_owner`."""
 
 import math
 
@@ -7,6 +7,8 @@ from tooz import coordination
 
 
 class ToozEtcd:
+    """Reuses one object per lock."""
+
     server = "etcd"
     packages = ["tooz==9.2.0", "etcd3gw==2.8.0"]
     promises = {"lease": "renewed"}
@@ -17,8 +19,11 @@ class ToozEtcd:
         self.coordinator.start(start_heart=True)
         self.locks = {}
 
+    def lock_for(self, key):
+        return self.locks.setdefault(key, self.coordinator.get_lock(key.encode()))
+
     def acquire(self, key, lease_s, wait_s):
-        lock = self.locks.setdefault(key, self.coordinator.get_lock(key.encode()))
+        lock = self.lock_for(key)
         try:
             return lock if lock.acquire(blocking=math.ceil(wait_s) or False) else None
         except tenacity.RetryError:
@@ -27,5 +32,9 @@ class ToozEtcd:
     def release(self, lock):
         return lock.release()
 
-    def held(self, lock):
-        return lock.acquired
+
+class Apart(ToozEtcd):
+    """Uses a new object for each acquire."""
+
+    def lock_for(self, key):
+        return self.coordinator.get_lock(key.encode())

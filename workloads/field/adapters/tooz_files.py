@@ -1,4 +1,4 @@
-"""tooz's lock on files. A program gets each lock once and uses it again, and gives back all that it still has."""
+"""tooz's file lock, in a program that reuses one object per lock and releases it until it is no longer the owner."""
 
 from tooz import coordination
 
@@ -19,6 +19,6 @@ class ToozFiles:
 
     def release(self, lock):
         released = lock.release()
-        while lock.acquired:
+        while lock.is_still_owner():
             lock.release()
         return released

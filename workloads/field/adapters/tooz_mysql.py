@@ -1,4 +1,4 @@
-"""tooz's lock on MariaDB, each on a connection of its own, with which it ends."""
+"""tooz's lock on MariaDB. It ends with its connection. This driver does not implement `is_still_owner`."""
 
 import math
 
@@ -25,6 +25,3 @@ class ToozMysql:
 
     def release(self, lock):
         return lock.release()
-
-    def held(self, lock):
-        return lock.acquired

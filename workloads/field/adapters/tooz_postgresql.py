@@ -1,4 +1,4 @@
-"""tooz's lock on PostgreSQL, under names as programs have them."""
+"""tooz's lock on PostgreSQL, with realistic lock names. This driver does not implement `is_still_owner`."""
 
 import math
 
@@ -27,6 +27,3 @@ class ToozPostgresql:
 
     def release(self, lock):
         return lock.release()
-
-    def held(self, lock):
-        return lock.acquired

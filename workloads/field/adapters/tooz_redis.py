@@ -1,4 +1,4 @@
-"""tooz's lock on Redis, which heartbeats keep alive."""
+"""tooz's lock on Redis, renewed by heartbeats."""
 
 import math
 
@@ -27,4 +27,4 @@ class ToozRedis:
         return lock.release()
 
     def held(self, lock):
-        return lock.acquired
+        return lock.is_still_owner()

@@ -1,4 +1,4 @@
-"""tooz's lock on ZooKeeper, which belongs to its client's session."""
+"""tooz's lock on ZooKeeper. It ends with the client's session."""
 
 import math
 
@@ -27,4 +27,4 @@ class ToozZookeeper:
         return lock.release()
 
     def held(self, lock):
-        return lock.acquired
+        return lock.is_still_owner()

@@ -1,4 +1,4 @@
-"""walrus' lock on Redis. It waits for ever or not at all, so who has a limit asks again and again."""
+"""walrus's lock on Redis. It has no wait limit, so the adapter polls."""
 
 import time
 
@@ -25,7 +25,7 @@ class Walrus:
 
 
 class Blocking(Walrus):
-    """Who waits at all does so as `with` does: without a limit."""
+    """Waits without a limit, as `with` does."""
 
     unpromised = ["timely"]
 

@@ -1,6 +1,0 @@
-# Laravel's cache lock on phpredis, with a read timeout of 2 s.
-# Debian: php-cli php-redis php-illuminate-cache php-illuminate-redis php-illuminate-filesystem
-name: laravel
-server: redis
-command: php programs/laravel.php redis-timeout
-version: dpkg-query -W -f '${source:Upstream-Version}' php-illuminate-cache | cut -d+ -f1
