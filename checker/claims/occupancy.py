@@ -2,6 +2,8 @@
 
 - A grant lasts from the invoke of its acquire until its release is answered. Otherwise it lasts for its lifetime, plus
   a grace period, after the last call about it. A lock that its client keeps alive lasts until that client lets it go.
+  A late release that finds the lock gone extends neither a fixed lease nor a grant whose loss was reported. Nor does
+  one of unknown outcome extend a fixed lease.
 - An acquire of unknown outcome may have been granted until it ended or its wait was over, and lasts one lifetime from
   then. If the lock never expires, it gets only the grace period: no client could ever release it.
 - A waiter that gave up holds nothing. A cancelled one must not leave a lock behind in its live session.
@@ -78,20 +80,24 @@ def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
 
 def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions, grace_ns: int) -> Span:
     promises, start = exemptions.promises, grant.invoke.time
-    last = grant
+    last, kept, gone = grant, True, FOREVER
     for one in own:
         if is_stray(one, grant, own):
             continue
         if one.f == "release" and one.completion is not None and (one.outcome == "ok" or one.error == "not-held"):
-            return Span(start, one.completion.time, grant)
+            if one.outcome == "ok" or (promises.lease != "ends" and last.f != LOST):
+                return Span(start, one.completion.time, grant)
+            kept, gone = False, one.completion.time
+            break
         told = one.f == LOST and one.outcome == "ok" and promises.lease in ("renewed", "session")
         if one.f in ("release", "renew") or told:
-            last = one
-    kept = last.f not in ("release", LOST)
+            kept = one.f == "renew"
+            if kept or promises.lease != "ends":
+                last = one
     if last.completion is None or (kept and promises.lease != "ends"):
-        return Span(start, FOREVER, grant, kept=True)
+        return Span(start, gone, grant, kept=gone == FOREVER)
     lease_ns = None if grant.lease_ns is None else max(one.lease_ns or 0 for one in (grant, *own))
     life = lifetime_ns(promises, lease_ns) + grace_ns
     calls = [one for one in own if one.f == "renew" and one.outcome == "info"]
     end = max(exemptions.expires_by(one, last.completion.time, life) for one in (last, *calls))
-    return Span(start, end, grant, kept)
+    return Span(start, min(end, gone), grant, kept)

@@ -7,6 +7,8 @@ call of a process may have to connect, and is not judged. Short client pauses an
 
 from __future__ import annotations
 
+from collections import Counter
+
 from checker.claims.exemptions import Exemptions
 from checker.claims.fault_windows import DISTURBED, Calm, by_process
 from checker.explain.narrator import FINDINGS_MAX, Narrator
@@ -15,6 +17,7 @@ from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "timely"
+STARVED = "CPU starvation"
 
 #: Libraries poll, round timeouts up and compete for CPU. On a busy machine without faults, redis-py's waiters were up
 #: to 0.4 s late, and kazoo's 2.1 s. In reported bugs, limits were missed by 5.4 s or more.
@@ -30,7 +33,8 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions) -> Claim
     calm, timeline = Calm(exemptions.impacts), exemptions.timeline
     first = by_process(history.operations)
     findings: list[Finding] = []
-    violations = judged = disturbed = 0
+    violations = judged = 0
+    exempted: Counter[str] = Counter()
     longest_s = 0.0
     for one in history.operations:
         wait_ms = one.value.get("wait_ms")
@@ -42,13 +46,16 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions) -> Claim
         exempt_ns = calm.held_up_ns(one)
         if exempt_ns is None:
             if (until := calm.until(one)) == began:
-                disturbed += 1
+                exempted[DISTURBED] += 1
                 continue
             exempt_ns = end - until
         exempt_s = (exempt_ns + timeline.busy_ns(began, end)) / NANOSECONDS
-        judged += 1
         took_s = (end - began) / NANOSECONDS
         late_s = took_s - wait_ms / 1000
+        if late_s - exempt_s <= SLACK_S < late_s - exempt_ns / NANOSECONDS:
+            exempted[STARVED] += 1
+            continue
+        judged += 1
         longest_s = max(longest_s, late_s - exempt_s)
         raised = (one.error or "").startswith(RAISED) and took_s >= MIDDLE_S and late_s <= -MIDDLE_S
         # Any fault may have cost the client its session.
@@ -63,5 +70,5 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions) -> Claim
             roles = [(one, f"was answered {late_s:.3f} s late" if late_s > 0 else f"ended {-late_s:.3f} s early")]
             findings.append(narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=one.key, data=data))
     numbers = {"acquires": judged, "violations": violations, "latest_s": round(longest_s, 3)}
-    exempted = {DISTURBED: disturbed} if disturbed else {}
-    return ClaimResult(Verdict.INVALID if violations else Verdict.VALID, tuple(findings), numbers, judged, exempted)
+    verdict = Verdict.INVALID if violations else Verdict.VALID
+    return ClaimResult(verdict, tuple(findings), numbers, judged, dict(exempted))

@@ -212,7 +212,6 @@ BUSY = 'nemesis busy {"ms": 4000}\n'
 @pytest.mark.parametrize(
     ("claim", "lease", "text"),
     [
-        ("timely", "ends", ASKS.format(3000) + "@ 11\n{}1 ok"),
         ("timely", "ends", ASKS.format(9000) + "@ 5\n{}1 info raised TimeoutError: it took too long"),
         ("available", "ends", "@ 9\n2 acquire a wait_ms=5000\n@ 14\n{}2 info gave up"),
         ("available", "ends", "@ 9\n2 acquire a wait_ms=0\n2 fail held\n{}"),
@@ -231,6 +230,26 @@ def test_no_library_is_blamed_for_a_busy_machine(claim: str, lease: str, text: s
 def test_a_busy_machine_excuses_no_more_than_it_can_have_caused() -> None:
     assert judge("mutual-exclusion", HELD + "@ 1\n" + BUSY + "2 acquire a\n2 ok") is Verdict.INVALID
     assert judge("timely", ASKS.format(3000) + "@ 13\n" + BUSY + BUSY + "1 ok") is Verdict.INVALID
+
+
+def test_a_late_answer_that_starvation_explains_is_no_evidence_of_timeliness() -> None:
+    late = ASKS.format(3000) + "@ 11\n{}1 ok"
+    assert judge("timely", late.format("")) is Verdict.INVALID
+    result = checker.check(script.events(late.format(BUSY)), ["timely"]).claims["timely"]
+    assert (result.judged, result.exempted, result.findings) == (0, {"CPU starvation": 1}, ())
+
+
+@pytest.mark.parametrize("answer", ["info killed", "fail not-held"])
+def test_a_late_release_does_not_extend_a_fixed_lease(answer: str) -> None:
+    text = HELD + "@ 1\n2 acquire a wait_ms=9000\n@ 14\n2 info abandoned\n@ 20\n1 release a\n1 " + answer
+    assert judge("available", text) is Verdict.INVALID
+    assert judge("available", text, promises=Promises(lease="renewed")) is Verdict.VALID
+
+
+def test_a_late_release_extends_a_lost_grant_only_if_it_succeeds() -> None:
+    text = HELD + "1 lost a\n1 ok\n@ 60\n2 acquire a wait_ms=0\n2 fail held\n@ 70\n1 release a\n1 "
+    assert judge("available", text + "fail not-held", promises=Promises(lease="session")) is Verdict.INVALID
+    assert judge("available", text + "ok", promises=Promises(lease="session")) is Verdict.VALID
 
 
 WRITE = "{0} write a guarded=false\n{0} ok\n"
