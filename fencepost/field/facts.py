@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -78,6 +79,12 @@ def file_of(scenario: str) -> Path:
     return FIELD / f"{scenario}.yaml"
 
 
+@cache
+def violated(scenario: str) -> frozenset[str]:
+    """Return the claims that a scenario expects to be violated. Raises ScenarioError."""
+    return frozenset(load(file_of(scenario)).expect.invalid)
+
+
 def read(file: Path = FILE) -> Facts:
     """Return the facts, checked against the scenarios. Raises UserError."""
     try:
@@ -101,10 +108,10 @@ def _problems(facts: Facts) -> Iterator[str]:
         yield from (f"{name}: {field} is missing" for field in _NEEDED[entry.kind] if not getattr(entry, field))
         for scenario in entry.scenarios:
             try:
-                violates = bool(load(file_of(scenario)).expect.invalid)
+                violates = bool(violated(scenario))
                 if violates == (entry.kind == "holds"):
                     yield f"{name}: kind is {entry.kind}, but {scenario} expects {'a' if violates else 'no'} violation"
-                elif violates and load(file_of(scenario + CONTROL)).expect.invalid:
+                elif violates and violated(scenario + CONTROL):
                     yield f"{name}: the control of {scenario} expects a violation"
             except ScenarioError as problem:
                 yield f"{name}: {problem}"

@@ -7,10 +7,9 @@ import textwrap
 from collections.abc import Mapping, Sequence
 from functools import partial
 
-from fencepost.field.facts import Entry, Facts, Kind, file_of
+from fencepost.field.facts import Entry, Facts, Kind, violated
 from fencepost.field.observations import Seen, Tested
 from fencepost.locktest.result import State
-from fencepost.scenario import load
 
 HEAD = """\
 # Findings
@@ -94,10 +93,8 @@ def _confirmed(entry: Entry, seen: Mapping[str, Seen]) -> bool:
 
 
 def _severity(entry: Entry) -> int:
-    violated = {claim for name in entry.scenarios for claim in load(file_of(name)).expect.invalid}
-    return next(
-        (rank for rank, claims in enumerate(SEVERITIES.values()) if violated & set(claims)), len(SEVERITIES) - 1
-    )
+    claims = {claim for name in entry.scenarios for claim in violated(name)}
+    return next((rank for rank, group in enumerate(SEVERITIES.values()) if claims & set(group)), len(SEVERITIES) - 1)
 
 
 def _guarantees(facts: Facts, tested: Mapping[str, Tested], numbers: Mapping[str, int]) -> str:
