@@ -70,7 +70,7 @@ class Situation:
         if self.contended:
             script.release(BLOCKER)
         self.finish(script)
-        return script.case(self.name, NO_FAULT, self.title)
+        return script.case(self.name, NO_FAULT, self.title, event=NO_FAULT)
 
 
 ACQUIRE = Situation("acquire", "acquiring a free lock", "acquire")

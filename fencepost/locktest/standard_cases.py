@@ -255,6 +255,20 @@ def _usage(subject: Subject) -> Iterator[Case]:
         script.late_release(OWN)
         title = f"{'another thread waits' if thread else 'the holder tries again'}, and the lock is held past its lease"
         yield script.case(f"{promise}-renewal", USAGE, title, promised=promise in adapter.safe_for)
+    if subject.can("held"):
+        script = holding(subject)
+        script.fault("pause", CLIENT_PAUSE)
+        script.take_over()
+        script.release("takeover")
+        script.heal("pause")
+        script.sleep(QUEUE_S)
+        script.use("lost", OWN)
+        script.acquire("again", VICTIM, retry_s=script.expiry_s + LATE_S, reuse="reuse" in adapter.usages())
+        script.probe("witness", WITNESS)
+        script.release("again")
+        title = "a holder that has lost the lock acquires it again without a release"
+        # To a reentrant lock this is a nested acquire.
+        yield script.case("again-after-loss", USAGE, title, promised="nesting" in adapter.safe_for)
 
 
 def _reuse(subject: Subject) -> Iterator[Case]:
