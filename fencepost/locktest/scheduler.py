@@ -49,6 +49,9 @@ class Findings:
     #: Why the cases with faults were not run.
     unusable: str | None = None
 
+    def is_confirmed(self, attempt: Attempt) -> bool:
+        return any(one is attempt for cause in self.confirmed for one in self.by_cause[cause])
+
     def progress(self) -> str:
         if not self.planned:
             return "starting the server"
@@ -131,6 +134,9 @@ class Scheduler:
         self._findings.attempts.append(attempt)
         if attempt.violated:
             cause = causes.of(attempt)
+            faultless = cause._replace(origin=situations.NO_FAULT, late=None)
+            if cause.late is None and faultless in self._findings.by_cause:
+                cause = faultless  # what breaks without a fault breaks with one too
             self._findings.by_cause[cause].append(attempt)
             if case.promised:
                 self._spawn(self._confirm(cause, case))

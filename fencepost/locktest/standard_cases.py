@@ -104,10 +104,9 @@ def _names(subject: Subject) -> Iterator[Case]:
         ("dot", "job.", "two lock names differ only after a dot"),
         ("long", "job-" * 10, "two long lock names differ only at the end"),
     ):
-        script = holding(subject, LATE_S)
-        script.acquire("other", RIVAL, key=OTHER_KEY, retry_s=1)
+        script = holding(subject, 2 * LATE_S)
+        script.acquire("other", RIVAL, key=OTHER_KEY, retry_s=STUCK_S)
         script.release("other")
-        script.probe("witness", RIVAL)
         script.release(OWN)
         yield script.case(f"names-{name}", NO_FAULT, title, event="names").prefixed(prefix)
 

@@ -61,7 +61,7 @@ def summarize(
 def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
     state, reason = verdicts.state_of(attempt)
     guarantees = verdicts.guarantees(attempt)
-    if state is State.BROKEN and causes.of(attempt) not in findings.confirmed:
+    if state is State.BROKEN and not findings.is_confirmed(attempt):
         state, reason = State.UNKNOWN, f"{reason}; {_UNCONFIRMED}"
         guarantees = {name: State.UNKNOWN if one is State.BROKEN else one for name, one in guarantees.items()}
     case, where = attempt.case, _relative(attempt, folder)

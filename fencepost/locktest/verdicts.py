@@ -53,7 +53,7 @@ def state_of(attempt: Attempt) -> tuple[State, str]:
     state = State.worst(states.values())
     if state in (State.HELD, State.NOT_EXERCISED):
         return state, "" if state is State.HELD else "no claim had anything to judge"
-    claim = results.claims[next(name for name in states if states[name] is state)]
+    claim = results.claims[next(name for name in (*results.violated, *states) if states[name] is state)]
     reasons = (headline(one) for one in claim.findings if one.verdict is not Verdict.VALID)
     return state, next(reasons, f"two clients held the lock; exempted: {', '.join(claim.exempted)}")
 

@@ -127,7 +127,7 @@ def test_only_the_case_about_a_mistake_fails(name, only, broken, tmp_path):
 def test_no_fault_is_blamed_for_a_lock_that_excludes_no_client(tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED + USES)
     result = result_of(tmp_path, "mine:Open")
-    assert result["exit_code"] == 1
+    assert (result["exit_code"], len(result["failures"])) == (1, 1)
     assert {case["fault"] for case in result["cases"]} == {"no fault"}
 
 
