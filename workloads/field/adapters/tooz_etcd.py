@@ -12,6 +12,7 @@ class ToozEtcd:
     server = "etcd"
     packages = ["tooz==9.2.0", "etcd3gw==2.8.0"]
     promises = {"lease": "renewed"}
+    safe_for = ["threads"]  # Characteristics.DISTRIBUTED_ACROSS_THREADS
 
     def __init__(self, server):
         url = f"etcd3+http://{server.host}:{server.port}?lock_timeout={math.ceil(server.lease_s)}"
