@@ -92,16 +92,6 @@ def _recovery(case: _Case) -> ClaimResult:
     return reacquire.add(result, "recovery", case.history, case.narrator, case.exemptions, options, keys)
 
 
-def _told(case: _Case) -> ClaimResult:
-    decide = partial(told.check, case.history, case.narrator)
-    calls = {one.f for one in case.history.operations}
-    if case.options.promises is None and "renew" not in calls:
-        # Either leases end by themselves, and the overtaken holder's has, or its successor's is being renewed. The
-        # answer "held" is false in both cases, so the unknown kind of lease does not matter.
-        return decide(msgspec.structs.replace(case.exemptions.terms, endless=True))
-    return case.exemptions.judge(decide)
-
-
 _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     "linearizable": lambda case: linearizable.check(
         case.settled.history,
@@ -141,7 +131,7 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     ),
     "beliefs": lambda case: beliefs.check(case.history, case.narrator),
     "available": lambda case: available.check(case.history, case.narrator, case.exemptions, case.options),
-    "told": _told,
+    "told": lambda case: case.exemptions.judge(partial(told.check, case.history, case.narrator)),
     "answers": lambda case: case.exemptions.judge(partial(answers.check, case.history, case.narrator, case.exemptions)),
     "timely": lambda case: timely.check(case.history, case.narrator, case.exemptions),
     "protects": lambda case: protects.check(

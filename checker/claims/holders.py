@@ -42,3 +42,10 @@ class Holders:
             if other.over(other.asked) > ended and grant.process != self.grant(hold).process:
                 return grant
         return None
+
+    def successor(self, hold: Hold, before: Operation) -> Operation | None:
+        """Return a grant to another client that was requested after this one and answered before `before`, if any."""
+        began = before.invoke.time, before.index
+        later = self.holds[bisect_right(self._shown, hold.shown) : bisect_left(self._shown, began)]
+        grants = (self.grant(other) for other in later if other.asked > hold.shown)
+        return next((one for one in grants if self._alone and one.process != self.grant(hold).process), None)

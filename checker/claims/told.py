@@ -3,6 +3,9 @@
 A client asks its library whether it still holds the lock (`lost`), or renews it. A positive answer violates the claim
 if another client's grant must be in force: that grant was observed before the question, and can neither have expired
 nor have been released before the answer.
+
+Some libraries acquire an expired lock again when asked to renew it. With fixed leases and no renewals, a loss is
+final: the answer is false once any grant is known to have followed, whether or not that one has ended.
 """
 
 from __future__ import annotations
@@ -22,13 +25,14 @@ def check(history: History, narrator: Narrator, terms: Terms) -> ClaimResult:
     violations = asked = denied = 0
     for operations in history.by_key.values():
         holders = Holders(operations, terms)
+        final = not terms.endless and all(one.f != "renew" for one in operations)
         for hold in holders.holds:
             for question in holders.uses(hold):
                 if not _yes(question):
                     denied += question.f != "release" and (question.outcome == "ok" or question.error == "not-held")
                     continue
                 asked += 1
-                other = holders.after(hold, question)
+                other = holders.after(hold, question) or (holders.successor(hold, question) if final else None)
                 violations += other is not None
                 if other is not None and len(findings) < FINDINGS_MAX:
                     findings.append(_finding(question, holders.grant(hold), other, narrator))
@@ -51,7 +55,7 @@ def _finding(question: Operation, grant: Operation, other: Operation, narrator: 
     )
     roles = [
         (grant, "acquired the lock"),
-        (other, "acquired it next, and still held it"),
+        (other, "acquired it next"),
         (question, "reported that it was held"),
     ]
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=grant.key, data={"kind": "not-told"})

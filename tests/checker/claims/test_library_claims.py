@@ -104,12 +104,17 @@ def test_a_session_that_is_lost_holds_nothing_for_long() -> None:
         ("1 lost a\n1 fail held", Verdict.INVALID),
         ("1 renew a\n1 ok", Verdict.INVALID),
         ("1 lost a\n1 ok", Verdict.VALID),
-        ("2 release a\n1 lost a\n2 ok\n1 fail held", Verdict.VALID),  # the other one may have given it back
-        ("@ 6\n1 lost a\n1 fail held", Verdict.VALID),
+        ("2 release a\n1 lost a\n2 ok\n1 fail held", Verdict.INVALID),  # a release does not return it to 1
+        ("@ 6\n1 lost a\n1 fail held", Verdict.INVALID),  # both leases are over
+        ("@ 6\n1 renew a\n1 ok\n1 lost a\n1 fail held", Verdict.VALID),  # the renewal may have acquired it again
     ],
 )
 def test_who_has_lost_a_lock_is_not_told_that_it_is_held(text: str, verdict: Verdict) -> None:
     assert judge("told", LOST + text) is verdict
+
+
+def test_a_late_reply_does_not_make_an_earlier_grant_the_successor() -> None:
+    assert judge("told", "2 acquire a\n@ 3\n" + HELD + "2 ok\n1 lost a\n1 fail held") is Verdict.VALID
 
 
 @pytest.mark.parametrize(
