@@ -47,10 +47,10 @@ def new(
     if kind == "ci":
         print("\n".join(workflow.write(name, folder)))
         return
-    if name is None:
-        raise UserError(f"new {kind}: a NAME is required")
     if kind not in KINDS:
         raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
+    if name is None:
+        raise UserError(f"new {kind}: a NAME is required")
     write = {"library": skeleton.library, "system": skeleton.system, "scenario": skeleton.scenario}[kind]
     language = language.lower()
     if language != "python" and kind != "library":

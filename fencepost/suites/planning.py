@@ -51,16 +51,17 @@ class Plan:
         number, shards = shard
         self._entries = {place: one for place, one in enumerate(entries) if place % shards == number - 1}
         self._budget_s = budget_s
-        self._red = frozenset(red)
         self._seed = f"{seed}/{number}"
-        limit_s = cache(_time_limit_s)  # read each file once, however many seeds it has
-        self._expected_s = {place: limit_s(replace(one, seed=None)) for place, one in self._entries.items()}
+        outline = cache(_name_and_limit_s)  # read each file once, however many seeds it has
+        outlines = {place: outline(replace(one, seed=None)) for place, one in self._entries.items()}
+        self._expected_s = {place: limit_s for place, (_, limit_s) in outlines.items()}
+        self._red = {place for place, (name, _) in outlines.items() if name in red}
         self._overhead_s = OVERHEAD_S
         self._runs: Counter[int] = Counter()
         self._count = 0
         self._first = list(self._entries)
         if budget_s is not None:
-            self._first.sort(key=lambda place: self._entries[place].file.stem not in self._red)
+            self._first.sort(key=lambda place: place not in self._red)
 
     @property
     def size(self) -> int:
@@ -101,8 +102,7 @@ class Plan:
             self._overhead_s = 0.7 * self._overhead_s + 0.3 * max(0.0, seconds - self._expected_s[job.place])
 
     def _weight(self, place: int) -> int:
-        entry = self._entries[place]
-        return entry.weight * (RED_WEIGHT if entry.file.stem in self._red else 1)
+        return self._entries[place].weight * (RED_WEIGHT if place in self._red else 1)
 
     def _needs_s(self, place: int) -> float:
         return self._expected_s[place] + self._overhead_s
@@ -112,9 +112,10 @@ class Plan:
         return Job(self._count, place, entry)
 
 
-def _time_limit_s(one: SuiteEntry) -> float:
-    """Return the entry's time limit, or 0 for an invalid file, which fails immediately."""
+def _name_and_limit_s(one: SuiteEntry) -> tuple[str, float]:
+    """Return the scenario's name and time limit. The limit is 0 for an invalid file, which fails immediately."""
     try:
-        return one.load().time_limit_ns / 1e9
+        scenario = one.load()
     except ScenarioError:
-        return 0.0
+        return one.file.stem, 0.0
+    return scenario.name, scenario.time_limit_ns / 1e9

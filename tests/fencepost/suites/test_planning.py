@@ -53,7 +53,8 @@ def test_a_budget_that_is_too_small_leaves_the_rest_out(entries):
 
 
 def test_what_was_red_comes_first_and_more_often(entries):
-    jobs, _ = spend(Plan(entries, seed=1, budget_s=4000, red={"s3"}))
+    entries[2].file.write_text(entries[2].file.read_text() + "name: third\n")
+    jobs, _ = spend(Plan(entries, seed=1, budget_s=4000, red={"third"}))
     names = [job.entry.file.stem for job in jobs]
     assert names[0] == "s3"
     assert names.count("s3") > 2 * names.count("s4")
