@@ -69,7 +69,7 @@ def test_a_version_is_installed_once_with_progress_and_then_works_offline(channe
 
 @pytest.mark.usefixtures("channel")
 def test_an_unknown_version_lists_the_known_ones():
-    with pytest.raises(PlaceError, match=r"(?s)redis 97 cannot be installed.*redis-server are 98\.1\.0, 98\.10\.2"):
+    with pytest.raises(PlaceError, match=r"(?s)redis 97 cannot be installed: Cannot solve.* are 98\.1\.0, 98\.10\.2"):
         take("97")
 
 

@@ -5,11 +5,14 @@ import sys
 
 import pytest
 
-from cluster.image import content
+from cluster.image import content, wheel
 
 
-@pytest.mark.parametrize("agent", ["cluster.places.agents.agent", "cluster.places.ssh.agent"])
-def test_an_agent_imports_only_what_the_image_has(agent, tmp_path):
-    content.read().write(tmp_path, content.Target.here())
+@pytest.mark.parametrize(
+    ("agent", "libraries"),
+    [("cluster.places.agents.agent", ()), ("cluster.places.ssh.agent", (wheel.AGENT_LIBRARIES, wheel.NOT_ON_HOSTS))],
+)
+def test_an_agent_imports_only_what_it_is_shipped_with(agent, libraries, tmp_path):
+    content.read(*libraries).write(tmp_path, content.Target.here())
     path = f"{tmp_path / 'sources'}:{tmp_path / 'libraries'}"
     subprocess.run([sys.executable, "-SPc", f"import {agent}"], env={"PYTHONPATH": path}, check=True)
