@@ -59,7 +59,11 @@ def detect(path: str | os.PathLike[str]) -> Format:
     if any(map(logged, text.splitlines())) or "jepsen." in text:
         return Format.JEPSEN_LOG
     known = ", ".join(format.value for format in Format if format is not Format.AUTO)
-    raise HistoryError(f"the format is not known; name it with --format ({known})", line=1, path=str(path))
+    raise HistoryError(
+        f"the format is not known; name it with --format ({known}), or check a log with --fields",
+        line=1,
+        path=str(path),
+    )
 
 
 def _is_ours(text: str) -> bool:

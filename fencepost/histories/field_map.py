@@ -37,6 +37,7 @@ FIELDS = (
     "lease",
     "late",
     "optional",
+    "reentrant",
     "timezone",
     "time_format",
 )
@@ -69,11 +70,12 @@ def load(path: Path) -> Meaning:
             "process", _one_or_more(_source), (), "the fields that identify a client, such as [host, pid]"
         ),
         host=fields.get("host", _source, None),
-        lease=fields.get("lease", _source, None),
+        lease=fields.get("lease", _lease, None),
         late_ns=fields.get("late", values.time_ns, LATE_NS),
         patterns=fields.get("pattern", _one_or_more(_regex), ()),
         optional=fields.get("optional", _one_or_more(one_of(EVENTS)), ()),
         time_format=fields.get("time_format", values.text("a strptime format"), None),
+        reentrant=fields.get("reentrant", Item.boolean, False),
         timezone=fields.get("timezone", _timezone, None),
     )
     root.document.finish()
@@ -122,6 +124,11 @@ def _timezone(item: Item) -> tzinfo | None:
         return datetime.strptime(text, "%z").tzinfo if text.startswith(("+", "-")) else ZoneInfo(text)
     except (ValueError, OSError, ZoneInfoNotFoundError):
         raise InvalidValueError(item.found(), expected) from None
+
+
+def _lease(item: Item) -> Source:
+    source = _source(item)
+    return Constant(source) if isinstance(source, str) and source[:1].isdigit() else source
 
 
 def _source(item: Item) -> Source:

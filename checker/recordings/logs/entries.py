@@ -18,28 +18,29 @@ Fields = dict[str, Any]
 LINE_LENGTH_MAX = 1 << 20
 
 #: Where structured logs and exports keep the message and the time.
-_MESSAGE_FIELDS = (MESSAGE, "log", "msg", "Message", "MESSAGE", "@message", "textPayload", "line", "Line", "_raw")
+_MESSAGE_FIELDS = (
+    *(MESSAGE, "log", "msg", "Message", "MESSAGE", "@message", "@m"),
+    *("textPayload", "line", "Line", "_raw", "Content"),
+)
 _TIME_FIELDS = (
-    DATE,
-    "time",
-    "timestamp",
-    "ts",
-    "@timestamp",
-    "asctime",
-    "_time",
-    "__REALTIME_TIMESTAMP",
-    "Date",
-    "Time",
-    "Timestamp",
+    *(DATE, "time", "timestamp", "ts", "@timestamp", "@t", "asctime"),
+    *("_time", "__REALTIME_TIMESTAMP", "Date", "Time", "Timestamp"),
 )
 #: Where a JSON export keeps its list of entries.
-_LIST_FIELDS = ("events", "entries", "logs", "records", "results", "data", "items", "hits.hits")
+_LIST_FIELDS = ("events", "entries", "logs", "records", "results", "data", "items", "hits.hits", "data.result")
+#: Where Elasticsearch, Splunk and Google Cloud Logging put the fields that the program logged.
+_WRAPPERS = ("_source", "result", "jsonPayload")
 
 _PAIR = re.compile(r'(?<![\w.@/-])([\w.@/-]++)=("(?:[^"\\]|\\.)*+"|\S*)')
+_TIME_OF_DAY = re.compile(r"\s*\d\d?:\d\d:\d\d")
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _JSON_DOCUMENT = re.compile(r'\s*(\[\s*\{\s*"|\{[ \t]*\n\s*")')
 _REDIS_MONITOR = re.compile(r'(OK\s+)?\d+\.\d+ \[\d+ \S+\] "')
 _SEPARATORS = re.compile(r"[\s,\[\]]*")
+
+
+class Fragment(Fields):
+    """A line that may be only part of an entry: indented as in a stack trace, or cut off at an end of the file."""
 
 
 def entries(file: Path, named: Collection[str]) -> Iterator[tuple[int, Fields]]:
@@ -58,7 +59,10 @@ def entries(file: Path, named: Collection[str]) -> Iterator[tuple[int, Fields]]:
             elif delimiter := _delimiter(head.lstrip().partition("\n")[0], named):
                 yield from _csv_export(text, delimiter)
             else:
-                yield from ((number, fields_of(line)) for number, line in enumerate(_lines(text), 1) if line.strip())
+                for number, line in enumerate(_lines(text), 1):
+                    if line.strip():
+                        partial = number == 1 or line[0] in " \t" or line[-1] != "\n"
+                        yield number, Fragment(fields_of(line)) if partial else fields_of(line)
     except OSError as problem:
         raise HistoryError(f"cannot be read: {problem.strerror or problem}") from None
 
@@ -97,9 +101,20 @@ def _json_export(text: str) -> Iterator[tuple[int, Fields]]:
         except (ValueError, RecursionError) as problem:
             raise HistoryError(f"not JSON: {problem}", line=line) from None
         for entry in _listed(value):
-            if not isinstance(entry, dict):
-                raise HistoryError(f"expected a JSON object for each entry, found {str(entry)[:60]!r}", line=line)
-            yield line, _structured(entry | source if isinstance(source := entry.get("_source"), dict) else entry)
+            yield from ((line, _structured(fields)) for fields in _unpacked(entry, line))
+
+
+def _unpacked(entry: Any, line: int) -> Iterator[Fields]:
+    """Yield an object, the lines of a Loki stream, or a CloudWatch Insights row. Raises HistoryError."""
+    match entry:
+        case {"stream": dict(labels), "values": list(rows)} if all(isinstance(row, list) for row in rows):
+            yield from (labels | dict(zip(("timestamp", "line"), row, strict=False)) for row in rows)
+        case dict():
+            yield entry
+        case [_, *_] if all(isinstance(cell, dict) and "field" in cell for cell in entry):
+            yield {str(cell["field"]): cell.get("value") for cell in entry}
+        case _:
+            raise HistoryError(f"expected a JSON object for each entry, found {str(entry)[:60]!r}", line=line)
 
 
 def _listed(value: Any) -> list[Any]:
@@ -125,9 +140,10 @@ def fields_of(line: str, *, nested: bool = False) -> Fields:
     if not found and "=" in line and (pairs := list(_PAIR.finditer(line))):
         found, before = {pair[1]: _unquoted(pair[2]) for pair in pairs}, line[: pairs[0].start()]
     if span := timestamps.find(before if structured else line):
-        found.setdefault(DATE, line[span[0] : span[1]])
-        if line[: span[0]] in ("", "["):
-            before = before[span[1] :].removeprefix("]")
+        start, end = span
+        found[DATE] = _best_time([line[start:end], found[DATE]]) if DATE in found else line[start:end]
+        if line[:start] in ("", "["):
+            before = before[end:].removeprefix("]")
     if before:
         found.setdefault(TEXT, before.strip())
     if structured and not nested:
@@ -136,12 +152,24 @@ def fields_of(line: str, *, nested: bool = False) -> Fields:
     return found
 
 
+def _best_time(values: list[Any]) -> Any:
+    """Return the first value with a time of day: a field `date` or `time` may also hold a due date or a duration.
+
+    A time of day alone is joined with a date that has a field of its own.
+    """
+    if len(values) == 1:
+        return values[0]
+    best = next((value for value in values if timestamps.find(str(value))), values[0])
+    day = next(filter(timestamps.is_date_only, values), None)
+    return f"{day} {best}" if day is not None and _TIME_OF_DAY.match(str(best)) else best
+
+
 def _structured(fields: Fields) -> Fields:
     """Add `date` and `message`, and the fields within the message, which in Docker's format is a whole log line."""
-    for name in _TIME_FIELDS:
-        if name in fields:
-            fields[DATE] = fields[name]
-            break
+    if fields.keys().isdisjoint(_MESSAGE_FIELDS):
+        fields = fields | next((inner for name in _WRAPPERS if isinstance(inner := fields.get(name), dict)), {})
+    if times := [fields[name] for name in _TIME_FIELDS if name in fields]:
+        fields[DATE] = _best_time(times)
     for name in _MESSAGE_FIELDS:
         if isinstance(message := fields.get(name), str):
             inner = fields_of(message, nested=True)

@@ -5,20 +5,27 @@
 2. A `released` line is logged after the fact, so the release may have been `late_ns` earlier.
 3. A lease starts some time after the client asked. Without an `asks` line only its latest end is known.
 4. A holder that is granted the lock again continues its hold, unless its lease was over or another client came between.
-   If as many releases as grants follow, the grants were nested and the last release counts.
+   If as many releases as grants follow, the grants were nested and the last release counts. Two threads
+   under one name look the same, so this is a doubt unless the lock is declared reentrant.
+5. A holder that is refused the lock after another client was granted it has lost it at an unknown time.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 import msgspec
 
+from checker.events import HistoryError
 from checker.recordings.calls import Call, Clock, Recording, Writer
-from checker.recordings.logs.meaning import ASKS, GRANTED, HOLDS, REFUSED, RELEASED, RELEASES, Regex, Wildcard
+from checker.recordings.logs.meaning import ASKS, GRANTED, HOLDS, REFUSED, RELEASED, RELEASES, Meaning, Regex, Wildcard
 from checker.timeline import NANOSECONDS
+
+#: The key of a line that does not name its lock.
+NO_KEY = "\0"
 
 
 @dataclass(slots=True, eq=False)
@@ -59,6 +66,8 @@ class _Hold:
     acquire: Call
     last_seen: int
     depth: int = 1
+    #: The last line that repeated the rule of `granted`.
+    regranted: Line | None = None
     release: Call | None = None
     releases: list[Line] = field(default_factory=list)
     #: The first line by which another client was granted the lock during this hold.
@@ -77,12 +86,14 @@ class _Client:
 
 
 class _Log:
-    def __init__(self, late_ns: int, leases: bool) -> None:
-        self._late_ns, self._leases = late_ns, leases
+    def __init__(self, meaning: Meaning, leases: bool) -> None:
+        self._late_ns, self._reentrant, self._leases = meaning.late_ns, meaning.reentrant, leases
         self.calls: list[Call] = []
         self.doubts: dict[str, str] = {}
         self._first: dict[str, Line] = {}
         self._newest: dict[str, _Hold] = {}
+        #: By key: the tick in which the last hold that outlasted its tick began.
+        self._outlasted: dict[str, int] = {}
         #: By key: overlaps in the order of the lines that the timestamps cannot prove.
         self.unproven: Counter[str] = Counter()
         #: Keys with a hold that is long enough to prove an overlap.
@@ -94,12 +105,16 @@ class _Log:
             client.asked = line
         elif event == REFUSED:
             self._acquire(client, line).outcome = "fail"
+            if hold is not None and hold.release is None and hold.overtaken is not None:
+                client.hold = None
         elif event in (RELEASES, RELEASED):
             self._release(client, line)
         elif hold is None or hold.release is not None or (event == GRANTED and _has_lapsed(hold, line)):
             self._grant(client, line)
         else:
             hold.depth += event == GRANTED
+            if event == GRANTED and line.rule is hold.granted.rule:
+                hold.regranted = line
             client.asked = None
             self._saw(hold, line)
         client.seen |= event != ASKS
@@ -145,6 +160,11 @@ class _Log:
             # More releases than grants are repeats of one release, and only the first counts.
             counted = line if len(hold.releases) == hold.depth else hold.releases[0]
             hold.release.began = max(began - (line.time - counted.time), hold.last_seen)
+            if len(hold.releases) == 2 and not self._reentrant and _is_nested(hold):
+                self.doubts[line.key] = (
+                    f"key {line.key!r}: {line.process} acquired the lock twice before releasing it twice. If those were"
+                    " two threads, add the thread to `process`; if the lock is reentrant, set `reentrant: true`"
+                )
         if len(hold.releases) <= hold.depth:
             hold.release.ended = max(line.latest, hold.release.began)
             hold.release.outcome = "ok" if line.rule.event == RELEASED else "info"
@@ -152,6 +172,11 @@ class _Log:
     def _measure(self, hold: _Hold, release: Line, end: int) -> None:
         if end > hold.granted.latest + hold.granted.resolution:
             self.measurable.add(release.key)
+        # Two holds that begin in one tick and both outlast it overlap in any order of their lines.
+        if release.time > hold.granted.time:
+            if self._outlasted.get(release.key) == hold.granted.time and release.key not in self.unproven:
+                self.unproven[release.key] = 1
+            self._outlasted[release.key] = hold.granted.time
         if (other := hold.overtaken) is None or (hold.granted.latest <= other.time and other.latest < end):
             return
         # A grant in the last tick of a longer hold is a hand-over. Other ties have an order only within one file.
@@ -159,6 +184,13 @@ class _Log:
             other.time == hold.granted.time and other.file == release.file
         ):
             self.unproven[release.key] += 1
+
+
+def _is_nested(hold: _Hold) -> bool:
+    """Return whether a hold with two releases also had two grants, and is not just logged twice."""
+    if hold.regranted is None:
+        return False
+    return hold.regranted.time != hold.granted.time or hold.releases[0].time != hold.releases[1].time
 
 
 def _has_lapsed(hold: _Hold, line: Line) -> bool:
@@ -181,13 +213,47 @@ def _heartbeats(lines: Sequence[Line]) -> list[Rule]:
     return [rule for rule in repeated if rule not in opening] if opening else []
 
 
-def recording_of(lines: Sequence[Line], late_ns: int, *, leases: bool) -> Recording:
-    """Return the recording of lines that are in order of time."""
-    log, heartbeats = _Log(late_ns, leases), _heartbeats(lines)
+def _with_keys(lines: Sequence[Line], doubts: dict[str, str]) -> Sequence[Line]:
+    """Give each line that names no lock the only one that its process holds, or else the only one in the log."""
+    keys = {line.key for line in lines}
+    if NO_KEY not in keys:
+        return lines
+    keys.remove(NO_KEY)
+    held: dict[tuple[str, str], set[str]] = {}
+    for line in lines:
+        own = held.setdefault(line.client[:2], set())
+        if line.key == NO_KEY and len(own or keys) == 1:
+            (line.key,) = own or keys
+        if line.key == NO_KEY:
+            doubts[NO_KEY] = (
+                f"a line of {line.process} matches {line.rule.name} but does not name its lock; check `key`"
+            )
+        elif line.rule.event in (GRANTED, HOLDS):
+            own.add(line.key)
+        elif line.rule.event in (RELEASES, RELEASED):
+            own.discard(line.key)
+    if not keys:
+        raise HistoryError(doubts[NO_KEY])
+    return [line for line in lines if line.key != NO_KEY]
+
+
+def recording_of(lines: Sequence[Line], meaning: Meaning, gaps: Sequence[int], *, leases: bool) -> Recording:
+    """Return the recording of lines that are in order of time. No hold lasts across `gaps`, where lines are missing.
+
+    Raises HistoryError.
+    """
+    unnamed: dict[str, str] = {}
+    lines = _with_keys(lines, unnamed)
+    log, heartbeats, passed = _Log(meaning, leases and not unnamed), _heartbeats(lines), 0
+    log.doubts |= unnamed
     clients: dict[tuple[str, str, str], _Client] = {}
     numbers: dict[tuple[str, str], int] = {}
     last: dict[int, int] = {}
     for line in lines:
+        if passed < len(gaps) and gaps[passed] < line.time:
+            passed = bisect_left(gaps, line.time)
+            for one in clients.values():
+                one.hold = one.asked = None
         if (client := clients.get(line.client)) is None:
             client = clients[line.client] = _Client(numbers.setdefault(line.client[:2], len(numbers)), len(clients))
         log.add(client, line, HOLDS if line.rule in heartbeats else line.rule.event)

@@ -102,3 +102,4 @@ class Meaning:
     optional: Collection[str] = ()
     time_format: str | None = None
     timezone: tzinfo | None = None
+    reentrant: bool = False

@@ -6,7 +6,7 @@ import re
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import pairwise
 from pathlib import Path
 
@@ -14,8 +14,8 @@ from checker.events import HistoryError
 from checker.formats.files import plain_text
 from checker.recordings.calls import Recording
 from checker.recordings.logs import timestamps
-from checker.recordings.logs.entries import Fields, entries, lookup
-from checker.recordings.logs.holds import Line, Rule, recording_of
+from checker.recordings.logs.entries import Fields, Fragment, entries, lookup
+from checker.recordings.logs.holds import NO_KEY, Line, Rule, recording_of
 from checker.recordings.logs.meaning import (
     ASKS,
     FILE,
@@ -23,19 +23,28 @@ from checker.recordings.logs.meaning import (
     GRANTED,
     HOLDS,
     MESSAGE,
+    RELEASED,
+    RELEASES,
     TEXT,
     Constant,
     Meaning,
     Source,
     Wildcard,
 )
+from checker.timeline import NANOSECONDS
 
 #: Unmatched lines that a message quotes.
 EXAMPLES_MAX = 5
 
-_ROTATED = re.compile(r"(?:(?<=\.log)[.-]\d[\d._-]*?)?(?:\.(?:gz|bz2|xz))?\Z")
+#: What rotation adds to a name: a small number or a date after `.log`, or a date before it. Larger numbers are pids.
+_ROTATED = re.compile(
+    r"(?<=\.log)[.-](?:\d{1,3}|(?:\d{4}-\d\d|\d{8})[\d._-]*?)(?=(?:\.(?:gz|bz2|xz))?\Z)"
+    r"|(?<=[^/\\])[._-]\d{4}-\d\d-\d\d(?:[._-]\d{1,3})?(?=\.log\b[^/\\]*\Z)"
+    r"|\.(?:gz|bz2|xz)\Z"
+)
 _DURATION = re.compile(r"(\d{1,12}(?:\.\d+)?)\s*(ms|s|m|h)?")
 _UNITS_S = {"ms": 0.001, None: 1, "s": 1, "m": 60, "h": 3600}
+_MINUTE_NS = 60 * NANOSECONDS
 
 _Stamped = list[tuple[timestamps.Timestamp, Line]]
 
@@ -49,16 +58,20 @@ def read(paths: Sequence[Path], meaning: Meaning) -> Recording:
     if not any(rule.matched for rule in matcher.rules if rule.event in (GRANTED, HOLDS)):
         raise HistoryError(f"no line matches `granted` in its field {meaning.event!r}{matcher.examples()}")
     warnings = [f"{path}: no line matches a rule" for path, lines in files.items() if not lines]
+    warnings += matcher.warnings()
     warnings += _set_times(list(filter(None, files.values())), meaning)
-    lines = _in_order([[line for _, line in stamped] for stamped in files.values() if stamped])
     doubts = list(matcher.doubts())
+    gaps = _drop_repeated_hours(files, meaning.timezone)
+    if gaps:
+        doubts.append("lines from the hour that repeats when daylight saving time ends were left out; log in UTC")
+    lines = _in_order([[line for _, line in stamped] for stamped in files.values() if stamped])
     zoned = {stamp.moment.tzinfo is not None for stamped in files.values() for stamp, _ in stamped}
     if len(zoned) > 1 and meaning.timezone is None:
         doubts.append("only some timestamps have a time zone; set `timezone` in the field map for the others")
         warnings.append("timestamps without a time zone were taken as UTC")
     files.clear()
     # A lease would turn each grant whose release was not matched into a long hold.
-    found = recording_of(lines, meaning.late_ns, leases=not doubts)
+    found = recording_of(lines, meaning, gaps, leases=not doubts)
     matched = {rule.name: rule.matched for rule in matcher.rules}
     return replace(found, warnings=(*warnings, *found.warnings), doubts=(*doubts, *found.doubts), matched=matched)
 
@@ -73,19 +86,26 @@ class _Matcher:
         ]
         self._unmatched: dict[str, None] = {}
         self._last: Fields = {}
+        #: Where parts of other entries matched a rule, as source code in a stack trace does.
+        self._fragments: list[str] = []
 
     def read(self, path: Path) -> _Stamped:
-        meaning, name, number = self._meaning, _ROTATED.sub("", str(path), count=1), None
+        meaning, name, number = self._meaning, _ROTATED.sub("", str(path)), None
         named = [
             source for source in (meaning.time, meaning.event, meaning.key, *meaning.process) if isinstance(source, str)
         ]
         found: _Stamped = []
         with plain_text(path) as file:
             try:
-                for number, fields in entries(file, named):  # noqa: B007 (the handler names the line)
+                for number, fields in entries(file, named):
                     fields[FILE_NAME] = name
                     fields.setdefault(FILE, name)
-                    if (rule := self._match(fields)) is not None:
+                    if (rule := self._match(fields)) is None:
+                        continue
+                    if isinstance(fields, Fragment) and lookup(fields, meaning.time) is None:
+                        self._fragments.append(f"{path}, line {number}")
+                    else:
+                        rule.matched += 1
                         found.append(self._line(fields, rule, name))
             except HistoryError as problem:
                 raise HistoryError(problem.problem, line=problem.line or number, path=str(path)) from None
@@ -104,7 +124,6 @@ class _Matcher:
         for rule in self.rules:
             if (groups := rule.pattern.match(text)) is not None:
                 fields.update(groups)
-                rule.matched += 1
                 return rule
         if len(self._unmatched) < EXAMPLES_MAX:
             self._unmatched[text[:120]] = None
@@ -123,9 +142,20 @@ class _Matcher:
         process = sys.intern(" ".join(f"{_label(source)}{value(source)}" for source in meaning.process))
         host = process if meaning.host is None else sys.intern(value(meaning.host))
         lease_s = None if meaning.lease is None or rule.event not in (ASKS, GRANTED) else _lease_s(value(meaning.lease))
-        return stamp, Line(0, stamp.resolution_ns, rule, sys.intern(value(meaning.key)), process, host, file, lease_s)
+        unnamed = rule.event in (HOLDS, RELEASES, RELEASED) and isinstance(meaning.key, str)
+        key = NO_KEY if unnamed and lookup(fields, str(meaning.key)) is None else sys.intern(value(meaning.key))
+        return stamp, Line(0, stamp.resolution_ns, rule, key, process, host, file, lease_s)
+
+    def warnings(self) -> Iterator[str]:
+        if self._fragments:
+            yield (
+                f"indented or cut-off lines that match a rule but have no timestamp were skipped:"
+                f" {len(self._fragments):,}, first {self._fragments[0]}"
+            )
 
     def examples(self) -> str:
+        if self._fragments:
+            return f"; {self._fragments[0]} matches a rule but has no field {self._meaning.time!r}"
         if self._unmatched:
             return f"; unmatched lines have {', '.join(map(repr, self._unmatched))}"
         if self._last and lookup(self._last, self._meaning.event) is None:
@@ -171,10 +201,44 @@ def _set_times(files: Sequence[_Stamped], meaning: Meaning) -> list[str]:
     return list(warnings.values())
 
 
+def _drop_repeated_hours(files: dict[Path, _Stamped], zone: tzinfo | None) -> list[int]:
+    """Remove lines whose local time occurs twice, and return their times in order.
+
+    Without a zone, raise HistoryError where a file looks as if it ran through such an hour.
+    """
+    gaps: list[int] = []
+    for path, lines in files.items():
+        if zone is not None:
+            gaps += (line.time for stamp, line in lines if stamp.occurs_twice(zone))
+            lines[:] = (pair for pair in lines if not pair[0].occurs_twice(zone))
+        elif not _is_newest_first([line for _, line in lines]):
+            for (_, earlier), (stamp, later) in pairwise(lines):
+                if _MINUTE_NS < earlier.time - later.time <= 60 * _MINUTE_NS and _may_end_summer(stamp, later):
+                    raise HistoryError(
+                        f"the time goes back to {stamp.moment:%H:%M:%S}, as when daylight saving time ends;"
+                        " set `timezone` in the field map, such as Europe/Berlin or UTC",
+                        path=str(path),
+                    )
+    return sorted(gaps)
+
+
+def _may_end_summer(stamp: timestamps.Timestamp, line: Line) -> bool:
+    """Return whether a time without a zone is in the early hours of a Sunday in autumn, in either hemisphere."""
+    moment = datetime.fromtimestamp(line.time // NANOSECONDS, UTC)
+    early_on_sunday = moment.isoweekday() == 7 and moment.hour in (1, 2, 3)
+    return stamp.moment.tzinfo is None and early_on_sunday and moment.month in (4, 10, 11)
+
+
+def _is_newest_first(lines: Sequence[Line]) -> bool:
+    return (
+        bool(lines) and lines[0].time > lines[-1].time and all(one.time >= other.time for one, other in pairwise(lines))
+    )
+
+
 def _in_order(files: list[list[Line]]) -> list[Line]:
     """Merge files by time. Lines with equal timestamps stay in the order in which they were logged."""
     for lines in files:
-        if lines[0].time > lines[-1].time and all(one.time >= other.time for one, other in pairwise(lines)):
+        if _is_newest_first(lines):
             lines.reverse()  # exports often list the newest entry first
     files.sort(key=lambda lines: (lines[0].time, lines[-1].time))
     return sorted((line for lines in files for line in lines), key=lambda line: line.time)

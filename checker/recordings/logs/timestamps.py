@@ -40,8 +40,15 @@ _DATES = [
     )
 ]
 _DATE_LENGTH_MAX = 32
+_DATE_ONLY = re.compile(r"\d{1,4}[-/.]\d\d?[-/.]\d{1,4}|20\d\d[01]\d[0-3]\d", re.ASCII)
 _CTIME_YEAR = re.compile(r"(?: [A-Z]{3,4})? (\d{4})\b")
-_EPOCH_IN_TEXT = re.compile(r"(?<![\w.])[12]\d{9}(?:\d{3}){0,3}(?:\.\d+)?\b", re.ASCII)
+_EPOCH_IN_TEXT = re.compile(r"(?<![\w.])[12](?:\d{9}(?:\d{3}){0,3}(?:\.\d+)?|\.\d{9,}e\+09)\b", re.ASCII)
+#: log4j's COMPACT and ISO8601_BASIC. Numbers since 1970 have other lengths.
+_COMPACT = re.compile(
+    r"(?<![\w.])(?P<year>20\d\d)(?P<month>[01]\d)(?P<day>[0-3]\d)T?(?P<hour>[0-2]\d)(?P<minute>[0-5]\d)(?P<second>[0-5]\d)"
+    r"(?:[.,]?(?P<fraction>(?<=[.,])\d+|\d{3}))?(?:(?P<offset>[+-]\d\d(?::?\d\d)?)|(?P<zone>Z))?\b",
+    re.ASCII,
+)
 _NUMBER = re.compile(r"\d{1,20}(?:\.\d{1,20})?(?:[eE]\+?\d\d?)?", re.ASCII)
 
 #: Larger numbers since 1970 are milliseconds, and so on.
@@ -76,14 +83,27 @@ class Timestamp(NamedTuple):
         since = (self.moment if self.moment.tzinfo else self.moment.replace(tzinfo=zone)) - _EPOCH
         return (since.days * 86_400 + since.seconds) * NANOSECONDS + self.fraction_ns
 
+    def occurs_twice(self, zone: tzinfo) -> bool:
+        """Return whether this local time lies in the hour that `zone` repeats when daylight saving time ends."""
+        if self.moment.tzinfo is not None:
+            return False
+        first, second = zone.utcoffset(self.moment), zone.utcoffset(self.moment.replace(fold=1))
+        return first is not None and second is not None and first > second
+
 
 def find(line: str) -> tuple[int, int] | None:
     """Return the span of the first timestamp in a line."""
-    if epoch := _EPOCH_IN_TEXT.match(line, line.startswith("[")):
-        return epoch.span()
+    start = int(line.startswith("["))
+    if number := _EPOCH_IN_TEXT.match(line, start) or _COMPACT.match(line, start):
+        return number.span()
     if found := _parts(line):
         return found[1:]
-    return epoch.span() if (epoch := _EPOCH_IN_TEXT.search(line)) else None
+    return number.span() if (number := _COMPACT.search(line) or _EPOCH_IN_TEXT.search(line)) else None
+
+
+def is_date_only(value: object) -> bool:
+    """Return whether a value is a date without a time of day."""
+    return isinstance(value, str) and _DATE_ONLY.fullmatch(value.strip()) is not None
 
 
 def _parts(text: str) -> tuple[dict[str, str], int, int] | None:
@@ -102,9 +122,13 @@ def _parts(text: str) -> tuple[dict[str, str], int, int] | None:
 def parse(value: object, time_format: str | None = None) -> Timestamp:
     """Parse a date, or a number of seconds, milli-, micro- or nanoseconds since 1970. Raises HistoryError."""
     text = str(value).strip()
+    if is_date_only(text):
+        raise HistoryError(f"{text!r} has no time of day; set `time` to the field with the whole timestamp")
     try:
         if time_format is not None:
             return _formatted(text, time_format)
+        if compact := _COMPACT.fullmatch(text):
+            return _of_parts(compact.groupdict(""))
         if _NUMBER.fullmatch(number := text.replace(",", ".")):
             return _since_1970(Decimal(number.removesuffix(".0")))
         if found := _parts(text):
@@ -129,7 +153,7 @@ def _of_parts(parts: dict[str, str]) -> Timestamp:
     if "ambiguous" in parts:
         raise ValueError
     hour, zone = int(parts["hour"]), None
-    if parts["half"]:
+    if parts.get("half"):
         hour = hour % 12 + 12 * (parts["half"] == "PM")
     if offset := parts["offset"].replace(":", ""):
         zone = timezone(timedelta(hours=int(offset[:3]), minutes=int(offset[0] + (offset[3:] or "0"))))

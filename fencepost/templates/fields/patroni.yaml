@@ -8,6 +8,7 @@ events:
   holds:
     - "*no action.* leader with the lock*"
     - "*promoted self to * had the session lock*"
+    - "*updated leader lock during restart*"
     - "*continue to run as a leader because failsafe mode is enabled*"
   releases: {regex: '[Dd]emoting self'}
   released: {regex: 'Leader key released|removed leader lock'}

@@ -4,6 +4,9 @@ import gzip
 import json
 
 import pytest
+import yaml
+
+from fencepost.histories import field_map
 
 FIELDS = {
     "events": {"granted": "*got it*", "released": "*freed it*"},
@@ -62,6 +65,31 @@ FORMS = {
     "newest first": lambda events: objects(events)[::-1],
     "cloudwatch": lambda events: {"events": objects(events)},
     "elasticsearch": lambda events: {"hits": {"hits": [{"_source": one} for one in objects(events, "@timestamp")]}},
+    "splunk": lambda events: "\n".join(json.dumps({"result": one}) for one in objects(events, "_time", "_raw")),
+    "cloud logging": lambda events: [
+        {"timestamp": one.pop("timestamp"), "jsonPayload": one} for one in objects(events)
+    ],
+    "insights": lambda events: {
+        "results": [[{"field": f"@{name}", "value": value} for name, value in one.items()] for one in objects(events)]
+    },
+    "loki": lambda events: {
+        "data": {
+            "result": [
+                {"stream": {"pid": pid}, "values": [[f"17811648{at:02}000000000", what]]} for at, what, pid in events
+            ]
+        }
+    },
+    "a date in the message": lambda events: text(events).replace("\n", " date=2026-01-01\n"),
+    "a date and a duration beside the timestamp": lambda events: [
+        {"date": "2026-01-01", "time": 0.25} | one for one in objects(events, "ts")
+    ],
+    "date and time in two columns": lambda events: (
+        "date,time,message,pid\n" + "".join(f"2026-06-11,08:00:{at:02},{what},{pid}\n" for at, what, pid in events)
+    ),
+    "date and time in two fields": lambda events: text(events).replace("2026-06-11 ", "date=2026-06-11 time="),
+    "stack traces": lambda events: text(events).replace("\n", '\nTraceback:\n    log("got it")\n'),
+    "cut at both ends": lambda events: f"ot it; got it pid=3\n{text(events)}got it",
+    "every line twice": lambda events: text(sorted(events * 2, key=events.index)),
     "spreadsheet": lambda events: (
         "\ufeffDate;Message;pid\r\n"
         + "".join(f'11.06.2026 08:00:{at:02};"a;\r\n{what}";{pid}\r\n' for at, what, pid in events)
@@ -86,6 +114,7 @@ def test_every_form_gives_the_same_verdicts(judge, form):
         pytest.param("0+1 0-1 0+2 0-2 0+1 0-1", 0, id="turns within one tick"),
         pytest.param("0+1 0+2 0-1 0-2", 2, id="interleaved within one tick"),
         pytest.param("0+1 1+2 1-1 2-2", 0, id="release logged late in the same tick"),
+        pytest.param("0+1 2+1 4-1 6-1 8+2 9-2", 2, id="nested, or two threads"),
         pytest.param("0+1 4-1", 2, id="one process"),
     ],
 )
@@ -97,13 +126,63 @@ def test_holds(judge, script, code):
 
 def test_a_lease_ends_a_hold_without_a_release(judge):
     crash = text([(0, "got it", 1), *TURNS[2:]])
-    assert [judge(crash, lease={"is": lease})[0] for lease in ("5s", "20s")] == [0, 2]
+    assert [judge(crash, lease=lease)[0] for lease in ({"is": "5s"}, {"is": "20s"}, "5s", 20)] == [0, 2, 0, 2]
+
+
+def test_a_holder_that_is_refused_after_another_grant_has_lost_the_lock(judge):
+    restarted = [(0, "got it", 1), (10, "got it", 2), (15, "busy", 1), (20, "freed it", 1), (30, "freed it", 2)]
+    assert judge(text(restarted), events=FIELDS["events"] | {"refused": "*busy*"})[0] == 2
+
+
+@pytest.mark.parametrize(
+    ("script", "code"),
+    [
+        pytest.param("1+a 2+b 3+a 1. 1- 2- 3-", 1, id="overlap"),
+        pytest.param("1+a 2+b 1. 1- 3+a 2. 2- 3-", 0, id="turns"),
+        pytest.param("1+a 1+b 1. 1-a 1-b 2+a 2-a", 2, id="ambiguous"),
+    ],
+)
+def test_a_line_without_a_key_is_about_the_lock_that_its_process_holds(judge, script, code):
+    words = {"+": "got it", "-": "freed it", ".": "working"}
+    events = [
+        (2 * step, words[word[1]] + (word[2:] and f" lock={word[2:]}"), word[0])
+        for step, word in enumerate(script.split())
+    ]
+    assert judge(text(events), key="lock", events=FIELDS["events"] | {"holds": "*working*"})[0] == code
+
+
+def test_holds_in_two_files_that_start_and_end_in_the_same_ticks_are_not_valid(check):
+    files = {f"{pid}.log": text([(0, "got it", pid), (1, "freed it", pid)]) for pid in (1, 2)}
+    assert check("1.log 2.log --fields f.yaml", files | {"f.yaml": FIELDS})[0] == 2
+
+
+def test_a_date_without_a_time_of_day_is_refused(judge):
+    code, output = judge([{"date": "2026-06-11", "message": what, "pid": pid} for _, what, pid in OVERLAP])
+    assert (code, "has no time of day" in output) == (254, True)
+
+
+def test_the_hour_that_repeats_in_autumn_proves_no_overlap(judge):
+    lines = ["01:50 got it pid=1", "02:50 freed it pid=1", "02:20 got it pid=2", "02:30 freed it pid=2"]
+    lines += ["02:55 got it pid=1", "03:10 freed it pid=1", "03:20 got it pid=2", "03:30 freed it pid=2"]
+    log = "".join(f"2026-10-25 {line[:5]}:00{line[5:]}\n" for line in lines)
+    code, output = judge(log)
+    assert (code, "`timezone` in the field map, such as Europe/Berlin or UTC" in output) == (254, True)
+    assert judge(log, timezone="Europe/Berlin")[0] == 2
+    assert judge(log, timezone="UTC")[0] == 1
+    assert judge(log + text(OVERLAP).replace("06-11", "10-26"), timezone="Europe/Berlin")[0] == 1
 
 
 def test_suggested_settings_work(judge, check):
     events = FIELDS["events"] | {"refused": "*busy*"}
     assert "`optional: [refused]`" in judge(text(TURNS), events=events)[1]
     assert judge(text(TURNS), events=events, optional=["refused"])[0] == 0
+
+    assert "--fields" in check("app.log")[1]
+
+    threads = [(0, "got it thread=a", 1), (2, "got it thread=b", 1), (4, "freed it thread=b", 1)]
+    nested = text([*threads, (6, "freed it thread=a", 1), (8, "got it thread=a", 2), (9, "freed it thread=a", 2)])
+    assert "add the thread to `process`; if the lock is reentrant, set `reentrant: true`" in judge(nested)[1]
+    assert (judge(nested, process=["pid", "thread"])[0], judge(nested, reentrant=True)[0]) == (1, 0)
 
     short = text(OVERLAP).replace("08:00:", "08:00:00.0")
     assert "use `releases`" in judge(short)[1]
@@ -128,11 +207,13 @@ def test_a_hold_across_new_year_or_midnight(judge, before, after):
     assert judge(f"{before}23:59:50 got it pid=1\n{later}")[0] == 1
 
 
-def test_rotated_files_are_one_process_and_directories_are_not(check):
+@pytest.mark.parametrize("rotated", ["0.log.1.gz", "0.log-20260611", "0.log.2026-06-11", "0-2026-06-11-1.log.gz"])
+@pytest.mark.parametrize("other", ["b/0.log", "a/0.log.4711"])
+def test_rotated_files_are_one_process_and_others_are_not(check, rotated, other):
     files = {
-        "a/0.log.1.gz": gzip.compress(text(OVERLAP[:1]).encode()),
+        f"a/{rotated}": gzip.compress(text(OVERLAP[:1]).encode()),
         "a/0.log": text(OVERLAP[3:]),
-        "b/0.log": text(OVERLAP[1:3]),
+        other: text(OVERLAP[1:3]),
         "f.yaml": FIELDS | {"process": "file"},
     }
     assert check(". --fields f.yaml", files)[0] == 1
@@ -200,3 +281,11 @@ def test_shipped_field_maps(check, form, second_starts, first_lines, code):
     files = {"a.log": log(0, first_lines), "b.log": log(second_starts, 4)}
     found, output = check(f"a.log b.log --fields {name} --clock-error 100ms", files)
     assert found == code, output
+
+
+def test_a_leaders_own_lines_can_be_added_to_the_client_go_map(check):
+    shipped = yaml.safe_load(field_map.SHIPPED["client-go"].read_text())
+    shipped["events"]["holds"] = [shipped["events"]["holds"], "*reconciled*"]
+    _, layout, _, acquired, *_ = SHIPPED[0]
+    files = {f"{start}.log": f"{layout}\n{layout}\n" % (start, acquired, start + 20, "reconciled") for start in (0, 10)}
+    assert check("0.log 10.log --fields f.yaml --clock-error 100ms", files | {"f.yaml": shipped})[0] == 1
