@@ -41,6 +41,8 @@ def check(
     wanted = claims or (CLAIMS if assumptions.complete else CLAIMS[:2])
     if unknown := [claim for claim in wanted if claim not in CLAIMS]:
         raise OptionsError(f"{', '.join(map(repr, unknown))}: recorded locks are judged by {', '.join(CLAIMS)}")
+    if recording.doubts and not any(call.f == "acquire" for call in recording.calls):
+        return _nothing_followed(recording, wanted), ()
     joined = join(recording)
     judges: dict[str, Callable[[], ClaimResult]] = {
         alone.CLAIM: lambda: _alone(joined, recording, assumptions),
@@ -56,6 +58,15 @@ def check(
     warnings = (*recording.warnings, *_warnings(recording))
     seconds = round(time.perf_counter() - started, 6)
     return Results(results, outcomes, {}, seconds, warnings, matched=recording.matched), joined.history.events
+
+
+def _nothing_followed(recording: Recording, claims: Sequence[str]) -> Results:
+    def result(claim: str) -> ClaimResult:
+        findings = (Finding(claim, Verdict.UNKNOWN, doubt, data={"kind": "not-followed"}) for doubt in recording.doubts)
+        return ClaimResult(Verdict.UNKNOWN, tuple(findings)[:FINDINGS_MAX])
+
+    outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
+    return Results({claim: result(claim) for claim in claims}, outcomes, {}, 0.0, recording.warnings)
 
 
 def _alone(joined: Joined, recording: Recording, assumptions: Assumptions) -> ClaimResult:
@@ -128,13 +139,6 @@ def _complete(claim: str, recording: Recording, assumptions: Assumptions) -> Cla
 
 
 def _warnings(recording: Recording) -> Iterable[str]:
-    worked = {(call.f, call.key) for call in recording.calls if call.outcome == "ok"}
-    refused = {call.key for call in recording.calls if call.outcome == "fail"}
-    if odd := sorted(key for key in refused if ("release", key) in worked and ("acquire", key) not in worked):
-        yield (
-            f"{odd[0]!r} was released but never granted: if its acquire returns None on success, watch it with"
-            " granted=lambda _: True"
-        )
     for clock in recording.clocks.values():
         if len(recording.clocks) > 1 and clock.unsure > alone.MARGIN_NS:
             yield f"the wall clock of {clock.host} was adjusted by up to {clock.unsure / 1e9:.3f} s"

@@ -4,11 +4,12 @@
 2. Another client's release is a hand-over, but only if it succeeded. Grants of the same object are preferred, then
    those of the same process. It counts only for want of the holder's own release if the holder is in a `with` block,
    or if the other client competed for the lock with an object of its own.
-3. A grant that lies within another grant of the same client is nested, and only the outer one is kept.
+3. A grant that lies within another grant of the same client is nested, and only the outer one is kept. If it
+   is of another object, or another client releases the outer one, the two may instead be two jobs of one thread.
 4. A client that is granted the lock again after its lease, or after another client, may have forgotten the earlier
    grant. A stray release does not end that one, which would invent a long hold.
 5. A renewal shows that the holder is working. Its arguments differ between libraries, so the lease becomes unknown.
-6. `Condition.wait` ends all of the caller's grants and restores them afterwards.
+6. `Condition.wait` ends all of the caller's grants and restores them afterwards. A forced release ends them too.
 """
 
 from __future__ import annotations
@@ -27,6 +28,8 @@ from checker.timeline import NANOSECONDS
 OPEN_GRANTS_MAX = 64
 
 _BLOCK_METHODS = ("__enter__", "__aenter__", "__exit__", "__aexit__")
+
+_FORCED = "release(force)"
 
 _Client = tuple[int, int]
 
@@ -71,6 +74,8 @@ class _Key:
     stacks: dict[_Client, list[_Grant]] = field(default_factory=dict)
     suspended: dict[_Client, list[_Grant]] = field(default_factory=dict)
     handed_over: bool = False
+    #: One call of `acquire` or `release`, outside `with`, for each outcome that it had.
+    direct: dict[tuple[str, str], Use] = field(default_factory=dict)
     #: The last acquire of each client.
     attempts: dict[_Client, Use] = field(default_factory=dict)
 
@@ -119,6 +124,10 @@ class _Key:
         elif not use.in_block and (grant.expired or (grant.overtaken and call.outcome != "ok")):
             return
         self._close(grant, call)
+        if use.method == _FORCED:
+            for outer in [one for one in self.stacks[held.client] if one.use.same_object(use)]:
+                self.calls.append(replace(call))
+                self._close(outer, self.calls[-1])
 
     def renew(self, use: Use) -> None:
         if (grant := self._grant_for(use)) is None:
@@ -170,6 +179,14 @@ class _Key:
         for grant in self.grants:
             if grant.release is None and grant.fallback is not None:
                 grant.fallback.grant = grant.use.call.grant
+        for grant in filter(_may_be_another_job, self.grants):
+            self.doubt(grant.use, "was granted twice to one thread, which is reentrancy or two jobs holding it at once")
+        if self.direct.keys() >= {("acquire", "fail"), ("release", "ok")} and ("acquire", "ok") not in self.direct:
+            self.doubt(
+                self.direct["release", "ok"],
+                "was released but never granted: if its acquire returns None on success, watch it with"
+                " granted=lambda _: True",
+            )
         nested = {grant.use.call.grant for grant in self.grants if _is_nested(grant)}
         return (call for call in self.calls if call.grant not in nested)
 
@@ -180,6 +197,13 @@ def _is_nested(grant: _Grant) -> bool:
         return False
     own = (outer.release.writer, outer.release.by) == outer.use.client
     return own and outer.release.began >= grant.release.began
+
+
+def _may_be_another_job(grant: _Grant) -> bool:
+    outer = grant.outer
+    if outer is None or outer.release is None or outer.expired or outer.release.began <= _effective(grant.use.call):
+        return False
+    return not outer.use.same_object(grant.use) or (outer.release.writer, outer.release.by) != outer.use.client
 
 
 def _effective(call: Call) -> int:
@@ -207,5 +231,7 @@ def paired(uses: Iterable[Use], to_wall: Callable[[int], int]) -> tuple[list[Cal
     for use in sorted(steps, key=lambda use: _effective(use.call) + to_wall(use.call.writer)):
         if use.call.key not in keys:
             keys[use.call.key] = _Key(doubts)
+        if not use.in_block:
+            keys[use.call.key].direct[use.call.f, use.call.outcome] = use
         _HANDLERS.get(use.call.f, _Key.other)(keys[use.call.key], use)
     return [call for key in keys.values() for call in key.outermost()], tuple(doubts)

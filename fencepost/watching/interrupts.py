@@ -21,10 +21,12 @@ from typing import Any
 from fencepost.watching.calls import Call
 from fencepost.watching.proxy import unwrapped
 
+Arguments = tuple[Any, ...]
+
 
 def recorded(
     method: Callable[..., Any],
-    begin: Callable[[], Call],
+    begin: Callable[[Arguments, dict[str, Any]], Call],
     finish: Callable[[Call, Any], Any],
     *,
     undo: Callable[[Call, Any], object] | None = None,
@@ -39,7 +41,7 @@ def recorded(
         call, called = None, False
         results: list[Any] = []
         try:
-            call = begin()
+            call = begin(args, named)
             calling = map(operator.call, (functools.partial(method, *map(unwrapped, args), **named),))
             called = True
             results += calling  # unlike an assignment, this stores the result before a handler can run

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 
 from fencepost.watching import recorder as recording
 from fencepost.watching.calls import ACQUIRE, OTHER, RELEASE, RENEW, RESUME, SUSPEND, WAIT, Call, attempt
-from fencepost.watching.interrupts import guarded_exit, recorded
+from fencepost.watching.interrupts import Arguments, guarded_exit, recorded
 from fencepost.watching.proxy import proxy, unwrapped
 
 Lock = TypeVar("Lock")
@@ -36,7 +36,7 @@ _KINDS = {
 
 #: Methods that neither acquire nor release, by name and by prefix.
 _QUERIES = frozenset({"acquired", "contenders", "exists", "locked", "owned", "owner", "statistics", "ttl"})
-_QUERY_PREFIXES = ("_", "is_", "has_", "get_owner", "notify")
+_QUERY_PREFIXES = ("is_", "has_", "get_owner", "notify")
 
 
 def watch(lock: Lock, *, key: str, lease_s: float | None = None, granted: Granted = bool) -> Lock:
@@ -89,7 +89,12 @@ class _Watcher:
         return proxy(value, lambda _, part, found: wrapper if part == "__call__" else found, (getattr, (watched, name)))
 
     def _other_kind(self, name: str, value: Any) -> str | None:
-        if name in _QUERIES or name.startswith(_QUERY_PREFIXES) or getattr(value, "__self__", None) is not self._lock:
+        if name.startswith("_") or getattr(value, "__self__", None) is not self._lock:
+            return None
+        # `with lock.locked():` is no query.
+        if (name in _QUERIES or name.startswith(_QUERY_PREFIXES)) and not _is_generator_function(
+            getattr(value, "__wrapped__", None)
+        ):
             return None
         return WAIT if name in ("wait", "wait_for") and hasattr(self._lock, "notify") else OTHER
 
@@ -98,8 +103,12 @@ class _Watcher:
         succeeded = self._granted if name == "acquire" else _always if name in _EXITS else _not_false
         finish = functools.partial(self._finish, watched, name)
 
-        def new() -> Call:
-            return Call(kind, name, self._subject, succeeded) if acquire is None else acquire.continued(succeeded)
+        def new(args: Arguments = (), named: dict[str, Any] | None = None) -> Call:
+            if acquire is not None:
+                return acquire.continued(succeeded)
+            # filelock's `release(force=True)` releases every level.
+            forced = name == "release" and (args[0] if args else named and named.get("force")) is True
+            return Call(kind, "release(force)" if forced else name, self._subject, succeeded)
 
         def undo(call: Call, result: Any) -> None:
             if name == "__enter__":
@@ -109,10 +118,12 @@ class _Watcher:
 
         if inspect.iscoroutinefunction(method):
             # The coroutine may run in another task, as in `asyncio.wait_for`; the caller is the one that creates it.
-            return lambda *args, **named: _awaited(new().begin, lambda: method(*map(unwrapped, args), **named), finish)
+            return lambda *args, **named: _awaited(
+                new(args, named).begin, lambda: method(*map(unwrapped, args), **named), finish
+            )
         wrapper = recorded(
             method,
-            lambda: new().begin(),
+            lambda args, named: new(args, named).begin(),
             finish,
             undo=undo if kind == ACQUIRE else None,
             never_skipped=kind in (RELEASE, RESUME),
@@ -144,6 +155,9 @@ class _Watcher:
                 return lambda: _awaited(lambda: call, lambda: handle, finish_awaited).__await__()
             if name in _ENTERS:
                 return self._wrapper(watched, ACQUIRE, name, value, call)
+            if name == "__call__":
+                call.end("info")  # as a decorator, it acquires each time the function runs
+                return functools.partial(self._called, watched, value)
             kind = RELEASE if name in ("close", "unlock") else _KINDS.get(name)
             return self._wrapper(watched, kind, name, value) if kind in (RELEASE, RENEW) and callable(value) else value
 
@@ -155,7 +169,7 @@ class _Watcher:
 
     def _called(self, watched: Any, method: Any, /, *args: Any, **named: Any) -> Any:
         """Call the lock, as a decorator or as in `with lock(timeout=3):`."""
-        if len(args) == 1 and not named and inspect.isroutine(args[0]) and not _is_generator_function(args[0]):
+        if len(args) == 1 and not named and _is_function(args[0]):
             return method(self._holding(args[0]))
         result = method(*args, **named)
         if result is self._lock:
@@ -218,6 +232,11 @@ def _is_handle(result: object) -> bool:
         and any(hasattr(kind, name) for name in (*_EXITS, "release"))
         and not isinstance(result, io.IOBase)
     )
+
+
+def _is_function(value: object) -> bool:
+    """Return whether `value` is something to decorate, whose work is done when it returns."""
+    return (inspect.isroutine(value) or isinstance(value, functools.partial)) and not _is_generator_function(value)
 
 
 def _is_generator_function(function: object) -> bool:

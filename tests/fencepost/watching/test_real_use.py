@@ -4,6 +4,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import copy
+import functools
 import multiprocessing
 import os
 import subprocess
@@ -19,6 +20,7 @@ from checker.recordings import watched
 from checker.recordings.check import Assumptions, check
 from fencepost import watch
 from fencepost.watching import recorder
+from tests.fencepost.typed import fencepost
 from tests.fencepost.watching.programs.small import FileLike, in_thread, use
 from tests.patience import PATIENCE_S
 
@@ -185,6 +187,68 @@ def test_a_method_that_cannot_be_followed_is_named(folder):
     intrude()
     assert results(folder).verdict == "unknown"
     assert "try_lock()" in results(folder).claims["alone"].findings[0].message
+
+
+def test_a_context_manager_with_the_name_of_a_query_is_not_followed(folder):
+    class Custom(Lazy):
+        locked = Lazy.acquire
+
+    with watch(Custom(), key="k").locked():
+        pass
+    assert "locked()" in results(folder).claims["alone"].findings[0].message
+    intrude()
+    assert results(folder).verdict == "unknown"
+
+
+def test_the_result_of_acquire_can_decorate_a_partial_function(folder):
+    work = watch(Lazy(), key="k").acquire()(functools.partial(lambda action: action()))
+    intrude()
+    assert work(int) == 0
+    assert results(folder).verdict == "valid"
+    work(intrude)
+    assert results(folder).verdict == "invalid"
+
+
+@pytest.mark.parametrize(("options", "verdict"), [({}, "unknown"), ({"granted": lambda _: True}, "invalid")])
+def test_an_acquire_that_returns_none_is_not_a_pass(folder, options, verdict):
+    lock = watch(type("Silent", (), {"acquire": lambda _: None, "release": lambda _: None})(), key="k", **options)
+    lock.acquire()
+    in_thread(lambda: watch(threading.Lock(), key="k").__enter__())
+    lock.release()
+    assert results(folder).verdict == verdict
+
+
+@pytest.mark.parametrize(("args", "named"), [((True,), {}), ((), {"force": True})])
+def test_a_forced_release_ends_every_level(folder, args, named):
+    lock = watch(type("Counting", (), {"acquire": lambda _: True, "release": lambda *_, **__: None})(), key="k")
+    lock.acquire()
+    lock.acquire()
+    lock.release(*args, **named)
+    intrude()
+    lock.release()
+    assert results(folder).verdict == "valid"
+
+
+def test_two_jobs_of_one_thread_that_hold_the_lock_at_once_are_not_a_pass(folder):
+    lock = watch(threading.Semaphore(2), key="k")
+    lock.acquire()
+    lock.acquire()
+    in_thread(lock.release)
+    in_thread(lock.release)
+    assert results(folder).verdict == "unknown"
+
+
+def test_two_objects_that_one_thread_holds_at_once_are_not_a_pass(folder):
+    with watch(threading.Lock(), key="k"), watch(threading.Lock(), key="k"):
+        pass
+    assert results(folder).verdict == "unknown"
+
+
+def test_the_suggested_option_lets_availability_be_judged(folder):
+    with (lock := watch(threading.Lock(), key="k")):
+        in_thread(lambda: lock.acquire(blocking=False))
+    assert "--all-recorded" in fencepost("check", folder, "--claims", "available").stdout
+    assert fencepost("check", folder, "--claims", "available", "--all-recorded").returncode == 0
 
 
 def test_a_process_that_exits_with_the_lock_has_stopped_working(folder):

@@ -275,7 +275,7 @@ def test_an_acquire_that_returns_none_gets_a_hint(folder: Path) -> None:
         check(read(folder), None, Assumptions())
     till.acquire()
     results, _ = check(read(folder), None, Assumptions())
-    assert (results.verdict, "granted=" in results.warnings[0]) == ("unknown", True)
+    assert (results.verdict, "granted=" in results.claims["alone"].findings[-1].message) == ("unknown", True)
 
 
 def test_threads_write_whole_lines(folder: Path) -> None:
