@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from checker.formats.mapping import Names
-from checker.formats.records import Record
+from checker.formats.records import Record, whole
+
+#: Fields in or beside `value` that name the lock.
+_LOCK_FIELDS = ("key", "lock", "lock-name", "lock_name")
 
 
 def has_keyed_values(records: Sequence[Record]) -> bool:
@@ -33,11 +37,15 @@ def with_locks_in_values(
     """Move each lock's name from `value` to `key`, where acquires and releases carry one.
 
     The value could also name the client, and reading that as a key would hide every overlap. So it is taken for the
-    lock only if two clients use the same one. With `tokens`, a number is the token unless that has its own field.
+    lock only if two clients use the same one. With `tokens`, a number is no name unless the token stands beside it.
     """
     own = [one for one in records if one.process is not None]
     invokes = [one for one in own if one.type == "invoke"]
-    acquired = {one.value for one in invokes if names.function(one.f) == "acquire" and _is_scalar(one.value)}
+    for name in _LOCK_FIELDS:
+        if invokes and all(one.key is None and _is_scalar(_field(one, name)) for one in invokes):
+            several = len({_field(one, name) for one in invokes}) > 1
+            return _keyed(records, partial(_field, name=name)), [f"`{name}` was read as the lock's name"] * several
+    acquired = {one.value for one in invokes if _acquires(names.function(one.f) or one.f) and _is_scalar(one.value)}
     if not acquired or not all(one.key is None and _is_scalar(one.value) and one.value in acquired for one in invokes):
         return records, []
     if (
@@ -48,16 +56,32 @@ def with_locks_in_values(
         return records, []
     if len(acquired) > 1 and not _is_shared(own):
         return records, ["all operations were taken to be on one lock; if `value` names it, use --map-field value=key"]
+    guess = "`value` was read as the lock's name; if there is only one lock, use --map-field value=ignore"
+    return _keyed(records, lambda one: one.value), [guess] if len(acquired) > 1 else []
+
+
+def _acquires(f: str) -> bool:
+    return f in ("acquire", "read-lock", "write-lock")
+
+
+def _field(record: Record, name: str) -> Any:
+    """Return a field from within a record's value or from beside it."""
+    found = record.value.get(name) if isinstance(record.value, dict) else None
+    found = record.fields.get(name) if found is None else found
+    return whole(found) if isinstance(found, float) else found
+
+
+def _keyed(records: Sequence[Record], key_of: Callable[[Record], Any]) -> list[Record]:
+    """Give each operation the key that its invocation names."""
     found, keys = [], {}
     for one in records:
         if one.type == "invoke":
-            keys[one.process] = one.value
+            keys[one.process] = key_of(one)
         if one.process is not None and one.process in keys:
             key = keys[one.process]
             one = replace(one, key=key, value=None if one.value == key else one.value)
         found.append(one)
-    guess = "`value` was read as the lock's name; if there is only one lock, use --map-field value=ignore"
-    return found, [guess] if len(acquired) > 1 else []
+    return found
 
 
 def _is_shared(records: Sequence[Record]) -> bool:

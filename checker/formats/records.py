@@ -75,6 +75,8 @@ def record_of(value: Mapping[Any, Any], line: int, unit_ns: int = 1) -> Record:
 
 def _with_numbers(value: Any) -> Any:
     """Convert "2000" and 2000.0 in numeric fields: an overlooked lease would never end."""
+    if type(value) in (list, tuple):  # the first part may be a key
+        return type(value)(whole(part) if isinstance(part, float) else part for part in value)
     if not isinstance(value, dict):
         return whole(value) if isinstance(value, float) else value
     return {name: whole(part) if name in NUMBERS else part for name, part in value.items()}

@@ -47,8 +47,8 @@ def check(path: Path, how: Reading, options: checker.Options) -> checker.Results
         if keyed:
             warnings += ("values were read as [key value] pairs, as with --independent",)
         read = conventions.with_clients(records)
-        if how.model in MODELS and how.model.endswith("mutex"):
-            read, guesses = conventions.with_locks_in_values(read, how.names, tokens=False)
+        if how.model in MODELS and how.model.endswith(("mutex", "lock", "semaphore")):
+            read, guesses = conventions.with_locks_in_values(read, how.names, tokens=how.model == "semaphore")
             warnings += tuple(guesses)
         if how.model in MODELS and "fenced" in how.model:
             read = [_with_fence(record, how.names) for record in read]

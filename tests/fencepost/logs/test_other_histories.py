@@ -2,12 +2,17 @@
 
 import gzip
 import json
+import random
 import re
+import shlex
+import subprocess
+import sys
 
 import pytest
 
 from checker.formats import files
 from tests.docs.markdown import DOCS, blocks
+from tests.needed import needs_program
 
 
 @pytest.mark.parametrize(
@@ -49,6 +54,36 @@ def test_a_value_that_clients_share_names_the_lock(check):
     assert (code, "--map-field value=ignore" in output) == (0, True)
     assert check("h --model owner-mutex --map-field value=ignore")[0] == 1
     assert check("h --model owner-mutex", {"h": history + edn((0, "acquire", 2))})[0] == 1
+
+
+@pytest.mark.parametrize(
+    ("model", "f", "value"),
+    [
+        ("mutex", "acquire", "{:lock %s}"),
+        ("owner-mutex", "lock", "{:key %s}"),
+        ("mutex", "acquire", "nil :lock %s"),
+        ("read-write-lock", "write-lock", "%s"),
+    ],
+)
+def test_a_locks_name_is_recognised_in_and_beside_the_value(check, model, f, value):
+    release = "write-unlock" if f == "write-lock" else "release"
+    a, b = value % '"a"', value % '"b"'
+    history = edn((0, f, a), (1, f, b), (0, release, a), (2, f, a))
+    code, output = check(f"h --model {model}", {"h": history})
+    assert (code, "read as the lock's name" in output) == (0, True)
+    assert check(f"h --model {model}", {"h": history + edn((0, f, b))})[0] == 1
+
+
+@pytest.mark.parametrize(("values", "code"), [(['"a"', '"b"', '"a"'], 0), (['"a"', '"a"', '"a"'], 1), ([1, 2, 1], 1)])
+def test_a_semaphores_value_is_a_name_or_a_number_of_permits(check, values, code):
+    history = edn(*((process, "acquire", value) for process, value in enumerate(values)))
+    assert check("h --model semaphore", {"h": history})[0] == code
+
+
+@pytest.mark.parametrize(("found", "code"), [("3.0", 0), ("nil", 1)])
+def test_a_key_written_as_a_float_is_the_same_key(check, found, code):
+    read = "{:type :invoke :process 0 :f :read :value [1.0 nil]}\n{:type :ok :process 0 :f :read :value [1.0 %s]}\n"
+    assert check("h --model register", {"h": edn((0, "write", "[1 3]")) + read % found})[0] == code
 
 
 def test_a_value_of_one_client_is_not_taken_for_the_lock(check):
@@ -107,3 +142,59 @@ def test_the_time_unit_is_stated_and_can_be_named(check):
 def test_a_compressed_history_is_read_without_proc(check, monkeypatch, tmp_path):
     monkeypatch.setattr(files, "PROC", tmp_path / "absent")
     assert check("h.gz", {"h.gz": gzip.compress((DOCS / "examples" / "history.jsonl").read_bytes())})[0] == 1
+
+
+@pytest.mark.parametrize(
+    "pack",
+    [
+        pytest.param("zstd h -o packed", marks=needs_program("zstd")),
+        pytest.param("lz4 h packed", marks=needs_program("lz4")),
+        pytest.param("PYTHON -m zipfile -c packed h", marks=needs_program("unzip")),
+    ],
+)
+def test_the_suggested_command_unpacks_a_history(check, tmp_path, pack):
+    def shell(command):
+        command = command.replace("PYTHON", shlex.quote(sys.executable))
+        return subprocess.run(["sh", "-c", command], cwd=tmp_path, capture_output=True, text=True, check=False)
+
+    (tmp_path / "h").write_bytes((DOCS / "examples" / "history.jsonl").read_bytes())
+    assert shell(pack).returncode == 0
+    suggested = check("packed")[1].partition("use: ")[2]
+    assert "INVALID" in shell(suggested.replace("FILE", "packed").replace("fencepost", "PYTHON -m fencepost")).stdout
+
+
+@pytest.mark.parametrize("name", ["mutex", "owner-mutex"])
+def test_the_suggested_reentrant_model_fits(check, name):
+    history = edn(*((0, f, "nil") for f in ("acquire", "acquire", "release", "release")))
+    assert "--model reentrant-mutex" in check(f"h --model {name}", {"h": history})[1]
+    assert check("h --model reentrant-mutex")[0] == 0
+
+
+def lin_kv(seed):
+    """Return the lines of a correct store in the form of Maelstrom's lin-kv, with concurrency and timeouts."""
+    chance, store, lines, waiting, processes = random.Random(seed), {}, [], {}, list(range(4))
+    for _ in range(200):
+        if (process := chance.choice(processes)) in waiting:
+            lines.append(waiting.pop(process))
+            if ":info" in lines[-1]:
+                processes[process % 4] += 4
+            continue
+        f, (key, old, new) = chance.choice(["read", "write", "cas"]), chance.choices(range(3), k=3)
+        value = answer = {"read": "nil", "write": new, "cas": f"[{old} {new}]"}[f]
+        kind = "fail" if f == "cas" and store.get(key) != old else "ok"
+        if f == "read":
+            answer = store.get(key, "nil")
+        elif kind == "ok":
+            store[key] = new
+        kind = "info" if chance.random() < 0.05 else kind
+        lines.append(f"{{:type :invoke, :process {process}, :f :{f}, :value [{key} {value}]}}\n")
+        waiting[process] = f"{{:type :{kind}, :process {process}, :f :{f}, :value [{key} {answer}]}}\n"
+    return "".join(lines)
+
+
+@pytest.mark.parametrize("seed", range(23))
+def test_the_advice_for_lin_kv_gives_right_verdicts(check, seed):
+    (advice,) = re.findall(r"--model \S+", check("h", {"h": lin_kv(seed)})[1])
+    assert check(f"h {advice}")[0] == 0
+    stale = edn((999, "write", "[0 7]"), (999, "write", "[0 8]"), (999, "read", "[0 7]"))
+    assert check(f"h {advice}", {"h": lin_kv(seed) + stale})[0] == 1
