@@ -116,7 +116,7 @@ class Trial:
         elif second.type == "ok":
             yield Answer(what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault", Mark.WRONG)
         elif second.error in (HELD, GAVE_UP):  # an election has no try-lock
-            slow = ", although it should not have waited" if seconds > 2 else ""
+            slow = ", although it should not have waited" if seconds > 2 and second.error == HELD else ""
             yield Answer(what, f"is refused after {seconds:.2f} s{slow}", Mark.NOTE if slow else Mark.FINE)
         else:
             yield Answer(
@@ -164,7 +164,7 @@ class Trial:
         elif seconds < 0.5 and self._timely:
             yield Answer(what, f"gave up after {seconds:.2f} s: does the adapter pass wait_s on?", Mark.WRONG)
         else:
-            mark = Mark.NOTE if seconds > 3 else Mark.FINE
+            mark = Mark.NOTE if seconds > 4 else Mark.FINE
             yield Answer(what, f"gives up after {seconds:.2f} s", mark)
 
     async def _waiter_is_served(self) -> AsyncIterator[Answer]:

@@ -131,6 +131,7 @@ def _leases(subject: Subject) -> Iterator[Case]:
         yield script.case(f"hold-{hold_s}s", NO_FAULT, f"the holder keeps the lock for {hold_s} s of a longer lease")
     for name, lease_s in (("fractional-lease", int(subject.lease_s) - 0.05), ("subsecond-lease", 0.5)):
         script = Script(subject)
+        script.probe("warm-rival", RIVAL)  # the time that it takes to connect would hide an early expiry
         script.acquire(OWN, VICTIM, lease_s=lease_s)
         script.question(OWN)
         script.acquire("waiter", RIVAL, wait_s=script.lease_s + LATE_S, lease_s=lease_s)

@@ -19,6 +19,8 @@ SLEEP_NS = 40_000_000
 REPEATS_MAX, POLLS_MAX = 8, 2
 #: Sent on a timer or when closing, so not reliably part of a call.
 INCIDENTAL = ("ping", "PING", "PONG", "quit")
+#: What a client sends on each new connection. Only a thorough test aims at it.
+HANDSHAKE = ("CLIENT", "HELLO", "negotiate")
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +61,10 @@ def requests(situation: Situation, history: History, wire: Sequence[Record], cli
     # Only the first client of a Redis server has to upload a script.
     if misses := {one.of for one in own if one.label == "error NOSCRIPT"}:
         sent = [one for one in sent if one.index not in misses and one.label != "SCRIPT"]
+    # A fault inside a Redis transaction has the same effect as one at its EXEC.
+    queued = {one.of for one in own if one.label == "QUEUED"}
+    skipped = ("MULTI", *(HANDSHAKE if situation.warm else ()))
+    sent = [one for one in sent if one.index not in queued and one.label not in skipped]
     polls = situation.do is None or situation.contended  # some libraries retry even an acquire that does not wait
     nodes = len({one.node for one in sent})
 

@@ -19,8 +19,9 @@ from typing import Any, Callable
 
 from .forms import Grant, Plain, Request, UnknownOutcomeError, UnsupportedError, resolved
 
-#: Elections have no try-lock, so a candidate gets at least this long.
-WAIT_S_MIN = 1.0
+#: Elections have no try-lock, so a candidate gets at least this long. Many connect and wait before they lead, and one
+#: that is withdrawn too early makes a free lock look unavailable.
+WAIT_S_MIN = 3.0
 
 
 class Candidate:
