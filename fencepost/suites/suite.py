@@ -125,6 +125,8 @@ def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tupl
         logger.exception("the harness failed at %s", file)
         return ended(Status.HARNESS, f"{type(problem).__name__}: {problem}"), False
     entry = entry_of(file, outcome, time.monotonic() - began)
+    if one.server_version is not None:
+        entry = replace(entry, message=f"server {one.server_version}: {entry.message}")
     return (entry if one.version is None else for_newer_release(one.version, entry)), outcome.signal is not None
 
 
