@@ -77,7 +77,7 @@ def _cells(runs: Sequence[Measurement]) -> list[str]:
 
 
 def row(adapter: str, times: int, seeds: int, store: Path) -> list[str]:
-    tests = [measure("test", adapter, "--json", f"--store={store}") for _ in range(times)]
+    tests = [measure("test", adapter, "--json", "--quiet", f"--store={store}") for _ in range(times)]
     failures = [json.loads(one.output or "{}").get("failures", ()) for one in tests]
     named = dict.fromkeys(next((one["request"] for one in found if one["request"]), "none") for found in failures)
     cells = [f"`{adapter}`", f"{os.getloadavg()[0]:.0f}", "; ".join(named), *_cells(tests)]

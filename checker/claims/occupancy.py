@@ -8,7 +8,7 @@
   then. If the lock never expires, it gets only the grace period: no client could ever release it.
 - A waiter that gave up holds nothing. A cancelled one must not leave a lock behind in its live session.
 - A refused acquire may occupy the key while a fault holds up its client in the middle of the call: queue-based locks
-  and Redlock first take a place, and then give it up.
+  and Redlock first take a place, and then give it up. If the fault outlasts the call, so may that place.
 """
 
 from __future__ import annotations
@@ -75,7 +75,8 @@ def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
     start, end = acquire.invoke.time, acquire.completion.time
     own = (one for one in exemptions.impacts.felt_by(acquire) if one.clients is not None and one.kind not in CLOCKS)
     if healed := [one.end for one in own if start <= one.start <= end]:
-        yield Span(start, min(end, max(healed) + SETTLE_NS), acquire)
+        settled = max(healed) + SETTLE_NS
+        yield Span(start, settled if max(healed) > end else min(end, settled), acquire)
 
 
 def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions, grace_ns: int) -> Span:

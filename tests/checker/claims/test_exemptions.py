@@ -236,3 +236,10 @@ def test_replacing_a_process_is_no_failure_of_its_library(restart_s, verdict):
     unsent = [line for share in (0, 0.5, 1) for line in acquire(80 + share * restart_s, 5, "fail not-connected")]
     lines = acquire(1, 1) + release(2, 1) + acquire(3, 1, "info no answer within 8 s", took=8) + unsent
     assert outcome(check("available", lines + acquire(150, 5))) == verdict
+
+
+@pytest.mark.parametrize(("healed", "verdict"), [(20, "valid"), (2, "invalid")])
+def test_a_waiter_cannot_withdraw_while_its_messages_are_held(healed, verdict):
+    lines = acquire(1, 1, "info gave up", took=3, wait_s=3) + fault("hold-reply", "client-1", 1.5, healed)
+    lines += [line for at in range(6, 18) for line in acquire(at, 2, "fail held")] + acquire(30, 2)
+    assert outcome(check("available", lines, **SESSION)) == verdict
