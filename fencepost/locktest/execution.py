@@ -15,9 +15,10 @@ from dataclasses import dataclass, replace
 import checker
 from checker.history import Event
 from cluster.errors import PlaceError
+from cluster.wire import log
 from fencepost.files import write_json
 from fencepost.libraries.trial import CLIENTS, SHORT_LEASE_S, Answer, Trial
-from fencepost.locktest import evidence, isolation
+from fencepost.locktest import evidence, isolation, latency
 from fencepost.locktest.script import Case
 from fencepost.locktest.subject import Subject
 from fencepost.run_folder import RunFolder
@@ -77,6 +78,8 @@ class Executor:
         results = None
         if history is not None:
             results = checker.check(history, scenario.checks, options)
+            if results.violated:
+                results = latency.discounted(results, log.read(folder.wire), scenario.workload.clients)
             results = replace(results, warnings=(*results.warnings, *analysis.overload_warning(history.events)))
         outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
         await asyncio.to_thread(write_json, folder.results, outcome.to_dict())

@@ -7,7 +7,7 @@ a clear result is repeated, and the first case of each cause is confirmed with s
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Coroutine, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -27,11 +27,14 @@ from fencepost.locktest.subject import Subject
 from fencepost.locktest.tracing import Request
 from fencepost.locktest.verdicts import EXCLUSION, state_of
 
-CONFIRMATIONS_MAX = 2
+#: Runs to confirm a violation: per case, and per cause. Those of one cause run one after another.
+CONFIRMATIONS_MAX, CAUSE_CONFIRMATIONS_MAX = 2, 4
 #: A case that passed with more CPU starvation than this may have missed its violation.
 STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
 #: If more cases than this are starved, the machine stays busy and repeating them only adds to that.
 STARVED_REPEATS_MAX = 12
+#: The same for cases without a verdict.
+UNCLEAR_REPEATS_MAX = 24
 
 
 @dataclass(slots=True)
@@ -66,7 +69,8 @@ class Scheduler:
         self._selected = subject.spec.selects
         self._slots = asyncio.Semaphore(jobs)
         self._confirming: defaultdict[Cause, asyncio.Lock] = defaultdict(asyncio.Lock)
-        self._starved = 0
+        self._confirmations: Counter[Cause] = Counter()
+        self._starved = self._unclear = 0
         self._group = asyncio.TaskGroup()
         self._traces: dict[str, asyncio.Task[Attempt]] = {}
 
@@ -148,12 +152,15 @@ class Scheduler:
             self._starved += 1
             return self._starved <= STARVED_REPEATS_MAX
         missed = state is State.NOT_EXERCISED and attempt.case.request is not None  # a poll can come too early
-        return missed or state in (State.UNKNOWN, State.ERROR)
+        unclear = missed or state in (State.UNKNOWN, State.ERROR)
+        self._unclear += unclear
+        return unclear and self._unclear <= UNCLEAR_REPEATS_MAX
 
     async def _confirm(self, cause: Cause, case: Case) -> None:
         async with self._confirming[cause]:
             for _ in range(CONFIRMATIONS_MAX):
-                if cause in self._findings.confirmed:
+                self._confirmations[cause] += 1
+                if cause in self._findings.confirmed or self._confirmations[cause] > CAUSE_CONFIRMATIONS_MAX:
                     return
                 async with shared_launcher(fork=False):
                     attempt = await self._executor.run(case)
