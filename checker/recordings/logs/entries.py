@@ -16,6 +16,7 @@ from checker.recordings.logs.meaning import DATE, MESSAGE, TEXT
 Fields = dict[str, Any]
 
 LINE_LENGTH_MAX = 1 << 20
+TITLE_LINES_MAX = 10
 
 #: Where structured logs and exports keep the message and the time.
 _MESSAGE_FIELDS = (
@@ -56,8 +57,8 @@ def entries(file: Path, named: Collection[str]) -> Iterator[tuple[int, Fields]]:
                 )
             if _JSON_DOCUMENT.match(head) or (re.match(r'\{\s*"[^\n]*\[\s*\{', head) and "\n" not in head.strip()):
                 yield from _json_export(text.read())
-            elif delimiter := _delimiter(head.lstrip().partition("\n")[0], named):
-                yield from _csv_export(text, delimiter)
+            elif header := _csv_header(head, named):
+                yield from _csv_export(text, *header)
             else:
                 for number, line in enumerate(_lines(text), 1):
                     if line.strip():
@@ -74,16 +75,19 @@ def _lines(text: IO[str]) -> Iterator[str]:
         yield line
 
 
-def _delimiter(header: str, named: Collection[str]) -> str | None:
-    for delimiter in ",;\t":
-        columns = {column.strip(' "') for column in header.split(delimiter)}
-        if len(columns & {*named, *_MESSAGE_FIELDS, *_TIME_FIELDS}) > 1 and not header.startswith("{"):
-            return delimiter
+def _csv_header(head: str, named: Collection[str]) -> tuple[int, str] | None:
+    """Return the number of lines above a CSV header, such as a title or `sep=;`, and its delimiter."""
+    for above, line in enumerate(head.split("\n")[: TITLE_LINES_MAX + 1]):
+        for delimiter in ",;\t":
+            columns = {column.strip(' "') for column in line.split(delimiter)}
+            if len(columns & {*named, *_MESSAGE_FIELDS, *_TIME_FIELDS}) > 1 and "{" not in line:
+                return None if timestamps.find(line) else (above, delimiter)
     return None
 
 
-def _csv_export(text: IO[str], delimiter: str) -> Iterator[tuple[int, Fields]]:
-    rows = csv.reader(_lines(text), delimiter=delimiter, skipinitialspace=True, strict=True)
+def _csv_export(text: IO[str], above: int, delimiter: str) -> Iterator[tuple[int, Fields]]:
+    lines = ("\n" if number < above else line for number, line in enumerate(_lines(text)))
+    rows = csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
     try:
         header = [name.strip() for name in next(filter(any, rows))]
         for row in filter(any, rows):
@@ -172,6 +176,8 @@ def _structured(fields: Fields) -> Fields:
         fields[DATE] = _best_time(times)
     for name in _MESSAGE_FIELDS:
         if isinstance(message := fields.get(name), str):
+            if "\x1b" in message:
+                fields[name] = _COLOUR.sub("", message)
             inner = fields_of(message, nested=True)
             return fields | {field: value for field, value in inner.items() if field not in fields}
     return fields

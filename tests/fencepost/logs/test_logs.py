@@ -87,6 +87,11 @@ FORMS = {
         "date,time,message,pid\n" + "".join(f"2026-06-11,08:00:{at:02},{what},{pid}\n" for at, what, pid in events)
     ),
     "date and time in two fields": lambda events: text(events).replace("2026-06-11 ", "date=2026-06-11 time="),
+    "a title above the header": lambda events: (
+        'sep=;\n"Export\n\ntime;message;pid\n'
+        + "".join(f"2026-06-11 08:00:{at:02};{what};{pid}\n" for at, what, pid in events)
+    ),
+    "colours in a field": lambda events: json.dumps(objects(events)).replace(" it", "\\u001b[0m it"),
     "stack traces": lambda events: text(events).replace("\n", '\nTraceback:\n    log("got it")\n'),
     "cut at both ends": lambda events: f"ot it; got it pid=3\n{text(events)}got it",
     "every line twice": lambda events: text(sorted(events * 2, key=events.index)),
