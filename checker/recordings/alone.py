@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.recordings.calls import Recording
-from checker.recordings.joined import Joined, Work
+from checker.recordings.merge import Joined, Work
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 

@@ -14,7 +14,7 @@ from checker.lock.grants import Terms
 from checker.options import Options, OptionsError
 from checker.recordings import alone, hosts
 from checker.recordings.calls import Recording
-from checker.recordings.joined import Joined, join
+from checker.recordings.merge import Joined, join
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from checker.recordings.alone import CLAIM, Pair, pairs
 from checker.recordings.calls import Recording
-from checker.recordings.joined import Work
+from checker.recordings.merge import Work
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding, Verdict
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TypeVar
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from checker.recordings.logs.meaning import (
+from checker.recordings.logs.field_map import (
     DATE,
     EVENTS,
     GRANTED,

@@ -11,7 +11,7 @@ from typing import IO, Any
 
 from checker.events import HistoryError
 from checker.recordings.logs import timestamps
-from checker.recordings.logs.meaning import DATE, MESSAGE, TEXT
+from checker.recordings.logs.field_map import DATE, MESSAGE, TEXT
 
 Fields = dict[str, Any]
 

@@ -21,7 +21,17 @@ import msgspec
 
 from checker.events import HistoryError
 from checker.recordings.calls import Call, Clock, Recording, Writer
-from checker.recordings.logs.meaning import ASKS, GRANTED, HOLDS, REFUSED, RELEASED, RELEASES, Meaning, Regex, Wildcard
+from checker.recordings.logs.field_map import (
+    ASKS,
+    GRANTED,
+    HOLDS,
+    REFUSED,
+    RELEASED,
+    RELEASES,
+    Meaning,
+    Regex,
+    Wildcard,
+)
 from checker.timeline import NANOSECONDS
 
 #: The key of a line that does not name its lock.

@@ -15,8 +15,7 @@ from checker.formats.files import plain_text
 from checker.recordings.calls import Recording
 from checker.recordings.logs import timestamps
 from checker.recordings.logs.entries import Fields, Fragment, entries, lookup
-from checker.recordings.logs.holds import NO_KEY, Line, Rule, recording_of
-from checker.recordings.logs.meaning import (
+from checker.recordings.logs.field_map import (
     ASKS,
     FILE,
     FILE_NAME,
@@ -31,6 +30,7 @@ from checker.recordings.logs.meaning import (
     Source,
     Wildcard,
 )
+from checker.recordings.logs.holds import NO_KEY, Line, Rule, recording_of
 from checker.timeline import NANOSECONDS
 
 #: Unmatched lines that a message quotes.
