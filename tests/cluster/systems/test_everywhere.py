@@ -1,5 +1,4 @@
-"""Servers that everybody has, at every place: they serve, lose a member, and come together; and from outside they are
-servers that run already. docs/reference/servers.md says so in a table."""
+"""Debian's servers at every place: they serve, survive a partition, and also work as `servers:`."""
 
 from __future__ import annotations
 
@@ -28,16 +27,16 @@ from tests import ssh_hosts
 from tests.needed import needs
 from tests.patience import PATIENCE_S
 
-#: Those that have a leader, without which they serve nobody.
+#: These need a leader to serve clients.
 LED = ("etcd", "zookeeper")
 SERVERS = [name for name in systems.names() if packages(systems.create(name))]
-#: The others take minutes; what containers and hosts of the first need is there for other tests.
+#: The others take minutes. These use images that other tests build anyway.
 QUICK = {("local", "etcd"), ("docker", "redis"), ("ssh", "redis")}
 
 
 @contextlib.contextmanager
 def made(where: str, name: str, folder: Path) -> Iterator[Place]:
-    """A place with as many nodes as the server usually has."""
+    """Yield a place with the server's default number of nodes."""
     nodes = node_names(node_counts(systems.create(name)).default)
     if where == "local":
         yield LocalPlace(systems.create(name), nodes, folder)
@@ -82,14 +81,14 @@ async def test_it_serves_and_outlives_a_cut(where: str, name: str, tmp_path: Pat
 
 
 async def all_tell_their_status(place: Place) -> None:
-    """One that serves may take a moment longer than it is given for that."""
+    """Retry, because a ready node may miss the short status timeout."""
     async with asyncio.timeout(PATIENCE_S):
         while len(await ask_all(place, place.nodes)) < len(place.nodes):
             await asyncio.sleep(0.1)
 
 
 async def runs_already(place: Place, folder: Path) -> None:
-    """Who only knows the addresses of the nodes can cut their clients off."""
+    """Check that the nodes' addresses suffice for a client partition."""
     nodes = client_nodes(place.system, place.nodes)
     existing = ExistingPlace(place.system, nodes, folder, servers=[place.address(node) for node in nodes])
     existing.equip([Capability.CUT_CLIENTS])
@@ -106,7 +105,7 @@ async def runs_already(place: Place, folder: Path) -> None:
 
 
 async def serves_clients(place: ExistingPlace, node: str) -> None:
-    """A cluster that elects anew, as one does on a busy machine, answers with an error meanwhile."""
+    """Retry, because a busy machine causes elections, during which requests fail."""
     async with asyncio.timeout(PATIENCE_S):
         while not await place.system.ready(place.client_address(node), PATIENCE_S):
             await asyncio.sleep(0.1)

@@ -1,4 +1,4 @@
-"""Servers that everybody has, as real processes at the local place."""
+"""Single servers as real processes at `local`."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_every_server_has_all_that_a_system_has() -> None:
 
 
 @pytest.mark.parametrize("name", ALONE)
-async def test_it_serves_stands_still_and_comes_back_with_its_data(name: str, tmp_path: Path) -> None:
+async def test_it_serves_and_recovers_from_a_pause_and_a_kill(name: str, tmp_path: Path) -> None:
     system = systems.create(name)
     place = LocalPlace(system, ["n1"], tmp_path)
     assert not await system.ready(NOBODY, 1.0)

@@ -87,7 +87,7 @@ async def test_others_come_as_python_packages(name, version, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_number_that_nobody_has_is_named():
+def test_an_unavailable_version_is_named():
     with pytest.raises(PlaceError, match=r"(?s)etcd 9\.9 cannot be installed.*newest versions of etcd are 3"):
         wanted("etcd", "9.9")
 
