@@ -98,9 +98,11 @@ class Client:
         if inspect.isfunction(self._factory):
             return from_function(self._factory, self._server)
         adapter = self._factory(self._server)
-        for methods, form in ((("acquire", "release"), Plain), (("lock",), Managed), (("campaign",), Election)):
-            if all(callable(getattr(adapter, name, None)) for name in methods):
-                return form(adapter)
+        # The class decides first, as it does for the harness: an election may well have an attribute named `lock`.
+        for owner in (type(adapter), adapter):
+            for methods, form in ((("acquire", "release"), Plain), (("lock",), Managed), (("campaign",), Election)):
+                if all(callable(getattr(owner, name, None)) for name in methods):
+                    return form(adapter)
         raise TypeError("an adapter needs the methods acquire and release, or lock, or campaign")
 
     async def acquire(self, call: Message) -> Message:

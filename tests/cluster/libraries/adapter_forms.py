@@ -89,6 +89,9 @@ class Blocking(Base):
 
 
 class Resigns(Blocking):
+    def __init__(self, server):
+        self.lock = object  # an attribute does not make it an adapter with `lock`
+
     def resign(self, key):
         pass
 
