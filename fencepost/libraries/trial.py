@@ -345,13 +345,15 @@ class Trial:
                 await asyncio.sleep(POLL_S)
 
     async def _acquire(
-        self, number: int, key: str, *, lease_s: float = LONG_LEASE_S, wait_s: float = 0, shared: bool = False
+        self, number: int, key: str, *, lease_s: float = LONG_LEASE_S, wait_s: float | None = None, shared: bool = False
     ) -> tuple[Outcome, float]:
         client, before = await self._client(number), time.monotonic()
         if self._clients.adapter.form == "election":
             lease_s = SHORT_LEASE_S  # a successor may have to wait for it to expire
+            # Polling would fail: a candidate may have to watch the lease for its whole duration.
+            wait_s = PATIENCE_S if wait_s is None else wait_s
         acquire = client.acquire_shared if shared else client.acquire
-        outcome = await acquire(key, round(lease_s * 1000), round(wait_s * 1000))
+        outcome = await acquire(key, round(lease_s * 1000), round((wait_s or 0) * 1000))
         if outcome.type == "ok" and (token := (outcome.value or {}).get("token")) is not None:
             self._tokens.append(token)
         if client.gone:
