@@ -140,6 +140,10 @@ def reap(mark: str) -> bool:
         if process is not None:
             watched[process.pid] = process
     for process in watched.values():
+        # Descendants first: one that has replaced its environment can be found only through its parent.
+        with contextlib.suppress(psutil.Error):
+            for descendant in process.children(recursive=True):
+                _kill(descendant)
         _kill(process)
     for sweep in range(1 if done else SWEEPS_AFTER_CRASH):
         if sweep > 0:

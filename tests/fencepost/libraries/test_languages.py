@@ -2,11 +2,15 @@
 
 import json
 import shutil
+import socket
 
+import psutil
 import pytest
 
+from tests.fencepost.started import finish, start
 from tests.fencepost.typed_apart import fencepost
 from tests.needed import needs_program
+from tests.patience import until
 
 TRY = "do: acquire, key: k1, value: {lease_ms: 50000, wait_ms: 0}"
 TWO_ACQUIRES = f"""
@@ -79,3 +83,39 @@ def test_an_audit_runs_the_released_program_instead_of_the_working_copy(tmp_path
     audit = fencepost("audit", "suite.yaml", "--subject", release, "--out", "audit", cwd=tmp_path)
     assert audit.returncode == 1, audit.stdout + audit.stderr
     assert "not tied" not in audit.stdout
+
+
+UNRULY = """
+command: |
+  trap '' TERM HUP INT PIPE
+  (setsid env -i sleep 600 &)
+  echo @fencepost ready
+  read -r call
+  timeout 600 sleep 600 &
+  touch "$LOCK_CLIENT.hangs"
+  while :; do yes | head -c 1M | tee /dev/stderr; sleep 0.1; done
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("killed", [False, True], ids=["ends", "killed"])
+@pytest.mark.parametrize(
+    "server", ["system: files", "system: tcp\nservers: ['127.0.0.1:PORT']"], ids=["local", "existing"]
+)
+def test_a_client_that_hangs_forks_floods_and_ignores_signals_leaves_nothing(tmp_path, server, killed):
+    def left():
+        return [one for one in psutil.process_iter(["cwd"]) if one.info["cwd"] == str(tmp_path)]
+
+    (tmp_path / "my_lock.yaml").write_text(UNRULY)
+    workload = "{kind: mutex, clients: 2, keys: 1, rate: 10/s, lease: 1s, hold: 10ms, timeout: 3s}"
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        server = server.replace("PORT", str(listener.getsockname()[1]))
+        (tmp_path / "s.yaml").write_text(f"library: my_lock.yaml\ntime_limit: 4s\nworkload: {workload}\n{server}")
+        harness = start("run", "s.yaml", cwd=tmp_path)
+        until(lambda: len(list(tmp_path.glob("*.hangs"))) == 2 or harness.poll() is not None, "both clients hang")
+        assert len(left()) >= 8, harness.communicate()
+        if killed:
+            harness.kill()
+        code, stdout, stderr = finish(harness)
+    until(lambda: left() == [], "nothing is left")
+    assert code == (-9 if killed else 1), stdout + stderr  # a lock that never answers is not available
