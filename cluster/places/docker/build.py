@@ -6,6 +6,7 @@ mmdebstrap builds from Debian packages. Images are tagged with a digest of their
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
 import re
@@ -14,7 +15,7 @@ import shutil
 import subprocess
 import tarfile
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import docker
@@ -25,6 +26,7 @@ from cluster.errors import PlaceError
 from cluster.image import content
 from cluster.image.content import Target
 from cluster.places.docker.engine import explained, has_image, words
+from cluster.venvs import cache
 
 REPOSITORY = "fencepost/lockd"
 BASE_REPOSITORY = "fencepost/base"
@@ -54,9 +56,20 @@ def ensure(client: docker.DockerClient, say: Say) -> str:
     Raises PlaceError."""
     image = name()
     if not has_image(client, image):
-        say(f"the image {image} is missing: it is built now, once")
-        return build(client, say)
+        with _one_builder(image):
+            if not has_image(client, image):
+                say(f"the image {image} is missing: it is built now, once")
+                return build(client, say)
     return image
+
+
+@contextlib.contextmanager
+def _one_builder(image: str) -> Iterator[None]:
+    """Make concurrent runs wait for the one that builds an image."""
+    with contextlib.ExitStack() as stack:
+        with contextlib.suppress(OSError):  # without a writable cache, each builds its own
+            stack.enter_context(cache.locked(cache.cache_folder() / "images" / cache.key(image)))
+        yield
 
 
 def build(client: docker.DockerClient, say: Say, *, from_packages: bool = False) -> str:
@@ -132,8 +145,9 @@ def from_packages_only(client: docker.DockerClient, say: Say, packages: Sequence
     """Build an image of these Debian packages if it is missing, and return its name.
     Raises PlaceError."""
     base = _from_packages(packages, release)
-    if not has_image(client, base):
-        _import_packages(client, say, base, packages, release)
+    with _one_builder(base):
+        if not has_image(client, base):
+            _import_packages(client, say, base, packages, release)
     return base
 
 
