@@ -26,6 +26,7 @@ _BUILTIN = MappingProxyType(
         "consul": "cluster.systems.consul:Consul",
         "mongodb": "cluster.systems.mongodb:MongoDB",
         "s3": "cluster.systems.s3:S3",
+        "kubernetes": "cluster.systems.kubernetes:Kubernetes",
         "files": "cluster.systems.files:Files",
     }
 )

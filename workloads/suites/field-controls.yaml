@@ -17,6 +17,10 @@ scenarios:
   - {scenario: kazoo-lost-session-control, seeds: 0..19}
   - {scenario: kazoo-paused-holder-control, seeds: 0..19}
   - {scenario: kazoo-timeout-control, seeds: 0..19}
+  - {scenario: kubernetes-aio-hung-renewal-control, seeds: 0..19}
+  - {scenario: kubernetes-clock-control, seeds: 0..19}
+  - {scenario: kubernetes-durations-control, seeds: 0..19}
+  - {scenario: kubernetes-hung-renewal-control, seeds: 0..19}
   - {scenario: mariadb-get-lock, seeds: 0..19}
   - {scenario: nats-kv, seeds: 0..19}
   - {scenario: pals-read-write, seeds: 0..19}

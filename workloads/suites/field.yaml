@@ -31,6 +31,14 @@ scenarios:
   - kazoo-paused-holder-control
   - kazoo-timeout
   - kazoo-timeout-control
+  - kubernetes-aio-hung-renewal
+  - kubernetes-aio-hung-renewal-control
+  - kubernetes-clock
+  - kubernetes-clock-control
+  - kubernetes-durations
+  - kubernetes-durations-control
+  - kubernetes-hung-renewal
+  - kubernetes-hung-renewal-control
   - mariadb-get-lock
   - nats-kv
   - pals-read-write

@@ -59,6 +59,7 @@ CASES = {
     "consul": Case("consul", server_clocks.http, needs_peers=True),
     "mongodb": Case("mongodb", server_clocks.mongodb, needs_peers=True),
     "s3": Case("s3", server_clocks.http),
+    "kubernetes": Case("kubernetes", server_clocks.http, needs_peers=True),
 }
 PLACES = ("local", "docker")
 FAULTS = ("partition", "kill", "pause", "clock", "delay")
