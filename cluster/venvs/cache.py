@@ -9,6 +9,8 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
+from cluster.errors import PlaceError
+
 with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
     import fcntl
 
@@ -29,6 +31,8 @@ def key(*inputs: object) -> str:
 @contextlib.contextmanager
 def locked(entry: Path) -> Iterator[None]:
     """Admit one process at a time to an entry. The kernel releases the lock if its holder dies."""
+    if not hasattr(os, "fork"):
+        raise PlaceError("testing a library or a server needs Linux (on Windows, use WSL)")
     entry.parent.mkdir(parents=True, exist_ok=True)
     with entry.with_suffix(".lock").open("w", encoding="utf-8") as file:
         fcntl.flock(file, fcntl.LOCK_EX)

@@ -48,6 +48,7 @@ def test_simulating_checking_and_explaining_need_no_posix(python):
     assert "lock" in python(1, "-c", NOT_POSIX, "explain")
     python(0, "-c", NOT_POSIX, "validate", "demo")
     assert "needs Linux" in python(255, "-c", NOT_POSIX, "run", "calm.yaml", "--place", "local")
+    assert "needs Linux" in python(255, "-c", NOT_POSIX, "run", "celery-once-late-clear")
 
 
 @pytest.mark.parametrize("words", [("test", "redis-py"), ("doctor",)], ids=" ".join)
