@@ -114,13 +114,14 @@ def runnable(page: Path) -> Iterator[str]:
                 yield line if " explore " in line else re.sub(r"--for \w+", "--for 20s", line)
 
 
+def marks(page: Path) -> list[pytest.MarkDecorator]:
+    slow = [] if page.name in QUICK else [pytest.mark.slow]
+    return slow + [pytest.mark.containers] * any("--place docker" in line for line in runnable(page))
+
+
 @pytest.mark.parametrize(
     "page",
-    [
-        pytest.param(page, id=page.stem, marks=() if page.name in QUICK else pytest.mark.slow)
-        for page in PAGES
-        if any(runnable(page))
-    ],
+    [pytest.param(page, id=page.stem, marks=marks(page)) for page in PAGES if any(runnable(page))],
 )
 @pytest.mark.timeout(1800)
 def test_every_command_runs(page: Path) -> None:
@@ -128,8 +129,8 @@ def test_every_command_runs(page: Path) -> None:
     prepare(page)
     for line in runnable(page):
         done = subprocess.run(line, shell=True, capture_output=True, text=True, check=False)
-        print(f"$ {line}\n{done.stdout[-3000:]}{done.stderr[-2000:]}[{done.returncode}]")
-        assert done.returncode in ({0, 1} if re.match(r"\S*fencepost (?!audit|verify)", line) else {0}), line
+        print(f"$ {line}\n{done.stdout}{done.stderr}[{done.returncode}]")
+        assert done.returncode in ({0, 1} if re.match(r"\S*fencepost (?!audit)", line) else {0}), line
         assert "Traceback" not in done.stderr, line
 
 
