@@ -11,7 +11,7 @@ A malformed history raises HistoryError, and an unknown claim OptionsError. Both
 
 from checker.check import CLAIMS, DEFAULT_CLAIMS, EXCUSABLE, NEVER_INVALID, Engine, check, check_file, precedence_graph
 from checker.claims.coverage import COVERAGE_KEYS
-from checker.committed import Applied, Evidence, Proposal
+from checker.committed_log import Applied, Evidence, Proposal
 from checker.history import Event, History, HistoryError, HistoryWriter, Operation, read
 from checker.options import Options, OptionsError, Plan
 from checker.promises import PromiseError, Promises

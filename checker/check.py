@@ -19,11 +19,12 @@ from checker.claims import (
     available,
     beliefs,
     coverage,
+    coverage_floor,
     fencing,
-    floor,
     ghosts,
     leases,
     linearizable,
+    lost_lock,
     mutual_exclusion,
     order,
     permits,
@@ -34,7 +35,6 @@ from checker.claims import (
     recovery,
     resource,
     timely,
-    told,
 )
 from checker.claims.exemptions import Exemptions
 from checker.explain.narrator import Narrator
@@ -131,7 +131,7 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     ),
     "beliefs": lambda case: beliefs.check(case.history, case.narrator),
     "available": lambda case: available.check(case.history, case.narrator, case.exemptions, case.options),
-    "told": lambda case: case.exemptions.judge(partial(told.check, case.history, case.narrator)),
+    "told": lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator)),
     "answers": lambda case: case.exemptions.judge(partial(answers.check, case.history, case.narrator, case.exemptions)),
     "timely": lambda case: timely.check(case.history, case.narrator, case.exemptions),
     "protects": lambda case: protects.check(
@@ -141,7 +141,9 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
         case.found,
         case.options.coverage,
         case.timeline,
-        floor.shortfalls(case.found, case.history.operations, case.history.events, case.timeline, case.options),
+        coverage_floor.shortfalls(
+            case.found, case.history.operations, case.history.events, case.timeline, case.options
+        ),
     ),
 }
 
@@ -178,8 +180,8 @@ def check(
         exemptions = exemptions_of(history.operations, Timeline.of(history.events), options)
         timeline, promises = exemptions.timeline, exemptions.promises
         found = coverage.measure(history, timeline)
-        if floor.applies(options):
-            found |= floor.measure(history.by_key.values(), history.events, timeline, options)
+        if coverage_floor.applies(options):
+            found |= coverage_floor.measure(history.by_key.values(), history.events, timeline, options)
         settled = _settled(history, options)
         case = _Case(history, settled, timeline, Narrator(timeline), options, promises, found, exemptions, wanted)
         bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from checker.committed import Evidence
+from checker.committed_log import Evidence
 from checker.promises import Promises
 
 
@@ -44,7 +44,7 @@ class Options:
     - `settle`: resolve operations of unknown outcome from `evidence` (`checker.settle`).
     - `promises`: what the lock promises. None: assume leases that expire, and tokens if the grants carry any.
     - `outlive`: the workload has holders that work past their lease. What they overwrite is not blamed on the lock.
-    - `plan`: the history comes from a run with this plan, and must reach the coverage floor (`checker.claims.floor`).
+    - `plan`: the history comes from a run with this plan, and must reach `checker.claims.coverage_floor`.
     """
 
     clock_error: float = 0.0

@@ -25,7 +25,7 @@ from dataclasses import replace
 
 import msgspec
 
-from checker.committed import EXPIRED, RELEASED, Applied, CommittedLog, Evidence
+from checker.committed_log import EXPIRED, RELEASED, Applied, CommittedLog, Evidence
 from checker.events import Event
 from checker.history import OPEN, History
 from checker.operations import Operation

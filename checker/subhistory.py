@@ -19,7 +19,7 @@ import msgspec
 from checker.claims import linearizable
 from checker.events import Event
 from checker.history import OPEN, History, Operation
-from checker.lock import joint as together
+from checker.lock import linked_moments as together
 from checker.lock.sweep import decide
 from checker.options import Options
 from checker.settle import settle

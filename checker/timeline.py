@@ -105,7 +105,7 @@ class Timeline:
                 faults.setdefault(value["fault"], []).append(event)
                 if isinstance(value.get("detail"), dict):
                     details.setdefault(value["fault"], {}).update(value["detail"])
-        begun = [(fault, _skipped(told)) for told in faults.values() if (fault := _fault(told)) is not None]
+        begun = [(fault, _skipped(phases)) for phases in faults.values() if (fault := _fault(phases)) is not None]
         return cls(
             tuple(fault for fault, skipped in begun if not skipped),
             tuple(leaders),

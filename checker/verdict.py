@@ -15,7 +15,7 @@ EXIT_COVERAGE = 3
 #: The claim that the run exercised enough. Missing it is not a violation.
 COVERAGE = "coverage"
 
-#: The `kind` of a coverage finding about the default floor (`checker.claims.floor`).
+#: The `kind` of a coverage finding about the default floor (`checker.claims.coverage_floor`).
 BELOW_FLOOR = "below-floor"
 
 #: The `kind` of a finding that says nothing about the service, because a fault broke an assumption of the claim.

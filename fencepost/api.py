@@ -25,7 +25,7 @@ from fencepost.invocation import CALLED, NAME
 from fencepost.locktest import result as locktest
 from fencepost.locktest.terminal import details
 from fencepost.own_packages import own_packages
-from fencepost.report import plain, story
+from fencepost.report import plain_text, story
 from fencepost.run_folder import RunFolder
 from fencepost.runs.caveats import caveats
 from fencepost.scenario.reader import clock_error_of
@@ -83,7 +83,7 @@ class Result:
         if found is not None:
             clock_error = clock_error_of(RunFolder(self.folder))
             wire = log.read(RunFolder(self.folder).wire)
-            yield from plain.lines(story.tell(*found, read(self.history).events, clock_error, wire), width)
+            yield from plain_text.lines(story.tell(*found, read(self.history).events, clock_error, wire), width)
         if self.results.coverage_short:
             yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():
@@ -111,14 +111,14 @@ def run(
     file is not a valid scenario or this machine cannot run it.
     """
     options = {"--seed": seed, "--nodes": nodes, "--time-limit": time_limit, "--place": place, "--store": store}
-    words = [f"{name}={value}" for name, value in options.items() if value is not None]
-    words += ["--stop-at-first"] * stop_at_first
-    return called(["run", "--json", *words, "--", os.fspath(scenario)])
+    arguments = [f"{name}={value}" for name, value in options.items() if value is not None]
+    arguments += ["--stop-at-first"] * stop_at_first
+    return called(["run", "--json", *arguments, "--", os.fspath(scenario)])
 
 
-def called(words: Sequence[str], variables: Mapping[str, str] | None = None) -> Result:
+def called(arguments: Sequence[str], variables: Mapping[str, str] | None = None) -> Result:
     """Run a single-scenario command with extra environment variables and parse its result. Raises UserError."""
-    stdout, stderr, code = _call(words, variables or {})
+    stdout, stderr, code = _call(arguments, variables or {})
     try:
         document = json.loads(stdout)
         about = document["run"]
@@ -137,13 +137,13 @@ def called(words: Sequence[str], variables: Mapping[str, str] | None = None) -> 
     )
 
 
-def _call(words: Sequence[str], variables: Mapping[str, str]) -> tuple[str, str, int]:
+def _call(arguments: Sequence[str], variables: Mapping[str, str]) -> tuple[str, str, int]:
     """Run the command line and return its stdout, stderr and exit code."""
     theirs, ours = os.pipe()
     # However this process ends, its end of the pipe closes, which stops the run.
     with open(theirs, "rb") as lifeline, open(ours, "wb"):
         process = subprocess.Popen(
-            [sys.executable, "-P", "-m", NAME, *words],
+            [sys.executable, "-P", "-m", NAME, *arguments],
             env={**os.environ, **variables, CALLED: "1"},
             stdin=lifeline,
             stdout=subprocess.PIPE,

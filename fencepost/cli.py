@@ -85,8 +85,10 @@ def _exit_code(app: Callable[[], object]) -> int:
         if left.code == 130:
             return _complain("interrupted", Exit.HARNESS)
         if left.code == 2:  # Typer has printed the message
-            said = getattr(left.__context__, "format_message", lambda: "wrong arguments")  # with the option's name
-            return _as_json(said(), Exit.BAD_INPUT)
+            format_message = getattr(
+                left.__context__, "format_message", lambda: "wrong arguments"
+            )  # with the option's name
+            return _as_json(format_message(), Exit.BAD_INPUT)
         if left.code == 1:
             return _complain("stopped because the output pipe was closed", Exit.HARNESS)
         return {0: Exit.VALID, None: Exit.VALID}.get(left.code, Exit.HARNESS)  # type: ignore[arg-type]
@@ -137,12 +139,12 @@ def _as_json(message: str, code: int) -> int:
 def _unexpected(problem: Exception) -> str:
     """Write the traceback to a temporary file and return a one-line message that names it."""
     text = "".join(traceback.format_exception(problem))
-    says = start.package_conflict() or f"the harness failed: {type(problem).__name__}: {problem}"
+    message = start.package_conflict() or f"the harness failed: {type(problem).__name__}: {problem}"
     try:
         with tempfile.NamedTemporaryFile(
             "w", encoding="utf-8", prefix="fencepost-", suffix=".log", delete=False, errors="replace"
         ) as file:
             file.write(text)
     except OSError:
-        return says
-    return f"{says}; traceback: {file.name}"
+        return message
+    return f"{message}; traceback: {file.name}"

@@ -45,13 +45,20 @@ def warn_of_typos(names: Collection[str], all_names: Callable[[], Collection[str
             warnings.warn(f"{FILE}: unknown setting {name}; did you mean {close[0]}?", stacklevel=1)
 
 
-def asks_for_json(words: Sequence[str]) -> bool:
+def asks_for_json(arguments: Sequence[str]) -> bool:
     """Return whether the defaults turn on --json, even if the file is broken."""
     try:
         settings = _file()
     except UserError:
         settings = {}
-    return str(_value(words[0] if words else "", "json", settings)).lower() in ("1", "true", "t", "yes", "y", "on")
+    return str(_value(arguments[0] if arguments else "", "json", settings)).lower() in (
+        "1",
+        "true",
+        "t",
+        "yes",
+        "y",
+        "on",
+    )
 
 
 def _value(command: str, option: str, settings: dict[str, Any]) -> Any:

@@ -16,13 +16,13 @@ CALLED = "FENCEPOST_CALLED"
 MODULE = Path(__file__).with_name("__main__.py")
 
 
-def command(words: Sequence[str]) -> str:
+def command(arguments: Sequence[str]) -> str:
     """Return a quoted shell command.
 
     The program is `fencepost` if PATH resolves that to this program. Otherwise it is written as it was started, such as
     .venv/bin/fencepost or python -m fencepost.
     """
-    return " ".join(map(quoted, [*_program(), *words]))
+    return " ".join(map(quoted, [*_program(), *arguments]))
 
 
 def is_command() -> bool:

@@ -204,10 +204,10 @@ def _run(
         from fencepost.libraries import fixture_scenario
 
     path = folder / "scenario.yaml"
-    words = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]
+    arguments = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]
     try:
         fixture_scenario.write(path, describe())
-        result = called([*words, str(path)], fixture_scenario.module_path())
+        result = called([*arguments, str(path)], fixture_scenario.module_path())
     except UserError as problem:
         raise pytest.fail.Exception(str(problem), pytrace=False) from None
     _expect_passed(request.node, result)

@@ -54,8 +54,8 @@ class ClockSamples:
         self._sampled: set[str] = set()
 
     def see(self, node: str, status: NodeStatus, middle_ns: int, error_ns: int) -> None:
-        says = {"lease_ms": status.lease_ns, "wall_ms": status.wall_ns}
-        reading = _Reading({clock: ns - middle_ns for clock, ns in says.items() if ns is not None}, error_ns)
+        readings = {"lease_ms": status.lease_ns, "wall_ms": status.wall_ns}
+        reading = _Reading({clock: ns - middle_ns for clock, ns in readings.items() if ns is not None}, error_ns)
         if not reading.ahead_ns:
             return
         if node not in self._sampled and error_ns < self._first.setdefault(node, reading).error_ns:
@@ -75,7 +75,7 @@ class ClockSamples:
                 sample["error_ms"][node] = error_ms
         self._sampled |= self._fresh.keys()
         self._fresh.clear()
-        return {name: said for name, said in sample.items() if said}
+        return {name: reading for name, reading in sample.items() if reading}
 
 
 def _ms(ns: int) -> float:

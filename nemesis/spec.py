@@ -17,7 +17,7 @@ from types import MappingProxyType
 from cluster.places.base import Capability, Clock
 from cluster.plurals import counted
 from cluster.systems.base import Feature
-from cluster.trigger import Moment
+from cluster.trigger_spec import Moment
 from nemesis import kinds
 from nemesis.kinds import (
     DISK_RESTORE,

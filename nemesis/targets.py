@@ -11,7 +11,7 @@ import msgspec
 
 from cluster.places.base import Place, ProcessState, SupportsNodeInspection
 from cluster.systems.base import NodeStatus, NodeUnreachable
-from nemesis.shapes import majority, minority
+from nemesis.partition_shapes import majority, minority
 from nemesis.spec import ROLES
 
 #: A node that is alive answers in milliseconds; a paused one never.

@@ -203,7 +203,7 @@ class Interpreter:
         return range(self._clients)
 
     def _lanes(self, clients: Collection[int]) -> list[int]:
-        """Return all threads of these clients; see `workloads.lanes`."""
+        """Return all threads of these clients; see `workloads.step_threads`."""
         return [one for client in clients for one in range(client % self._clients, len(self._workers), self._clients)]
 
     def holding(self) -> Collection[int]:

@@ -18,7 +18,7 @@ from workloads.generator import Generator
 from workloads.mutex import release_again
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
-from workloads.threads import each_thread, per_key
+from workloads.thread_combinators import each_thread, per_key
 
 #: How long the acquire keeps waiting after the longest lease.
 PATIENCE_MS = 5000

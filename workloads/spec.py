@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster.trigger import Moment
+from cluster.trigger_spec import Moment
 from workloads.key_names import ALIKE, PLAIN, alike
 
 

@@ -7,15 +7,15 @@ from collections.abc import Mapping, Sequence
 from itertools import accumulate
 
 from checker.columns import sweep as column_sweep
-from checker.columns.joint import Locks
+from checker.columns.cross_key import Locks
 from checker.columns.reader import read_columns
 from checker.columns.table import UnsupportedHistoryError
 from checker.history import OPEN, Operation
-from checker.lock import dense
-from checker.lock import joint as together
-from checker.lock.facts import Facts, TokenEvidence
+from checker.lock import dense_tokens
+from checker.lock import linked_moments as together
+from checker.lock.key_facts import Facts, TokenEvidence
+from checker.lock.lease_constraints import Timed
 from checker.lock.sweep import Reach, Sweep
-from checker.lock.timed import Timed
 from checker.verifier import Witness
 
 
@@ -62,7 +62,7 @@ def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict
 def without_gaps(operations: Sequence[Operation]) -> Witness:
     """Return the witness of a key with consecutive tokens, in which unobserved grants have known tokens too."""
     facts = Facts.of(operations)
-    found = _swept(dense.sweep_of(facts), operations)
+    found = _swept(dense_tokens.sweep_of(facts), operations)
     if facts.token_evidence:
         first = facts.token_evidence[0].token - found.token.index(facts.token_evidence[0].token)
     else:

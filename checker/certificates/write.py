@@ -151,8 +151,8 @@ def _held(case: _Case) -> dict[str, Witness]:
     return found or witnesses.of_keys(case.judged.by_key, one_order=spans)
 
 
-def _lasting(case: _Case) -> dict[str, Witness]:
-    """Return, for each key, hold intervals that also honour every lease."""
+def _lease_witnesses(case: _Case) -> dict[str, Witness]:
+    """Return a witness for each key: a linearization in which no unreleased grant ends before its lease."""
     times = [event.time for event in case.judged.events]
     found: dict[str, Witness] = {}
     for key, operations in case.judged.by_key.items():
@@ -165,5 +165,5 @@ def _lasting(case: _Case) -> dict[str, Witness]:
 
 _WITNESSES: Mapping[str, Callable[[_Case], dict[str, Witness]]] = {
     linearizable.CLAIM: _held,
-    leases.CLAIM: _lasting,
+    leases.CLAIM: _lease_witnesses,
 }

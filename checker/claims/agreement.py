@@ -20,7 +20,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 
 from checker.claims.replay import Broken, Replay
-from checker.committed import Applied, CommittedLog, Evidence
+from checker.committed_log import Applied, CommittedLog, Evidence
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
 from checker.timeline import Timeline

@@ -16,9 +16,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.claims.exemptions import Exemptions
+from checker.claims.fault_impact import CLOCKS, DROPS, HOLD_UPS
 from checker.claims.fault_windows import Calm
 from checker.claims.holders import Holders
-from checker.claims.impact import CLOCKS, DROPS, HOLD_UPS
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
 from checker.lock.grants import Terms

@@ -21,8 +21,8 @@ from typing import NamedTuple
 
 from checker.claims import reacquire
 from checker.claims.exemptions import SETTLE_NS, Exemptions
+from checker.claims.fault_impact import FOREVER
 from checker.claims.fault_windows import DISTURBED, Calm
-from checker.claims.impact import FOREVER
 from checker.claims.occupancy import Span, possible, refused, wait_end
 from checker.claims.reacquire import FREE_NS
 from checker.explain.narrator import FINDINGS_MAX, Narrator

@@ -22,7 +22,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
 
-from checker.claims.impact import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
+from checker.claims.fault_impact import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
 from checker.lock.grants import Terms, uses
 from checker.lock.holds import NEVER, Moment
 from checker.operations import GAVE_UP, LOST, OPEN, Operation

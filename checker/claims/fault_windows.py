@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from checker.claims.exemptions import SETTLE_NS
-from checker.claims.impact import HOLD_UPS, Impact, Impacts
+from checker.claims.fault_impact import HOLD_UPS, Impact, Impacts
 from checker.history import Operation
 from checker.timeline import NANOSECONDS
 
@@ -17,11 +17,11 @@ DISTURBED = "fault during the call"
 
 
 class Calm:
-    """Finds the faults of servers, and of its own client, that overlap a call. Ignores the kinds in `harmless`."""
+    """Finds the faults of servers, and of its own client, that overlap a call. Ignores the kinds in `ignored`."""
 
-    def __init__(self, impacts: Impacts, harmless: Collection[str] = ()) -> None:
+    def __init__(self, impacts: Impacts, ignored: Collection[str] = ()) -> None:
         self._impacts = impacts
-        self._harmless = harmless
+        self._ignored = ignored
 
     def held_up_ns(self, operation: Operation) -> int | None:
         """Return how long its client was paused; None above `MOMENT_NS`, or if another fault disturbed the call."""
@@ -49,7 +49,7 @@ class Calm:
         """Return the faults from `since` (default: `SETTLE_NS` before the call) to the end of the call."""
         start, end = operation.invoke.time - SETTLE_NS if since is None else since, _end(operation)
         felt = self._impacts.felt_by(operation)
-        return [one for one in felt if one.start <= end and one.end >= start and one.kind not in self._harmless]
+        return [one for one in felt if one.start <= end and one.end >= start and one.kind not in self._ignored]
 
 
 def _end(operation: Operation) -> int:

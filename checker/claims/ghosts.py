@@ -162,8 +162,8 @@ def _may_be_held(
 
 def _received_no_token(operation: Operation) -> bool:
     """Return whether the acquire's outcome is unknown, but its client certainly received no token."""
-    said = None if operation.completion is None else operation.completion.value
-    return operation.outcome == "info" and said is not None and "token" in said and said["token"] is None
+    result = None if operation.completion is None else operation.completion.value
+    return operation.outcome == "info" and result is not None and "token" in result and result["token"] is None
 
 
 def _culprit(operations: Sequence[Operation], final: int) -> tuple[Operation, str] | None:

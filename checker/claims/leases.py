@@ -7,9 +7,9 @@ invoked. No operation that completes in that period may show that the grant has 
 holding the key; and, if invoked after the grant completed, an inspect that saw the key free, or a release or renewal of
 the grant that failed with "not-held".
 
-If no single operation shows a loss, `checker.lock.joint` decides exactly whether the key's history is linearizable when
-no acknowledged grant ends early, renewals included. A failure is reported here only if the history is linearizable
-without leases. It is `unknown` if it depends on leases during which a fault broke the clock assumption.
+If no single operation shows a loss, `checker.lock.linked_moments` decides exactly whether the key's history is
+linearizable when no acknowledged grant ends early, renewals included. A failure is reported here only if the history is
+linearizable without leases. It is `unknown` if it depends on leases during which a fault broke the clock assumption.
 
 Late expiry. An inspect that saw the token, or a successful release, shows that a grant outlived its lease. Slow
 replies, failovers and restarts can cause that, so it is a violation only beyond `late_s_max`, counted from the
@@ -27,9 +27,9 @@ from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS, broken_assumpti
 from checker.explain import graph, pair_graph
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
-from checker.lock.joint import Refused, Undecided, decide_timed
+from checker.lock.lease_constraints import Timed
+from checker.lock.linked_moments import Refused, Undecided, decide_timed
 from checker.lock.sweep import Refusal, decide
-from checker.lock.timed import Timed
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Finding, Verdict
 
@@ -101,11 +101,11 @@ def _undecided(key: str, together: Undecided) -> Finding:
 
 
 def _together(history: History, refused: Refused, timed: Timed, narrator: Narrator, *, exempt: bool) -> Finding:
-    """Return the finding for an early loss that only several operations together show."""
+    """Return the finding for a grant that ended before its lease, where no single operation shows this."""
     assert isinstance(refused.reason, Refusal)
     given = {operation.invoke.index: operation for operation in history.by_key[refused.key]}
     cited = linearizable.cited(refused.reason)
-    roles = [(given[operation.invoke.index], words) for operation, words in cited]
+    roles = [(given[operation.invoke.index], role) for operation, role in cited]
     tokens = sorted({operation.token for operation, _ in roles if operation.f == "acquire" and operation.token})
     headline = (
         f"key {refused.key!r}: these operations together show that a grant was lost before its lease could be over"

@@ -18,14 +18,14 @@ from typing import Any
 
 import msgspec
 
-from checker.explain import joint_graph
+from checker.explain import cross_key_graph
 from checker.explain.graph import Edge, cycle_of
 from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
 from checker.history import OPEN, History, Operation
-from checker.lock import dense
-from checker.lock import joint as together
-from checker.lock.facts import Duplicate
+from checker.lock import dense_tokens
+from checker.lock import linked_moments as together
 from checker.lock.grants import PROOFS
+from checker.lock.key_facts import Duplicate
 from checker.lock.sweep import Later, Reach, Refusal, decide
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -57,7 +57,7 @@ def _decide_keys(keys: Keys, narrator: Narrator, tokens_span_keys: bool, tokens_
     for key, operations in keys.items():
         reason = decide(operations)
         if reason is None and counted:
-            reason = dense.decide(operations)
+            reason = dense_tokens.decide(operations)
             if reason is not None:
                 refused += 1
                 findings += [_counted(key, reason, narrator)][: FINDINGS_MAX - len(findings)]
@@ -108,13 +108,13 @@ def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Fin
             f"successful acquire received, but only {reason.available} acquires of unknown outcome had been invoked"
         )
         data = {"kind": "shortage", "token": token, "needed": reason.needed, "available": reason.available}
-        told = [(reason.shown_by, f"shows token {token}")]
+        evidence = [(reason.shown_by, f"shows token {token}")]
     elif isinstance(reason, Duplicate):
         headline = f"token {reason.token} was granted under two keys, {reason.first.key!r} and {reason.second.key!r}"
         data = {"kind": "duplicate", "token": reason.token}
-        told = [(operation, f"shows token {reason.token}") for operation in (reason.first, reason.second)]
+        evidence = [(operation, f"shows token {reason.token}") for operation in (reason.first, reason.second)]
     else:
-        told = cited(reason)
+        evidence = cited(reason)
         headline = f"all keys together: {_headline(reason)} (key {joint.key!r})"
         if joint.cases > 1:
             headline += f", in all {joint.cases} ways to assign the acquires of unknown outcome; the first is shown"
@@ -122,7 +122,7 @@ def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Fin
     data["cycle"] = [edge.to_dict() for edge in joint_cycle(joint, decided)]
     if joint.split is not None:
         data["split"] = joint.split.to_dict()
-    roles = [(operation, f"key {operation.key!r}: {words}") for operation, words in told]
+    roles = [(operation, f"key {operation.key!r}: {role}") for operation, role in evidence]
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, data=data)
 
 
@@ -150,7 +150,7 @@ def finding(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Findin
         data: dict[str, Any] = {"kind": "duplicate", "token": reason.token, "cycle": _cycle(reason)}
         return narrator.finding(CLAIM, Verdict.INVALID, headline, cited(reason), key=key, data=data)
     steps = _steps(reason)
-    headline = f"key {key!r}: {_headline(reason)}{_unknown_words(reason, steps)}"
+    headline = f"key {key!r}: {_headline(reason)}{_describe_unknown(reason, steps)}"
     data = {"kind": "no-moment-left", **_moment(reason), "steps": [step.to_dict() for step in steps]}
     data["cycle"] = _cycle(reason)
     operations = [(step.operation, step.words) for step in steps]
@@ -161,12 +161,12 @@ def joint_cycle(joint: together.Refused, decided: Keys) -> list[Edge]:
     """Return the contradiction between several keys as a cycle; empty if it has no such form."""
     reason = joint.reason
     if isinstance(reason, together.Shortage):
-        return joint_graph.missing(reason, decided)
-    told = [operation for operation, _ in cited(reason)]
+        return cross_key_graph.missing(reason, decided)
+    operations = [operation for operation, _ in cited(reason)]
     steps = _steps(reason) if isinstance(reason, Refusal) else []
     tokens = sorted({token for step in steps for token in step.moments})
     by_bounds = [step.says for step in steps] == ["not-after", "not-before"] and steps[1].operation.outcome == "ok"
-    return joint_graph.cycle_of(joint, decided, told, tokens, by_bounds=by_bounds)
+    return cross_key_graph.cycle_of(joint, decided, operations, tokens, by_bounds=by_bounds)
 
 
 def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
@@ -203,7 +203,7 @@ def _headline(refusal: Refusal) -> str:
     return f"there is no instant at which token {token} can have been granted"
 
 
-def _unknown_words(refusal: Refusal, steps: list[_Step]) -> str:
+def _describe_unknown(refusal: Refusal, steps: list[_Step]) -> str:
     """Return a note that the acquires of unknown outcome were ruled out, if any could have produced a grant."""
     candidate = _candidate(refusal)
     if candidate is not None and all(step.says != "must-leave" for step in steps):
@@ -239,7 +239,7 @@ def _steps(refusal: Refusal) -> list[_Step]:
     elif lower.gap > candidate.latest:
         before = lower.gap
         if isinstance(lower.by, Operation):
-            steps.append(_Step(lower.by, "not-before", lower.gap, _not_before_words(lower.by)))
+            steps.append(_Step(lower.by, "not-before", lower.gap, _describe_lower_bound(lower.by)))
     else:
         unknown = refusal.unknown.operation(candidate.used - 1)
         before = unknown.index
@@ -270,43 +270,45 @@ def _upper(refusal: Refusal, reach: Reach, before: int) -> list[_Step]:
                 sweep, reach, lease = limit.by
                 token_evidence, limits = sweep.token_evidence, sweep.limits
                 if lease is not None:
-                    words = f"token {lease.token} was granted for a lease that can't have been over sooner"
-                    steps.append(_Step(lease, "lasts", limit.gap, words))
+                    message = f"token {lease.token} was granted for a lease that can't have been over sooner"
+                    steps.append(_Step(lease, "lasts", limit.gap, message))
                     before = reach.latest + 1
                 else:
                     later = token_evidence[reach.moment // 2].token
                     then = f", so token {later} was granted by then, after all smaller ones"
                 continue
-            words = _not_after_words(limit.by, token_evidence[reach.moment // 2].token)
-            return [*steps, _Step(limit.by, "not-after", limit.gap, words, passed)]
+            message = _describe_upper_bound(limit.by, token_evidence[reach.moment // 2].token)
+            return [*steps, _Step(limit.by, "not-after", limit.gap, message, passed)]
         forced_by, entered = reach.forced_by, reach.before
         assert forced_by is not None
         assert entered is not None
         at_start = entered.before is None
-        words = (
-            _must_leave_words(forced_by) + (", although no client had been granted it yet" if at_start else "") + then
+        message = (
+            _describe_forced_exit(forced_by)
+            + (", although no client had been granted it yet" if at_start else "")
+            + then
         )
         then = ""
-        steps.append(_Step(forced_by, "must-leave", forced_by.end - 1, words, passed))
+        steps.append(_Step(forced_by, "must-leave", forced_by.end - 1, message, passed))
         if at_start:
             return steps
         before = forced_by.index
         reach = entered
 
 
-def _not_after_words(operation: Operation, token: int) -> str:
+def _describe_upper_bound(operation: Operation, token: int) -> str:
     done = {"acquire": "granted", "release": "released"}.get(operation.f, "granted already")
     others = "" if operation.token == token else ", and every smaller token before it"
     return f"token {operation.token} was {done} by {completed_s(operation):.3f} s{others}"
 
 
-def _not_before_words(operation: Operation) -> str:
+def _describe_lower_bound(operation: Operation) -> str:
     if operation.f == "acquire":
         return f"token {operation.token} was not granted before {invoked_s(operation):.3f} s"
     return f"token {operation.token} had not ended before {invoked_s(operation):.3f} s"
 
 
-def _must_leave_words(operation: Operation) -> str:
+def _describe_forced_exit(operation: Operation) -> str:
     if operation.f == "inspect":
         return "saw the lock free"
     if operation.f == "acquire":

@@ -17,7 +17,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
-from checker.claims.impact import CLOCKS, FOREVER
+from checker.claims.fault_impact import CLOCKS, FOREVER
 from checker.lock.grants import is_stray, uses
 from checker.operations import CANCELLED, GAVE_UP, LOST, NANOSECONDS_PER_MS, Operation
 from checker.timeline import NANOSECONDS
@@ -90,8 +90,8 @@ def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions,
                 return Span(start, one.completion.time, grant)
             kept, gone = False, one.completion.time
             break
-        told = one.f == LOST and one.outcome == "ok" and promises.lease in ("renewed", "session")
-        if one.f in ("release", "renew") or told:
+        reported_lost = one.f == LOST and one.outcome == "ok" and promises.lease in ("renewed", "session")
+        if one.f in ("release", "renew") or reported_lost:
             kept = one.f == "renew"
             if kept or promises.lease != "ends":
                 last = one

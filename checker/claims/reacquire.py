@@ -16,9 +16,9 @@ from dataclasses import replace
 from itertools import groupby
 
 from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.claims.fault_impact import FOREVER, nanoseconds
 from checker.claims.fault_windows import Calm
 from checker.claims.holders import Holders
-from checker.claims.impact import FOREVER, nanoseconds
 from checker.claims.occupancy import GRACE_NS, Span, possible, refused
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation

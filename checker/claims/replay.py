@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
-from checker.committed import EXPIRED, EXPIRED_NOTHING, NOT_FOUND, REJECTED, RELEASED, Applied, CommittedLog
+from checker.committed_log import EXPIRED, EXPIRED_NOTHING, NOT_FOUND, REJECTED, RELEASED, Applied, CommittedLog
 from checker.events import Event
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
@@ -88,8 +88,8 @@ class Replay:
 
     def _granted(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
         if key is not None and key.holder is not None:
-            words = f"token {entry.token} was granted while token {key.holder.token} held the key"
-            yield Broken("granted-while-held", entry, words, key.holder)
+            message = f"token {entry.token} was granted while token {key.holder.token} held the key"
+            yield Broken("granted-while-held", entry, message, key.holder)
         free_ns = 0 if key is None else key.not_before_ns
         self._set(entry, entry, max(free_ns, self._asked_ns.get(entry.index, 0)))
 
@@ -105,8 +105,8 @@ class Replay:
 
     def _not_found(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
         if key is not None and key.holder is not None:
-            words = f"a release found no lock, while token {key.holder.token} held the key"
-            yield Broken("not-found-while-held", entry, words, key.holder)
+            message = f"a release found no lock, while token {key.holder.token} held the key"
+            yield Broken("not-found-while-held", entry, message, key.holder)
 
     def _expired(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
         free_ns = 0 if key is None else key.not_before_ns
@@ -115,8 +115,8 @@ class Replay:
             if holder is None:
                 yield Broken("expired-while-free", entry, "a lock expired while the key was free", key.since)
             elif entry.expires is not None and entry.expires != holder.token:
-                words = f"the lease of token {entry.expires} was over, and token {holder.token} lost the key"
-                yield Broken("expired-another", entry, words, holder)
+                message = f"the lease of token {entry.expires} was over, and token {holder.token} lost the key"
+                yield Broken("expired-another", entry, message, holder)
             elif holder.lease_ms is not None:
                 known, granted = self._log.known_by.get(entry.index), self._log.known_by.get(holder.index)
                 faults = () if known is None or granted is None else self._timeline.during(granted, known)
@@ -135,20 +135,20 @@ class Replay:
         assert grant.lease_ms is not None
         if known < over_ns:
             early_s = (over_ns - known) / NANOSECONDS
-            words = (
+            message = (
                 f"token {grant.token} expired {early_s:.3f} s before its lease of {grant.lease_ms:,} ms could be over"
             )
-            yield Broken("expired-early", entry, words, grant)
+            yield Broken("expired-early", entry, message, grant)
         late_s = (known - granted - grant.lease_ms * MS * (1 + self._clock_error)) / NANOSECONDS
         if self._late_s_max is not None and late_s > self._late_s_max and calm:
-            words = f"token {grant.token} expired {late_s:.3f} s past its lease; {self._late_s_max:g} s are allowed"
-            yield Broken("expired-late", entry, words, grant)
+            message = f"token {grant.token} expired {late_s:.3f} s past its lease; {self._late_s_max:g} s are allowed"
+            yield Broken("expired-late", entry, message, grant)
 
     def _expired_nothing(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
         holder = None if key is None else key.holder
         if holder is not None and entry.expires == holder.token:
-            words = f"the lease of token {holder.token} was over, but it kept holding the key"
-            yield Broken("not-expired", entry, words, holder)
+            message = f"the lease of token {holder.token} was over, but it kept holding the key"
+            yield Broken("not-expired", entry, message, holder)
 
     def _set(self, entry: Applied, holder: Applied | None, not_before_ns: int) -> None:
         assert entry.key is not None

@@ -13,9 +13,9 @@ from functools import partial
 import numpy as np
 
 from checker import incidents
-from checker.claims import coverage, fencing, floor, linearizable, mutual_exclusion, recovery, resource
+from checker.claims import coverage, coverage_floor, fencing, linearizable, mutual_exclusion, recovery, resource
 from checker.columns import sweep as column_sweep
-from checker.columns.joint import Locks
+from checker.columns.cross_key import Locks
 from checker.columns.many_keys import SHORT, suspects
 from checker.columns.table import (
     ACQUIRE,
@@ -36,7 +36,7 @@ from checker.columns.table import (
 )
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.jobs import in_processes
-from checker.lock import joint as together
+from checker.lock import linked_moments as together
 from checker.lock import overlaps, sweep
 from checker.lock.grants import Terms
 from checker.operations import OPEN, Operation
@@ -61,9 +61,11 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         nodes=len(np.setdiff1d(columns.node[columns.outcome != INFO], [0])),
         timeline=timeline,
     )
-    if floor.applies(options):
-        found |= floor.measure(map(columns.outlines, columns.by_key.values()), columns.others, timeline, options)
-        if floor.shortfalls(found, (), columns.others, timeline, options):
+    if coverage_floor.applies(options):
+        found |= coverage_floor.measure(
+            map(columns.outlines, columns.by_key.values()), columns.others, timeline, options
+        )
+        if coverage_floor.shortfalls(found, (), columns.others, timeline, options):
             raise UnsupportedHistoryError("columns lack the error texts that explain a missed coverage floor")
     deciders: dict[str, Callable[[], ClaimResult]] = {
         linearizable.CLAIM: lambda: check_linearizable(
@@ -248,9 +250,9 @@ def _nothing_stale_or_unissued(columns: Columns, rows: Ints, accepted: Mask) -> 
 
 def _has_unissued_tokens(columns: Columns, rows: Ints) -> bool | None:
     """Return whether guarded writes carry tokens that the lock never showed; None if it showed none."""
-    f, told = columns.f[rows], columns.has[rows] == NUMBER
-    shown = columns.token[rows[(f < WRITE) & (f != RELEASE) & told & (columns.outcome[rows] == OK)]]
-    written = columns.token[rows[(f == WRITE) & told & ~columns.unguarded[rows]]]
+    f, has_number = columns.f[rows], columns.has[rows] == NUMBER
+    shown = columns.token[rows[(f < WRITE) & (f != RELEASE) & has_number & (columns.outcome[rows] == OK)]]
+    written = columns.token[rows[(f == WRITE) & has_number & ~columns.unguarded[rows]]]
     return not np.isin(written, shown).all() if len(shown) else None
 
 

@@ -37,7 +37,7 @@ from checker.columns.table import (
     Columns,
     Ints,
 )
-from checker.lock.facts import Duplicate, TokenEvidence
+from checker.lock.key_facts import Duplicate, TokenEvidence
 from checker.lock.sweep import Bound, Reach, Refusal, UnknownAcquires
 from checker.operations import OPEN, Operation
 
@@ -46,9 +46,10 @@ NO_ROW = -1
 
 
 class Step(NamedTuple):
-    """Like `checker.lock.sweep.Reach`, but `forced_by` is a row, or NO_ROW if the upper bound was the limit.
+    """The latest position at which a grant or its end can lie, on one path of the sweep.
 
-    If `before` is more than one moment back, all moments in between lie at their upper bounds.
+    The fields are those of `checker.lock.sweep.Reach`, but `forced_by` is a row, or NO_ROW if the upper bound was the
+    limit. If `before` is more than one moment back, all moments in between lie at their upper bounds.
     """
 
     used: int
@@ -90,7 +91,7 @@ class Fits:
 
 
 class _Observations:
-    """Like `facts.Observations`: finds the latest exit from a state, given the contradicting observations by invoke."""
+    """Finds the latest exit from a lock state, given the observations that contradict it, sorted by invocation."""
 
     __slots__ = ("_gaps", "_invokes", "_listed", "_rows")
 

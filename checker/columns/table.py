@@ -319,10 +319,10 @@ def _append(lines: list[_ClientLine], sink: Sink) -> array[int]:
     sink.error.extend(bytes(map(_ERRORS.__getitem__, errors)))
     sink.key.extend(array("i", list(map(sink.keys.__getitem__, keys))))
     sink.node.extend(array("i", list(map(sink.nodes.__getitem__, nodes))))
-    said = [_NO_VALUE if value is None else value for value in values]
-    guarded = [value.guarded for value in said]
-    sink.token.extend(array("q", [_NULL if value.token is None else value.token for value in said]))
-    sink.lease.extend(array("q", list(map(sink.leases.__getitem__, [value.lease_ms for value in said]))))
+    payloads = [_NO_VALUE if value is None else value for value in values]
+    guarded = [value.guarded for value in payloads]
+    sink.token.extend(array("q", [_NULL if value.token is None else value.token for value in payloads]))
+    sink.lease.extend(array("q", list(map(sink.leases.__getitem__, [value.lease_ms for value in payloads]))))
     sink.unguarded.extend(bytes([word is False for word in guarded]) if False in guarded else bytes(len(lines)))
     return positions
 

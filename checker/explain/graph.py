@@ -31,9 +31,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from checker.lock.facts import Duplicate
+from checker.lock.key_facts import Duplicate
+from checker.lock.lease_constraints import NEVER_BEFORE, Timed
 from checker.lock.sweep import Refusal
-from checker.lock.timed import NEVER_BEFORE, Timed
 from checker.operations import OPEN, Operation
 from checker.timeline import NANOSECONDS
 

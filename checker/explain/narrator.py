@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from checker.committed import Applied
+from checker.committed_log import Applied
 from checker.operations import Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import CitedOperation, Fault, Finding, Verdict

@@ -42,7 +42,7 @@ class Growing:
             self._largest.append(operation.token)
 
 
-class _Move(NamedTuple):
+class _LeaseChange(NamedTuple):
     """A renewal that may have worked, with the earliest end of its lease, or a call that `gives_up` the grant."""
 
     begins: int
@@ -57,7 +57,7 @@ class Leases:
     def __init__(self, clock_error: float) -> None:
         self._clock_error = clock_error
         self._in_force: list[tuple[int, int, int]] = []
-        self._moves: dict[int, dict[int, _Move]] = {}
+        self._changes: dict[int, dict[int, _LeaseChange]] = {}
         self._granted: dict[int, int] = {}
         self._shown = Growing()
         self._in_order = True
@@ -69,25 +69,25 @@ class Leases:
         token = self._granted.get(invoke.process) if invoke.f == "acquire" else (invoke.value or {}).get("token")
         if token is not None:
             operation = operation_of(invoke.process, invoke, None)
-            move = _Move(operation.index, operation.end, operation.f != "renew", self._lease_end(operation))
-            self._moves.setdefault(token, {})[operation.index] = move
+            change = _LeaseChange(operation.index, operation.end, operation.f != "renew", self._lease_end(operation))
+            self._changes.setdefault(token, {})[operation.index] = change
 
     def ended(self, operation: Operation) -> None:
         """Record a completed acquire, release or renewal."""
         if operation.f == "acquire":
             if operation.outcome == "fail" and operation.process in self._granted:
-                self._moves.get(self._granted[operation.process], {}).pop(operation.index, None)
+                self._changes.get(self._granted[operation.process], {}).pop(operation.index, None)
             return
-        of_token = self._moves.get(operation.token or 0)
+        of_token = self._changes.get(operation.token or 0)
         if of_token is None or operation.index not in of_token:
             return
-        move = of_token[operation.index]
+        change = of_token[operation.index]
         if operation.outcome == "ok":
-            of_token[operation.index] = move._replace(ends=operation.end)
+            of_token[operation.index] = change._replace(ends=operation.end)
         elif operation.outcome == "fail" and operation.error != "not-held":
             del of_token[operation.index]
         elif operation.outcome == "fail":
-            of_token[operation.index] = move._replace(gives_up=True)
+            of_token[operation.index] = change._replace(gives_up=True)
 
     def violated(self, proof: Operation, time: int) -> bool:
         """Return whether `proof`, completed at `time` (ns), shows a token while a smaller one must be in force."""
@@ -98,8 +98,8 @@ class Leases:
         found = False
         while self._in_force and self._in_force[0][0] < proof.token:
             token, end, until = heappop(self._in_force)
-            moves = self._moves.pop(token, {})
-            left = _in_force_until(end, until, proof.end, [moves[at] for at in sorted(moves)])
+            changes = self._changes.pop(token, {})
+            left = _in_force_until(end, until, proof.end, [changes[at] for at in sorted(changes)])
             found = found or (self._in_order and time < left)
         if proof.f == "acquire":
             self._granted[proof.process] = proof.token
@@ -114,22 +114,24 @@ class Leases:
         return operation.invoke.time + int(operation.lease_ns * (1 - self._clock_error))
 
 
-def _in_force_until(grant_end: int, until: int, proof_end: int, moves: Sequence[_Move]) -> int:
-    """Return until when (ns) a grant is certainly in force, given the moves invoked before position `proof_end`.
+def _in_force_until(grant_end: int, until: int, proof_end: int, changes: Sequence[_LeaseChange]) -> int:
+    """Return until when (ns) a grant is certainly in force, given its renewals and releases.
 
-    `until` is the end of its own lease. A renewal replaces the earlier leases if it succeeded while no other move was
-    open.
+    Only those invoked before the history position `proof_end` count. `until` is the end of the original lease. A
+    renewal replaces the earlier leases if it succeeded and was concurrent with no other change.
     """
     busy_until = grant_end
-    for move in moves:
-        if move.begins >= proof_end:
+    for change in changes:
+        if change.begins >= proof_end:
             break
-        if move.gives_up:
+        if change.gives_up:
             return 0
-        alone = move.begins > busy_until
-        busy_until = max(busy_until, move.ends)
+        alone = change.begins > busy_until
+        busy_until = max(busy_until, change.ends)
         replaced = (
-            alone and move.ends < proof_end and not any(move.begins < other.begins < move.ends for other in moves)
+            alone
+            and change.ends < proof_end
+            and not any(change.begins < other.begins < change.ends for other in changes)
         )
-        until = move.lease_end if replaced else min(until, move.lease_end)
+        until = change.lease_end if replaced else min(until, change.lease_end)
     return until

@@ -24,7 +24,7 @@ from dataclasses import dataclass, field
 from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS
 from checker.events import Event
 from checker.live.leases import Growing, Leases
-from checker.lock.facts import Facts
+from checker.lock.key_facts import Facts
 from checker.lock.sweep import Front, Reach, Sweep
 from checker.operations import OPEN, Operation, operation_of
 
@@ -160,7 +160,7 @@ class Lock:
             if operation.f == "acquire":
                 insort(self.unknown, operation.index)
             return True
-        if self._says_nothing(operation):
+        if self._is_uninformative(operation):
             return True
         self.kept.append(operation)
         self.news += 1
@@ -185,7 +185,7 @@ class Lock:
         self._settle(sweep, facts, kept)
         return True
 
-    def _says_nothing(self, operation: Operation) -> bool:
+    def _is_uninformative(self, operation: Operation) -> bool:
         if operation.outcome == "ok":
             return False
         observed = {"acquire": "held", "release": "not-held", "renew": "not-held"}.get(operation.f)

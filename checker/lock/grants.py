@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from checker.lock.holds import NEVER, START, Hold, Moment
-from checker.lock.timed import lease_of
+from checker.lock.lease_constraints import lease_of
 from checker.operations import ENDED, LOST, OPEN, Operation, is_shared, thread_of
 
 #: Operations that show the token of a grant when they are `ok`.
@@ -177,7 +177,7 @@ def _holds(
 def _nested(outer: Operation, inner: Operation, own: Sequence[Operation]) -> bool:
     """Return whether the outer grant goes on. A service that issues a new token has replaced it."""
     replaced = _bare_token(inner) and inner.token != outer.token
-    return not replaced and inner.settled is None and not any(_tells_loss(one) or one.error == ENDED for one in own)
+    return not replaced and inner.settled is None and not any(_reports_loss(one) or one.error == ENDED for one in own)
 
 
 def _bare_token(grant: Operation) -> bool:
@@ -231,7 +231,7 @@ def _given_up(grant: Operation, own: Iterable[Operation]) -> Moment:
             heard = max(heard, _completed(one))
         if _releases(one):
             given_up = min(given_up, _invoked(one))
-        elif _tells_loss(one):
+        elif _reports_loss(one):
             given_up = min(given_up, _completed(one))
     return given_up
 
@@ -240,7 +240,7 @@ def _releases(call: Operation) -> bool:
     return call.f == "release" and (call.outcome != "fail" or call.error == "not-held")
 
 
-def _tells_loss(call: Operation) -> bool:
+def _reports_loss(call: Operation) -> bool:
     if call.f == LOST:
         return call.outcome == "ok"
     return call.f == "renew" and call.outcome == "fail" and call.error == "not-held"

@@ -23,7 +23,7 @@ import msgspec
 
 from checker.history import OPEN, Event, History, Operation, read
 from checker.verifier import ghosts, holders, leases, linearizable, pairs
-from checker.verifier.document import (
+from checker.verifier.certificate_format import (
     FORMAT,
     Certificate,
     Promises,

@@ -11,9 +11,9 @@ from bisect import bisect_right
 from collections.abc import Mapping
 
 from checker.history import OPEN
-from checker.verifier.counting import BEFORE_ALL, Bounds, Lock, count
+from checker.verifier.certificate_format import Split
 from checker.verifier.cycles import NEVER, InvalidEdgeError, Reach, words
-from checker.verifier.document import Split
+from checker.verifier.reference_sweep import BEFORE_ALL, Bounds, Lock, count
 
 #: The most cases that a proof may have.
 CASES_MAX = 1000

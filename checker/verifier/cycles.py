@@ -15,7 +15,7 @@ the operations that the rule requires are looked up in the history.
   allowing for the declared clock error.
 - `last`: no token was shown after the last one, so the end of the last free interval follows everything.
 - `counted`: however the unknown acquires are assigned, a moment precedes or follows an event. This is recounted from
-  the start of the history (`checker.verifier.counting`).
+  the start of the history (`checker.verifier.reference_sweep`).
 """
 
 from __future__ import annotations

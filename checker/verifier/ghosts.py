@@ -10,7 +10,7 @@ import math
 
 from checker.history import NEMESIS, OPEN, History, Operation
 from checker.verifier import faults
-from checker.verifier.document import Promises, Proof, Rejected
+from checker.verifier.certificate_format import Promises, Proof, Rejected
 
 #: Faults that may make a node forget its clients, and the fault-free time (ns) that it needs to clean up after one.
 FORGETFUL = (
@@ -68,11 +68,11 @@ def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
         hit = first.f in FORGETFUL and isinstance(targets, list) and acquire.node in targets
         spans.append((first.time, math.inf if fault.ends == OPEN else events[fault.ends].time, hit))
     for event in events:
-        said = event.value or {}
-        if event.process == NEMESIS and event.f == "ready" and isinstance(said.get("nodes"), list):
-            took = said["seconds"] if isinstance(said.get("seconds"), int | float) else 0
+        result = event.value or {}
+        if event.process == NEMESIS and event.f == "ready" and isinstance(result.get("nodes"), list):
+            took = result["seconds"] if isinstance(result.get("seconds"), int | float) else 0
             spans.append(
-                (event.time - took * 1e9, event.time, bool(acquire.node) and acquire.node not in said["nodes"])
+                (event.time - took * 1e9, event.time, bool(acquire.node) and acquire.node not in result["nodes"])
             )
     done: float = ended_ns + CLEAN_UP_NS
     for begins, ends, _ in sorted(spans):

@@ -16,9 +16,9 @@ from itertools import permutations
 from typing import NamedTuple
 
 from checker.history import OPEN, History, Operation
+from checker.verifier.certificate_format import Promises, Proof, Rejected
 from checker.verifier.clock import Clock, Lease, unreliable
 from checker.verifier.cycles import shows
-from checker.verifier.document import Promises, Proof, Rejected
 
 #: The most grants whose permutations are tried.
 UNORDERED_MAX = 7

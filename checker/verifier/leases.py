@@ -16,10 +16,10 @@ from itertools import pairwise
 from checker.history import OPEN, History, Operation
 from checker.verifier import cycles, witness
 from checker.verifier.cases import Cases
+from checker.verifier.certificate_format import Promises, Proof, Rejected, Witness
 from checker.verifier.clock import Clock, Lease, leases, unreliable
-from checker.verifier.counting import Lock, count
 from checker.verifier.cycles import shows
-from checker.verifier.document import Promises, Proof, Rejected, Witness
+from checker.verifier.reference_sweep import Lock, count
 
 NANOSECONDS = 1_000_000_000
 
@@ -50,7 +50,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
 def _last(name: str, held: Witness, history: History, kept: Mapping[int, Sequence[Lease]]) -> None:
     """Raise Rejected unless the witness's moments have valid, ordered times that honour every lease."""
     if not len(held.token) == len(held.entered_ns) == len(held.left_ns):
-        raise Rejected(f"key {name!r}: not every moment has a time")
+        raise Rejected(f"key {name!r}: the witness lacks a time for the start or end of a grant")
     events, last = history.events, len(history.events) - 1
     moments = []
     for gap, time in [
@@ -65,10 +65,10 @@ def _last(name: str, held: Witness, history: History, kept: Mapping[int, Sequenc
         else:
             raise Rejected(f"key {name!r}: gap {gap} was not at {time} ns")
     if any(one > other for one, other in pairwise(moments)):
-        raise Rejected(f"key {name!r}: times out of order")
+        raise Rejected(f"key {name!r}: the witness's times are out of order")
     for token, enter, left in zip(held.token, moments[0::2], moments[1::2], strict=True):
         if token is not None and any(lease.granted_by(left) < enter for lease in kept.get(token, ())):
-            raise Rejected(f"key {name!r}: the lease of token {token} can't have been over")
+            raise Rejected(f"key {name!r}: the lease of token {token} cannot have expired yet")
 
 
 def _lost(history: History, recorded: Sequence[Operation], clock_error: float, proof: Proof) -> None:

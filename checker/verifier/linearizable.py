@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from checker.history import History, Operation
-from checker.verifier import cycles, joint_cycles, witness
+from checker.verifier import cross_key_cycles, cycles, witness
 from checker.verifier.cases import Cases
-from checker.verifier.counting import Lock, count
-from checker.verifier.document import Promises, Proof, Rejected
+from checker.verifier.certificate_format import Promises, Proof, Rejected
+from checker.verifier.reference_sweep import Lock, count
 
 
 def verify(history: History, promises: Promises, proof: Proof) -> None:
@@ -47,6 +47,6 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
 def _refute_together(keys: Mapping[str, Sequence[Operation]], proof: Proof, *, dense: bool) -> None:
     locks = {name: Lock(operations) for name, operations in keys.items()}
     if proof.split is None:
-        joint_cycles.verify(keys, proof.cycle, lambda: count(locks, one_order=True), dense=dense)
+        cross_key_cycles.verify(keys, proof.cycle, lambda: count(locks, one_order=True), dense=dense)
     else:
         Cases(locks, one_order=True, dense=dense).refute(proof.split)

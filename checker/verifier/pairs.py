@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from checker.history import History, Operation
-from checker.verifier.document import Promises, Proof, Rejected
+from checker.verifier.certificate_format import Promises, Proof, Rejected
 
 Pair = tuple[Operation, Operation]
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
 from checker.history import OPEN, Operation
+from checker.verifier.certificate_format import Rejected, Witness
 from checker.verifier.cycles import observes, shows
-from checker.verifier.document import Rejected, Witness
 
 Keys = Mapping[str, Sequence[Operation]]
 
@@ -16,7 +16,7 @@ Keys = Mapping[str, Sequence[Operation]]
 def replay(keys: Keys, witnesses: Mapping[str, Witness]) -> None:
     """Raise Rejected unless each key's operations fit its witness."""
     if set(witnesses) != set(keys):
-        raise Rejected("the witnesses are not about the keys of the history")
+        raise Rejected("the witnesses' keys differ from the history's keys")
     for name, operations in keys.items():
         try:
             _replay(operations, witnesses[name])
@@ -26,14 +26,14 @@ def replay(keys: Keys, witnesses: Mapping[str, Witness]) -> None:
 
 def _replay(operations: Sequence[Operation], witness: Witness) -> None:
     if not len(witness.token) == len(witness.enter) == len(witness.exit) == len(witness.acquire):
-        raise Rejected("columns of different lengths")
+        raise Rejected("the witness's columns differ in length")
     intervals = list(zip(witness.token, witness.enter, witness.exit, witness.acquire, strict=True))
     moments = [gap for _, enter, left, _ in intervals for gap in (enter, OPEN if left is None else left)]
     if any(one > other for one, other in pairwise(moments)) or min(moments, default=0) < 0:
-        raise Rejected("moments out of order")
+        raise Rejected("the witness's hold intervals overlap or are out of order")
     tokens = [token for token in witness.token if token is not None]
     if any(one >= other for one, other in pairwise(tokens)):
-        raise Rejected("tokens do not grow")
+        raise Rejected("the witness's tokens do not increase")
     _granted(operations, witness)
     released = [one.token for one in operations if one.f == "release" and one.outcome == "ok"]
     if len(released) != len(set(released)):
@@ -59,7 +59,7 @@ def _granted(operations: Sequence[Operation], witness: Witness) -> None:
         if acquire.outcome == "ok" and acquire.token != token:
             raise Rejected(f"the acquire at {index} got another token")
         if not acquire.index <= enter < acquire.end:
-            raise Rejected(f"the acquire at {index} was not open in gap {enter}")
+            raise Rejected(f"the acquire at {index} was not pending at position {enter}, where the witness grants it")
 
 
 def _seen(operation: Operation, first: int, last: int, place: int | None, witness: Witness) -> bool:
@@ -106,4 +106,4 @@ def without_gaps(witness: Witness) -> None:
     """Raise Rejected unless the tokens are consecutive."""
     for one, other in pairwise(witness.token):
         if one is None or other is None or other != one + 1:
-            raise Rejected(f"tokens leave no gaps, but {other} follows {one}")
+            raise Rejected(f"tokens must be consecutive, but {other} follows {one}")

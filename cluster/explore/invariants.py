@@ -21,9 +21,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from cluster.node.commands import Command, Expire, Expired, Granted, Released, Result
 from cluster.node.core import Applied
 from cluster.node.locks import LockTable
+from cluster.node.log_commands import Command, Expire, Expired, Granted, Released, Result
 from cluster.node.raftlog import Entry
 
 
@@ -173,23 +173,23 @@ class Ledger:
                 f"the release of token {token} was reported as successful but did not take effect",
             )
 
-    def read(self, number: int, since: int, says: str, holder: int | None) -> None:
-        """Check the reply to a read that started when `since` entries were applied. `says` is "holder", "held", or
+    def read(self, number: int, since: int, answer: str, holder: int | None) -> None:
+        """Check the reply to a read that started when `since` entries were applied. `answer` is "holder", "held", or
         "not" (token `holder` does not hold the key)."""
         possible = self.holders(number)[since:]
         true = {
             "holder": holder in possible,
             "held": any(one is not None for one in possible),
             "not": any(one != holder for one in possible),
-        }[says]
+        }[answer]
         if not true:
-            words = {
+            messages = {
                 "holder": f"the holder is {holder}",
                 "held": "the key is held",
                 "not": f"token {holder} does not hold the key",
             }
             raise InvariantError(
-                "reads", f"a reply says that {words[says]}, but during the read the key was {_listed(possible)}"
+                "reads", f"a reply says that {messages[answer]}, but during the read the key was {_listed(possible)}"
             )
 
 

@@ -17,15 +17,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from cluster.explore.frozen import freeze, pack, unpack
+from cluster.explore.core_copies import freeze, pack, unpack
 from cluster.node.core import Applied, Core
 from cluster.node.members import Members
 from cluster.node.messages import Batch
-from cluster.node.origins import Owned
 from cluster.node.protocol import Answer, LockRequest, PeerMessage
 from cluster.node.raft import Role, Timing
 from cluster.node.raftlog import Entry
-from cluster.node.storage import Contents, Record, log_anew
+from cluster.node.request_origins import Owned
+from cluster.node.storage import Contents, Record, rewritten_log
 
 #: Only nanoseconds long, so that no lease or wait expires by itself. One heartbeat falls within an election timeout.
 TIMING = Timing(heartbeat=1, election=2)
@@ -294,7 +294,7 @@ def _save(node: Node, batch: Batch) -> None:
     if batch.compaction is not None:
         assert node.disk.node is not None
         state = batch.hard_state or node.disk.hard_state
-        records = log_anew(node.disk.node, state, batch.compaction)
+        records = rewritten_log(node.disk.node, state, batch.compaction)
         node.disk = Contents()
     else:
         node.disk = copy(node.disk)

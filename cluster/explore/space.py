@@ -279,9 +279,9 @@ class Space:
             return
         if any(look.patient or look.writing or look.applied != leader.applied for look in looks if look.up):
             return
-        told = self.ledger[state[self._ledger_at]].told
+        seen_tokens = self.ledger[state[self._ledger_at]].told
         for token, node, life, direct in leader.held:
-            if token not in told and (direct or looks[self._index[node]].life == life):
+            if token not in seen_tokens and (direct or looks[self._index[node]].life == life):
                 raise InvariantError("no orphans", f"token {token} holds the key, but no client was ever told of it")
 
     def _use(self, state: list[int], what: int) -> None:
@@ -434,13 +434,13 @@ class Space:
     def _cut_off(self, state: list[int], number: int) -> None:
         """Start a new session. A pending request's outcome becomes unknown, and a held lock stays held."""
         client = self._client(state, number)
-        anew = Client(session=client.session + 1)
+        reconnected = Client(session=client.session + 1)
         match client.phase:
             case "holds":
-                anew = anew._replace(phase="holds", token=client.token)
+                reconnected = reconnected._replace(phase="holds", token=client.token)
             case "releasing" | "retrying":
-                anew = anew._replace(phase="retrying", token=client.token)
-        self._put(state, number, anew)
+                reconnected = reconnected._replace(phase="retrying", token=client.token)
+        self._put(state, number, reconnected)
 
     def _answer(self, state: list[int], session: int, answer: Answer) -> None:
         """Deliver a reply to its client. Raises InvariantError."""

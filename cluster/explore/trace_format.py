@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from cluster.explore.invariants import InvariantError
 from cluster.explore.space import Event, Space, State
-from cluster.node.message import Message
+from cluster.node.message_base import Message
 from cluster.node.messages import Append, AppendReply, TimeoutNow, VoteReply, VoteRequest
 from cluster.node.protocol import Deliver, Forward, PeerMessage
 from cluster.node.raftlog import Entry
@@ -98,9 +98,9 @@ def _plain(message: Message) -> str:
     return " ".join((type(message).__name__, *parts))
 
 
-def mermaid(told: Sequence[Line]) -> str:
+def mermaid(trace: Sequence[Line]) -> str:
     diagram = ["sequenceDiagram"]
-    for number, line in enumerate(told, 1):
+    for number, line in enumerate(trace, 1):
         text = f"{number}. {line.words}".replace(";", ",").replace("#", " ")
         if line.target:
             arrow = "-x" if line.words.startswith("lost") else "->>"

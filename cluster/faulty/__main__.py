@@ -13,7 +13,7 @@ from cluster.mutants import MUTANTS, names
 from cluster.node.cli import main
 from cluster.node.core import Core
 from cluster.node.exits import EXIT_USAGE
-from cluster.node.files import Files
+from cluster.node.file_system import Files
 from cluster.node.serve import add_serve
 from cluster.node.storage import Storage
 

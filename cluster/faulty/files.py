@@ -17,7 +17,7 @@ from collections import defaultdict
 from dataclasses import dataclass
 
 from cluster.faulty.control import FORGETFUL, ControlFile, DiskMode, Order, Report
-from cluster.node.files import Files
+from cluster.node.file_system import Files
 
 #: How often a blocked call checks whether it may continue.
 WAIT_POLL_S = 0.01

@@ -18,7 +18,7 @@ import mfusepy  # type: ignore[import-untyped, unused-ignore]
 
 from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile
-from cluster.mounted.files import FaultyFolder
+from cluster.mounted.fuse_file_system import FaultyFolder
 from cluster.mounted.unsynced import Unsynced
 from cluster.places.mount import FUSE_TYPE, restore, unmount
 

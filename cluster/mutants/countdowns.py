@@ -8,13 +8,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster.node.commands import Command, Expire, Grant, Release, Result
 from cluster.node.core import Core
 from cluster.node.leases import MS, Due, Leases
 from cluster.node.locks import LockTable
-from cluster.node.origins import Owners
+from cluster.node.log_commands import Command, Expire, Grant, Release, Result
 from cluster.node.protocol import Acquire
 from cluster.node.raft import Raft
+from cluster.node.request_origins import Owners
 from cluster.node.requests import Caller, RequestHandler
 
 

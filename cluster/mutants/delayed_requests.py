@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.node.core import Core
-from cluster.node.origins import Session
 from cluster.node.protocol import Forward, LockRequest
+from cluster.node.request_origins import Session
 from cluster.node.requests import RequestHandler
 
 

@@ -7,8 +7,8 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.node.core import Core
+from cluster.node.follower_progress import Progress
 from cluster.node.messages import HardState, VoteReply, VoteRequest
-from cluster.node.progress import Progress
 from cluster.node.raft import Raft, Role
 
 

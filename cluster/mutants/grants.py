@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster.node.commands import Grant, Granted, Result
 from cluster.node.core import Core
 from cluster.node.leases import MS
 from cluster.node.locks import Hold, LockTable
+from cluster.node.log_commands import Grant, Granted, Result
 from cluster.node.members import Members
-from cluster.node.origins import Session
 from cluster.node.protocol import Acquire, Answer, Confirmed, LockRequest, Refused
 from cluster.node.raftlog import Entry
+from cluster.node.request_origins import Session
 from cluster.node.requests import Caller, RequestHandler, Waiter
 
 #: The deadline of a disconnected waiter.

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from cluster.node.commands import Configure
 from cluster.node.core import Core
+from cluster.node.log_commands import Configure
 from cluster.node.members import Members
 from cluster.node.protocol import Done
 from cluster.node.raft import Raft

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from cluster.node.commands import Expire, Expired, Release, Result
 from cluster.node.core import Core
 from cluster.node.leases import Due, Leases
 from cluster.node.locks import LockTable
+from cluster.node.log_commands import Expire, Expired, Release, Result
 from cluster.node.requests import RequestHandler
 
 

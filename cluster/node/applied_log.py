@@ -18,8 +18,8 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.node.commands import Command, Result
 from cluster.node.core import Applied
+from cluster.node.log_commands import Command, Result
 from cluster.node.requests import Proposed
 
 

@@ -13,6 +13,7 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
+from cluster.node.authentication import Channel
 from cluster.node.members import Member
 from cluster.node.protocol import (
     Ack,
@@ -37,7 +38,6 @@ from cluster.node.protocol import (
     Unknown,
     problem,
 )
-from cluster.node.secure import Channel
 from cluster.node.transport import tune
 from cluster.node.wire import FRAME_BYTES_MAX, FrameError
 

@@ -109,9 +109,9 @@ class ControlledClock:
     def turn(self, step_ns: int, rate: float) -> None:
         """Shift the clock by `step_ns` and run it at `rate` from now on."""
         now = self._real()
-        says = self.setting.at(now)
-        self._high_ns = max(self._high_ns, says)
-        self._set(ClockState(now, says + step_ns, rate))
+        reading = self.setting.at(now)
+        self._high_ns = max(self._high_ns, reading)
+        self._set(ClockState(now, reading + step_ns, rate))
 
     def right(self) -> None:
         """Restore the normal rate and end any freeze."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.node.commands import Configure
+from cluster.node.log_commands import Configure
 from cluster.node.members import Members
 from cluster.node.raftlog import Entry
 

@@ -18,13 +18,12 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from cluster.node.commands import Command, Expire, Expired, Grant, Granted, Release, Released, Result
+from cluster.node.follower_progress import USUAL_SIZES, Sizes
 from cluster.node.leases import Leases
 from cluster.node.locks import LockTable
+from cluster.node.log_commands import Command, Expire, Expired, Grant, Granted, Release, Released, Result
 from cluster.node.members import Members
 from cluster.node.messages import Append, AppendReply, Batch
-from cluster.node.origins import Owners, Session
-from cluster.node.progress import USUAL_SIZES, Sizes
 from cluster.node.protocol import (
     Ack,
     Answer,
@@ -44,6 +43,7 @@ from cluster.node.protocol import (
 )
 from cluster.node.raft import LEADER, Persistent, Raft, Timing
 from cluster.node.raftlog import Entry
+from cluster.node.request_origins import Owners, Session
 from cluster.node.requests import Proposed, RequestHandler
 from cluster.node.sessions import Client, Sessions
 from cluster.node.snapshots import SNAPSHOT_EVERY, pack_state, unpack_owners, unpack_state

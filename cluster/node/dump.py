@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from cluster.node.commands import Expired, Granted
 from cluster.node.locks import LockTable
+from cluster.node.log_commands import Expired, Granted
 from cluster.node.snapshots import unpack_state
 from cluster.node.storage import Contents, StorageError
 

@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from cluster.node.authentication import Channel
 from cluster.node.config import Config
 from cluster.node.handshake_queue import Newcomers
 from cluster.node.protocol import (
@@ -27,7 +28,6 @@ from cluster.node.protocol import (
     ToNode,
     spoken_in,
 )
-from cluster.node.secure import Channel
 from cluster.node.transport import tune
 from cluster.node.wire import FRAME_BYTES_MAX, REQUEST_BYTES_MAX, FrameError
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from cluster.node.commands import (
+from cluster.node.log_commands import (
     Command,
     Expire,
     Expired,

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import cached_property
 
-from cluster.node.message import Message
+from cluster.node.message_base import Message
 
 
 class Member(Message, frozen=True):

@@ -6,7 +6,7 @@ Replies that may count towards a majority carry the node's `instance_id` (see `c
 from __future__ import annotations
 
 from cluster.node.members import Members
-from cluster.node.message import Message
+from cluster.node.message_base import Message
 from cluster.node.raftlog import Entry
 
 

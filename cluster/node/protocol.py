@@ -13,9 +13,9 @@ from typing import Any
 import msgspec
 
 from cluster.node.members import Member
-from cluster.node.message import Message
+from cluster.node.message_base import Message
 from cluster.node.messages import RaftMessage
-from cluster.node.origins import Session
+from cluster.node.request_origins import Session
 
 KEY_BYTES_MAX = 512
 TAG_LENGTH_MAX = 64

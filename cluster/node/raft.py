@@ -37,9 +37,10 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.node.commands import Command, Configure, Noop
 from cluster.node.configurations import Configurations
+from cluster.node.follower_progress import USUAL_SIZES, Progress, Sizes
 from cluster.node.leases import MS
+from cluster.node.log_commands import Command, Configure, Noop
 from cluster.node.members import Member, Members
 from cluster.node.messages import (
     Append,
@@ -54,11 +55,10 @@ from cluster.node.messages import (
     VoteReply,
     VoteRequest,
 )
-from cluster.node.origins import Origin
-from cluster.node.progress import USUAL_SIZES, Progress, Sizes
 from cluster.node.raftlog import Entry, RaftLog
+from cluster.node.request_origins import Origin
 from cluster.node.snapshots import Assembly
-from cluster.node.unsaved import Unsaved
+from cluster.node.unsaved_changes import Unsaved
 
 
 class Role(StrEnum):

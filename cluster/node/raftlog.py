@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from cluster.node.commands import Command
-from cluster.node.message import Message
-from cluster.node.origins import Origin
+from cluster.node.log_commands import Command
+from cluster.node.message_base import Message
+from cluster.node.request_origins import Origin
 
 
 class Entry(Message, frozen=True):

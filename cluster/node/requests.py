@@ -35,11 +35,10 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from cluster.node.commands import Configure, Confirm, Expire, Grant, Granted, Release, Released, Result
 from cluster.node.leases import MS, Due, Leases
 from cluster.node.locks import LockTable
+from cluster.node.log_commands import Configure, Confirm, Expire, Grant, Granted, Release, Released, Result
 from cluster.node.members import Members
-from cluster.node.origins import Origin, Owners, Session
 from cluster.node.protocol import (
     Ack,
     Acquire,
@@ -60,6 +59,7 @@ from cluster.node.protocol import (
 )
 from cluster.node.raft import Raft
 from cluster.node.raftlog import Entry
+from cluster.node.request_origins import Origin, Owners, Session
 from cluster.node.sessions import ACK_WITHIN
 
 #: After this many ns of silence, the leader treats a node and all its clients as disconnected.

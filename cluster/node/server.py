@@ -295,11 +295,11 @@ class Server:
         error = context.get("exception")
         if error is None or isinstance(error, OSError):
             return
-        words = f"{type(error).__name__}: {error}"
+        message = f"{type(error).__name__}: {error}"
         if self._record is not None:
             with contextlib.suppress(OSError):
-                self._record.fail(words)
-        self._stop_with(NodeFailedError(f"the node violated an internal invariant ({words}); this is a bug"))
+                self._record.fail(message)
+        self._stop_with(NodeFailedError(f"the node violated an internal invariant ({message}); this is a bug"))
 
     def _on_signal(self) -> None:
         """Stop the node. On the first signal a leader transfers leadership first; on the second it does not wait."""

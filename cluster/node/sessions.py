@@ -22,10 +22,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.node.commands import Granted, GrantRejected, Released, Result
 from cluster.node.leases import MS
 from cluster.node.locks import LockTable
-from cluster.node.origins import Owners, Session
+from cluster.node.log_commands import Granted, GrantRejected, Released, Result
 from cluster.node.protocol import (
     Ack,
     Acquire,
@@ -40,6 +39,7 @@ from cluster.node.protocol import (
     Unknown,
 )
 from cluster.node.raftlog import Entry
+from cluster.node.request_origins import Owners, Session
 
 #: How long a client may take to acknowledge a grant, in ns. Several times a healthy round trip, but short compared with
 #: the timeouts of clients queued behind a dead one.

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 
 from cluster.node.locks import Hold, LockTable
-from cluster.node.message import Message
+from cluster.node.message_base import Message
 from cluster.node.messages import Snapshot, SnapshotChunk
-from cluster.node.origins import Owned, Owners
+from cluster.node.request_origins import Owned, Owners
 
 #: The largest snapshot that is accepted from a leader: some millions of locks.
 SNAPSHOT_BYTES_MAX = 1 << 28

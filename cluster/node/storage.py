@@ -26,8 +26,8 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.node.files import Files
-from cluster.node.message import Message
+from cluster.node.file_system import Files
+from cluster.node.message_base import Message
 from cluster.node.messages import Batch, Compaction, HardState, Snapshot
 from cluster.node.raft import Persistent
 from cluster.node.raftlog import Entry
@@ -98,7 +98,7 @@ def unpack(data: bytes) -> Iterator[tuple[Record, int]]:
         yield _decoder.decode(body), offset
 
 
-def log_anew(node: str, hard_state: HardState, compaction: Compaction) -> list[Record]:
+def rewritten_log(node: str, hard_state: HardState, compaction: Compaction) -> list[Record]:
     """Return the records of a log that begins with a snapshot."""
     base = Base(compaction.base_index, compaction.base_term)
     # The file is fsynced before it replaces the log, so it can end with a mark.
@@ -277,9 +277,9 @@ class Storage:
 
     def _replace_log(self, compaction: Compaction) -> None:
         """Replace the log file atomically: a crash leaves either the old or the new file intact."""
-        records = log_anew(self._node, self._hard_state, compaction)
+        records = rewritten_log(self._node, self._hard_state, compaction)
         beside = self._folder / f"{LOG_NAME}.new"
-        old, self._file = self._file, self._files.open(beside, anew=True)
+        old, self._file = self._file, self._files.open(beside, truncate=True)
         self._files.close(old)
         self._end = self._allocated = 0
         self._append(b"".join(map(pack, records)))

@@ -16,8 +16,8 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
+from cluster.node.authentication import Channel
 from cluster.node.protocol import Hello, PeerMessage, Refused, ToClient, ToNode
-from cluster.node.secure import Channel
 from cluster.node.wire import REQUEST_BYTES_MAX, FrameError
 
 log = logging.getLogger("lockd")

@@ -27,7 +27,7 @@ class ExistingPlace:
         self.nodes: Sequence[str] = tuple(nodes)
         self._servers = dict(zip(nodes, servers, strict=True))
         self._equipment: frozenset[Capability] = frozenset()
-        self._doors: ClientProxies | None = None
+        self._client_proxies: ClientProxies | None = None
 
     def system_version(self) -> str:
         return f"{self.system.name} at {', '.join(map(str, self._servers.values()))}"
@@ -37,19 +37,19 @@ class ExistingPlace:
 
     async def start(self) -> None:
         if Capability.CUT_CLIENTS in self._equipment:
-            self._doors = ClientProxies(self._servers)
-            await self._doors.open()
+            self._client_proxies = ClientProxies(self._servers)
+            await self._client_proxies.open()
 
     def address(self, node: str) -> Address:
         return self._servers[node]
 
     def client_address(self, node: str) -> Address:
-        return self.address(node) if self._doors is None else self._doors.address(node)
+        return self.address(node) if self._client_proxies is None else self._client_proxies.address(node)
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
-        if self._doors is None:
+        if self._client_proxies is None:
             raise PlaceError("cannot partition the clients: they have no separate route")
-        self._doors.shut(nodes)
+        self._client_proxies.shut(nodes)
 
     async def state(self, node: str) -> ProcessState:
         """Assume that the server is running. Readiness probes show whether it serves."""
@@ -59,8 +59,8 @@ class ExistingPlace:
         return f"{node} is at {self.address(node)}, and did not pass the readiness probe"
 
     async def close(self) -> None:
-        if self._doors is not None:
-            self._doors.close()
+        if self._client_proxies is not None:
+            self._client_proxies.close()
 
     # ---- unsupported on external servers
 

@@ -68,8 +68,10 @@ def root(may_sudo: bool) -> tuple[bool, str]:
         return False, f"the user is not root, and sudo can't be used: {problem}"
     if done.returncode == 0:
         return True, ""
-    said = done.stderr.decode(errors="replace").strip().splitlines()
-    return False, "the user is not root, and sudo asks for a password (" + (said[-1] if said else "?") + ")"
+    stderr_lines = done.stderr.decode(errors="replace").strip().splitlines()
+    return False, "the user is not root, and sudo asks for a password (" + (
+        stderr_lines[-1] if stderr_lines else "?"
+    ) + ")"
 
 
 def find(tool: str) -> str | None:
@@ -98,8 +100,8 @@ def memory(sudo: bool) -> str:
         begin = ["sudo", "-n"] if sudo else []
         probe = [*begin, sys.executable, "-c", REWRITE, str(child.pid)]
         done = subprocess.run(probe, capture_output=True, timeout=TOOL_BUDGET_S, check=False)
-        said = done.stderr.decode(errors="replace").strip().splitlines()
-        return "" if done.returncode == 0 else (said[-1] if said else "it can't be written")
+        stderr_lines = done.stderr.decode(errors="replace").strip().splitlines()
+        return "" if done.returncode == 0 else (stderr_lines[-1] if stderr_lines else "it can't be written")
     except (OSError, subprocess.TimeoutExpired) as problem:
         return str(problem)
     finally:

@@ -111,9 +111,9 @@ class Mount:
         line = await self._line(START_BUDGET_S)
         if line != "ready":
             await self.end()
-            said = self._log.read_text(errors="replace").strip().splitlines() or ["FUSE printed no error"]
+            log_lines = self._log.read_text(errors="replace").strip().splitlines() or ["FUSE printed no error"]
             # Prefer FUSE's own message to the error number that follows it.
-            why = next((line for line in said if line.startswith("fuse")), said[-1])
+            why = next((line for line in log_lines if line.startswith("fuse")), log_lines[-1])
             raise PlaceError(f"{self._data} could not be mounted: {why}")
 
     async def lose(self) -> int:

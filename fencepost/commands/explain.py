@@ -19,7 +19,7 @@ from fencepost.files import document
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
 from fencepost.locktest import result
-from fencepost.report import picture, plain, story
+from fencepost.report import picture, plain_text, story
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.reader import clock_error_of
 from fencepost.terminal import harmless
@@ -49,23 +49,23 @@ def explain(
     if found is None:
         make_console(as_json).print(f"{run}: no claim was violated", markup=False)
         raise Finished(Exit.VALID)
-    told = story.tell(
+    explanation = story.tell(
         *found, events, clock_error_of(RunFolder.context_of(run)), log.read(RunFolder.context_of(run).wire)
     )
     if as_json:
-        print_json(asdict(told))
+        print_json(asdict(explanation))
         raise Finished(Exit.VIOLATED)
     console = make_console(False)
-    console.print(harmless(told.headline), style="bold red", highlight=False, markup=False)
+    console.print(harmless(explanation.headline), style="bold red", highlight=False, markup=False)
     console.print()
-    for line in picture.lines(told, min(console.width, 120)):
+    for line in picture.lines(explanation, min(console.width, 120)):
         console.print(line, no_wrap=True, crop=True)
-    for words in plain.steps(told):
-        console.print(words, highlight=False, markup=False)
-    for words in plain.requests(told):
-        console.print(words, highlight=False, markup=False, soft_wrap=True)
+    for step_text in plain_text.steps(explanation):
+        console.print(step_text, highlight=False, markup=False)
+    for step_text in plain_text.requests(explanation):
+        console.print(step_text, highlight=False, markup=False, soft_wrap=True)
     console.print()
-    for paragraph in told.meaning:
+    for paragraph in explanation.meaning:
         console.print(paragraph, style="dim", highlight=False)
     raise Finished(Exit.VIOLATED)
 

@@ -23,7 +23,7 @@ from fencepost.commands.search_options import known_mutant, seconds
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.files import write_text
 from fencepost.runs.interrupts import terminable
-from fencepost.search import exploring
+from fencepost.search import model_checking
 
 app = typer.Typer()
 
@@ -62,7 +62,7 @@ def explore(
     if out is not None:
         expect_writable(out)
     console = make_console(as_json, quiet=quiet)
-    setting = exploring.setting_for(mutant)
+    setting = model_checking.setting_for(mutant)
     setting = replace(setting, bounds=_bounded(setting.bounds, bound or ()), led=setting.led if led is None else led)
 
     def observe(so_far: Explored) -> None:
@@ -71,24 +71,24 @@ def explore(
     console.print(f"bounds      {setting.bounds.words()}", markup=False, highlight=False, soft_wrap=True)
     try:
         with terminable():
-            space, begin, explored = exploring.run(
+            space, begin, explored = model_checking.run(
                 setting, mutant, depth=depth, for_s=None if for_ is None else seconds("--for", for_), observe=observe
             )
-    except exploring.InitialStateError as problem:
+    except model_checking.InitialStateError as problem:
         raise UserError(f"--led: {problem}") from None
     except InvariantError as violation:
         raise UserError(f"the initial state already violates an invariant ({violation}); use --cold") from None
     if explored.interrupted:
         console.print("interrupted before all states were visited")
-    told = list(lines(space, explored.trace))
-    for number, line in enumerate(told, 1):
+    trace = list(lines(space, explored.trace))
+    for number, line in enumerate(trace, 1):
         if number == len(begin) + 1 and begin:
             console.print("    after this set-up:")
         way = f"{line.source} -> {line.target}" if line.target else line.source
         console.print(f"{number:>4}  {way:<16}{line.words}", markup=False, highlight=False, soft_wrap=True)
     console.print(explored.verdict(), markup=False, highlight=False, soft_wrap=True)
-    if out is not None and told:
-        write_file(out, lambda path: write_text(path, mermaid(told)))
+    if out is not None and trace:
+        write_file(out, lambda path: write_text(path, mermaid(trace)))
         console.print(f"written     {out}", markup=False, soft_wrap=True)
     if as_json:
         print_json(
@@ -96,7 +96,7 @@ def explore(
                 **explored.to_dict(),
                 "bounds": setting.bounds.to_dict(),
                 "begin": len(begin),
-                "trace": [line._asdict() for line in told],
+                "trace": [line._asdict() for line in trace],
                 **space.nodes.counts,
             }
         )

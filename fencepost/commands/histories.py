@@ -166,7 +166,9 @@ def check(
     recorded = fields is not None or recordings.is_recording(history)
     if not recorded and (all_recorded or len(histories) > 1):
         what = "--all-recorded" if all_recorded else "several files"
-        raise UserError(f"{what}: only for folders of fencepost.watch, and for logs with --fields")
+        raise UserError(
+            f"{what} can be used only with a directory recorded by fencepost.watch, or with logs and --fields"
+        )
     with nullcontext(history) if recorded else external_formats.opened(history) as path:
         if recorded:
             found = recordings.recorded(histories, clock_error, all_recorded, fields)

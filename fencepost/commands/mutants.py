@@ -138,10 +138,10 @@ def mutants_matrix(
             for row in results:
                 console.print(row.words(), markup=False, highlight=False, soft_wrap=True)
                 rows[row.mutant] = row
-                told = [row for _, row in sorted(rows.items()) if row.hunts]
-                if told:
-                    write_text(out, matrix.table(told, seeds))
-                    write_json(data, {"seeds": seeds, "repeats": repeats, "rows": [row.to_dict() for row in told]})
+                finished = [row for _, row in sorted(rows.items()) if row.hunts]
+                if finished:
+                    write_text(out, matrix.table(finished, seeds))
+                    write_json(data, {"seeds": seeds, "repeats": repeats, "rows": [row.to_dict() for row in finished]})
     except KeyboardInterrupt:
         console.print("interrupted: --resume continues from here")
         raise Finished(Exit.UNKNOWN) from None

@@ -25,7 +25,7 @@ from fencepost.runs.interrupts import terminable
 from fencepost.scenario import adapters
 from fencepost.search import shrink as shrinking
 from fencepost.search import shrink_candidates as simpler
-from fencepost.search.trials import SHRINKING, Trials
+from fencepost.search.shrink_real_nodes import SHRINKING, Trials
 
 app = typer.Typer()
 

@@ -11,7 +11,7 @@ import typer
 from fencepost import scenario as scenarios
 from fencepost.commands.app import EPILOG, JsonOption, print_json
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.runs.plan import fault_words
+from fencepost.runs.plan import describe_fault
 from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
 from fencepost.scenario.yaml_file import open_yaml
 from fencepost.terminal import harmless
@@ -28,7 +28,7 @@ def validate(
 
     Nothing is run. Exits with 254 if a file is invalid.
     """
-    told: list[dict[str, Any]] = []
+    documents: list[dict[str, Any]] = []
     for file in files:
         try:
             document = {"file": str(file), "problems": [], **_found(shipped.find(file))}
@@ -36,13 +36,13 @@ def validate(
             document = {"file": str(file), "problems": [str(one) for one in problem.problems]}
         except UserError as problem:
             document = {"file": str(file), "problems": [str(problem)]}
-        told.append(document)
+        documents.append(document)
         if not as_json:
             lines = document["problems"] or [f"{file}: good", *_lines(document)]
             print("\n".join(map(harmless, lines)))
     if as_json:
-        print_json({"files": told})
-    raise Finished(Exit.BAD_INPUT if any(document["problems"] for document in told) else Exit.VALID)
+        print_json({"files": documents})
+    raise Finished(Exit.BAD_INPUT if any(document["problems"] for document in documents) else Exit.VALID)
 
 
 def _found(file: Path) -> dict[str, Any]:
@@ -57,10 +57,10 @@ def _found(file: Path) -> dict[str, Any]:
 
 
 def _faults(scenario: Scenario) -> list[str]:
-    return [fault_words(fault) for fault in fault_plan.plan(scenario)]
+    return [describe_fault(fault) for fault in fault_plan.plan(scenario)]
 
 
 def _lines(document: dict[str, Any]) -> Iterator[str]:
     for kind in ("faults", "scenarios", "hosts"):
-        for words in document.get(kind, ()):
-            yield f"  {kind[:-1]:<10}{words}"
+        for message in document.get(kind, ()):
+            yield f"  {kind[:-1]:<10}{message}"

@@ -93,22 +93,22 @@ class Progress:
         rates = ", ".join(f"{outcome} {self.counts[outcome]} ({self.rate(outcome):.0f}/s)" for outcome in OUTCOMES)
         return " · ".join(
             [
-                self._elapsed_words(),
+                self._elapsed_text(),
                 self.phase,
                 rates,
-                f"leader {self._leader_words()}",
-                f"faults: {self._fault_words()}",
+                f"leader {self._leader_text()}",
+                f"faults: {self._fault_text()}",
             ]
         )
 
-    def _elapsed_words(self) -> str:
+    def _elapsed_text(self) -> str:
         limit = f" of {self._limit_s:g} s" if self.phase == "main" else " s"
         return f"{self.elapsed_s:.1f}{limit}"
 
-    def _leader_words(self) -> str:
+    def _leader_text(self) -> str:
         return "not known" if self.leader is None else f"{self.leader}, term {self.term}"
 
-    def _fault_words(self) -> str:
+    def _fault_text(self) -> str:
         return "; ".join(list(self.faults.values())) or "none"
 
     def __rich__(self) -> RenderableType:
@@ -118,7 +118,7 @@ class Progress:
             Text(self._title, style="bold"),
             Text(self.phase, style="cyan"),
             ProgressBar(total=self._limit_s, completed=done, width=32),
-            Text(self._elapsed_words()),
+            Text(self._elapsed_text()),
         )
         rates = Text()
         for outcome in OUTCOMES:
@@ -127,8 +127,8 @@ class Progress:
             rates.append(f"  {self.rate(outcome):,.0f}/s     ", style="dim")
         body = Table.grid(padding=(0, 2))
         body.add_row(Text("operations", style="dim"), rates)
-        body.add_row(Text("leader", style="dim"), Text(self._leader_words()))
-        faults = Text(self._fault_words(), style="red" if self.faults else "dim", overflow="fold")
+        body.add_row(Text("leader", style="dim"), Text(self._leader_text()))
+        faults = Text(self._fault_text(), style="red" if self.faults else "dim", overflow="fold")
         body.add_row(Text("faults", style="dim"), faults)
         whole = Table.grid()
         whole.add_row(head)

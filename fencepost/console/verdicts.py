@@ -78,8 +78,8 @@ def _exemptions(result: ClaimResult, room: int) -> list[str]:
 
 def _covered(results: Results, name: str, needed: int | None) -> str:
     found = results.coverage.get(name, 0)
-    words = f"{name.replace('_', ' ')} {found:,}" + (f" (needs {needed:,})" if needed is not None else "")
-    return typer.style(words, fg="yellow") if needed and found < needed else words
+    text = f"{name.replace('_', ' ')} {found:,}" + (f" (needs {needed:,})" if needed is not None else "")
+    return typer.style(text, fg="yellow") if needed and found < needed else text
 
 
 def _settled(results: Results) -> Iterator[str]:
@@ -87,15 +87,15 @@ def _settled(results: Results) -> Iterator[str]:
     numbers = results.claims["linearizable"].numbers if "linearizable" in results.claims else {}
     effect, none, unsettled = (numbers.get(name, 0) for name in SETTLED_NUMBERS)
     if effect or none or unsettled:
-        words = f"from the nodes' log: {effect:,} took effect, {none:,} had none; {unsettled:,} still unknown"
-        yield row("settled", words)
+        text = f"from the nodes' log: {effect:,} took effect, {none:,} had none; {unsettled:,} still unknown"
+        yield row("settled", text)
 
 
 def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
     result = results.claims[claim]
     if not result.findings:
         counts = {**result.numbers, **({} if result.judged is None else {"judged": result.judged})}
-        numbers = ", ".join(f"{_in_words(claim, name)} {value:,}" for name, value in counts.items())
+        numbers = ", ".join(f"{_number_label(claim, name)} {value:,}" for name, value in counts.items())
         return [dim(line) for line in _wrapped(numbers, room)]
     lines = [
         line
@@ -108,10 +108,10 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
     return [*lines, dim(f"and {more:,} more")] if more > 0 else lines
 
 
-def _in_words(claim: str, number: str) -> str:
+def _number_label(claim: str, number: str) -> str:
     """Return a count's label. Unguarded lost updates violate no claim, so beside `valid` the label says so."""
-    words = number.replace("in_vain", "unserved").replace("_", " ")
-    return words.replace("lost updates", "updates lost unguarded") if claim == "resource" else words
+    label = number.replace("in_vain", "unserved").replace("_", " ")
+    return label.replace("lost updates", "updates lost unguarded") if claim == "resource" else label
 
 
 def _wrapped(text: str, room: int) -> list[str]:
@@ -119,7 +119,7 @@ def _wrapped(text: str, room: int) -> list[str]:
 
 
 def verdict_line(results: Results) -> str:
-    words = {
+    labels = {
         0: "",
         1: f": violated {', '.join(results.violated)}",
         2: ": no claim was exercised" if results.nothing_judged else ": there is no verdict",
@@ -127,17 +127,17 @@ def verdict_line(results: Results) -> str:
     }
     checked = dim(f"  (checked in {results.seconds:.2f} s)")
     verdict = typer.style(results.verdict.upper(), fg=_COLOURS.get(results.verdict), bold=True)
-    return f"{dim('verdict     ')}{verdict}{words[results.exit_code]}{checked}"
+    return f"{dim('verdict     ')}{verdict}{labels[results.exit_code]}{checked}"
 
 
-def no_verdict_line(results: Results, words: str, colour: str = _COLOURS[Verdict.UNKNOWN]) -> str:
+def no_verdict_line(results: Results, text: str, colour: str = _COLOURS[Verdict.UNKNOWN]) -> str:
     """Return the verdict line of an incomplete run, whose partial verdict must not look like the whole run's."""
     recorded = f"{results.verdict}: violated {', '.join(results.violated)}" if results.violated else results.verdict
-    return f"{dim('verdict     ')}{typer.style(words, fg=colour, bold=True)} (what was recorded: {recorded})"
+    return f"{dim('verdict     ')}{typer.style(text, fg=colour, bold=True)} (what was recorded: {recorded})"
 
 
-def row(name: str, words: str) -> str:
-    return dim(f"{name:<12}") + words
+def row(name: str, text: str) -> str:
+    return dim(f"{name:<12}") + text
 
 
 def dim(text: str) -> str:

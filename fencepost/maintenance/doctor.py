@@ -102,14 +102,14 @@ class Report:
                 line.append(f"({check.use}; {check.remedy})", "dim")
             console.print(line, soft_wrap=True)
         for place, lacking in self.closed.items():
-            told = f"no node can run at {place}: see {' and '.join(lacking)}"
-            console.print(Text.assemble((f"{'places':<13}", "bold"), told), soft_wrap=True)
+            summary = f"no node can run at {place}: see {' and '.join(lacking)}"
+            console.print(Text.assemble((f"{'places':<13}", "bold"), summary), soft_wrap=True)
         for place, faults in self.impossible.items():
             reasons: dict[str, list[str]] = {}
             for fault, why in faults.items():
                 reasons.setdefault(why, []).append(fault)
-            told = "; ".join(f"not {', '.join(names)} ({why})" for why, names in reasons.items()) or "all of them"
-            console.print(Text.assemble((f"{'faults':<13}", "bold"), f"at {place}: {told}"), soft_wrap=True)
+            summary = "; ".join(f"not {', '.join(names)} ({why})" for why, names in reasons.items()) or "all of them"
+            console.print(Text.assemble((f"{'faults':<13}", "bold"), f"at {place}: {summary}"), soft_wrap=True)
         if not self.unable:
             console.print(f"scenarios    all {self.scenarios} that are shipped can run here", highlight=False)
         for name, why in self.unable.items():
@@ -138,9 +138,9 @@ def _unable(path: Path, checks: Sequence[Check]) -> str | None:
     except ScenarioError as problem:
         return str(problem)
     lacking = fault_support.lacks(scenario, [check.name for check in checks if not check.ok])
-    words = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
+    reasons = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
     server = missing(systems.create(scenario.system, None, scenario.server_version))
-    return "; ".join([*words, *([] if server is None else [server])]) or None
+    return "; ".join([*reasons, *([] if server is None else [server])]) or None
 
 
 # ---- the checks
@@ -153,8 +153,8 @@ def _python() -> Check:
 def _files() -> Check:
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     enough = hard == resource.RLIM_INFINITY or hard >= FILES_WANTED
-    says = "no limit" if hard == resource.RLIM_INFINITY else f"up to {hard}"
-    return Check("open files", enough, says, "local clusters of many nodes", f"ulimit -Hn {FILES_WANTED} or more")
+    detail = "no limit" if hard == resource.RLIM_INFINITY else f"up to {hard}"
+    return Check("open files", enough, detail, "local clusters of many nodes", f"ulimit -Hn {FILES_WANTED} or more")
 
 
 def _docker() -> Check:
@@ -162,10 +162,10 @@ def _docker() -> Check:
     try:
         client = docker_engine.connect()
         with docker_engine.explained("the engine did not report its version"):
-            says = client.info()
+            info = client.info()
     except PlaceError as problem:
         return Check("docker", False, str(problem), use, "install and start Docker; see above")
-    version, system = says.get("ServerVersion", "?"), says.get("OperatingSystem", "?")
+    version, system = info.get("ServerVersion", "?"), info.get("OperatingSystem", "?")
     return Check("docker", True, f"engine {version} on {system}", use)
 
 
@@ -183,8 +183,8 @@ def _image() -> Check:
         return Check("image", True, f"not built yet; can be built on {bases[0]}", use)
     if shutil.which("mmdebstrap"):
         return Check("image", True, "not built yet; can be built from a registry or from Debian packages", use)
-    says = "not built yet; the build will show whether a registry is reachable"
-    return Check("image", True, says, use)
+    detail = "not built yet; the build will show whether a registry is reachable"
+    return Check("image", True, detail, use)
 
 
 def _mmdebstrap() -> Check:
@@ -195,15 +195,15 @@ def _mmdebstrap() -> Check:
 
 def _root() -> Check:
     root = os.geteuid() == 0
-    says = "root" if root else f"user {os.geteuid()}"
-    return Check("root", root, says, "clock and disk faults on third-party servers", "sudo")
+    detail = "root" if root else f"user {os.geteuid()}"
+    return Check("root", root, detail, "clock and disk faults on third-party servers", "sudo")
 
 
 def _namespaces() -> Check:
     use = "the place local with an address for each node; without them links are proxied"
     if problem := privileges.unsupported():
-        says, _, remedy = problem.rpartition(": ")
-        return Check("namespaces", False, says, use, remedy)
+        detail, _, remedy = problem.rpartition(": ")
+        return Check("namespaces", False, detail, use, remedy)
     return Check("namespaces", True, "each node can have its own host and address", use)
 
 
@@ -255,8 +255,8 @@ def _faketime() -> Check:
 def _fuse() -> Check:
     use = "disk faults on third-party servers"
     if problem := mount.unsupported(hosts=True):
-        says, _, remedy = problem.partition(": ")
-        return Check("fuse", False, says, use, remedy)
+        detail, _, remedy = problem.partition(": ")
+        return Check("fuse", False, detail, use, remedy)
     return Check("fuse", True, "data folders can be mounted", use)
 
 

@@ -47,13 +47,13 @@ def impossible(failed: Collection[str]) -> dict[str, dict[str, str]]:
         able |= fault_plan.by_testbed(place, library=True)
         found[place] = {}
         for kind in KINDS.keys() - {RANDOM}:
-            for words, options in _VARIANTS.get(kind, {kind: {}}).items():
+            for label, options in _VARIANTS.get(kind, {kind: {}}).items():
                 need = needs(kind, options)
                 lacking = _lacks(place, need, failed)
                 if need is not None and need not in able:
-                    found[place][words] = "the place doesn't offer it"
+                    found[place][label] = "the place doesn't offer it"
                 elif lacking:
-                    found[place][words] = ", ".join(lacking)
+                    found[place][label] = ", ".join(lacking)
         found[place] = dict(sorted(found[place].items()))
     return found
 

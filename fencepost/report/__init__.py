@@ -21,7 +21,7 @@ from checker.history import Event
 from checker.options import Options
 from cluster.wire.log import Record
 from fencepost.report import clocks, picture, series, story
-from fencepost.report.calls import Call, Ending, pair
+from fencepost.report.call_pairing import Call, Ending, pair
 from fencepost.report.glossary import CLAIMS, VERDICTS
 from fencepost.report.holds import grants_of
 from fencepost.report.lanes import Lanes, lanes
@@ -80,14 +80,14 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
     found_faults = series.faults(events)
     clock_offsets = clocks.offsets(events)
     violation = story.chosen(results)
-    told = None if violation is None else story.tell(*violation, events, about.clock_error, about.wire)
+    explanation = None if violation is None else story.tell(*violation, events, about.clock_error, about.wire)
     page = (
         templates()
         .get_template("report.html")
         .render(
             about=about,
-            story=told,
-            picture=None if told is None else Markup(picture.svg(told)),
+            story=explanation,
+            picture=None if explanation is None else Markup(picture.svg(explanation)),
             verdict=VERDICTS.get(str(results.get("verdict")), VERDICTS["unknown"]),
             verdicts=VERDICTS,
             claims=_claims(results, {call.invoke.index: call for call in calls}),
@@ -104,7 +104,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
             points=points,
             clocks=clock_offsets,
             data=_embedded(
-                _plots(events, calls, end, drawn, points, found_faults, told)
+                _plots(events, calls, end, drawn, points, found_faults, explanation)
                 | {"clocks": [offsets.to_dict() for offsets in clock_offsets]}
             ),
         )
@@ -119,14 +119,14 @@ def _plots(
     drawn: Lanes,
     points: series.Points,
     found_faults: Sequence[series.Fault],
-    told: story.Story | None,
+    explanation: story.Story | None,
 ) -> dict[str, Any]:
     processes, nodes, endings = series.Names(), series.Names(), series.Names()
     return {
         "end": end / 1e6,
         # The time range that the page initially shows.
-        "focus": None if told is None else [told.start / 1e6, told.end / 1e6],
-        "cited": [] if told is None else list(told.cited),
+        "focus": None if explanation is None else [explanation.start / 1e6, explanation.end / 1e6],
+        "cited": [] if explanation is None else list(explanation.cited),
         "calls": len(calls),
         "points": {"columns": points.columns, "names": points.names},
         "lanes": [series.lane_columns(lane, processes, nodes, endings) for lane in drawn.lanes],

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from checker.operations import GAVE_UP
-from fencepost.report.calls import Call, Ending
+from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.holds import Grant
 from fencepost.report.phrases import asked_and_answered, lasting
 

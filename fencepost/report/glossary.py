@@ -6,18 +6,18 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class VerdictWords:
+class VerdictText:
     name: str
     symbol: str
     sentence: str
 
 
 VERDICTS = {
-    "valid": VerdictWords("valid", "✓", "Every claim that was checked held."),
-    "invalid": VerdictWords("invalid", "✗", "A claim was violated."),
-    "unknown": VerdictWords("unknown", "?", "There is no verdict: evidence is missing, or a budget ran out."),
-    "not promised": VerdictWords("not promised", "–", "The lock does not promise this, so it was not judged."),
-    "not judged": VerdictWords("not exercised", "–", "The history has no case that this claim could judge."),
+    "valid": VerdictText("valid", "✓", "Every claim that was checked held."),
+    "invalid": VerdictText("invalid", "✗", "A claim was violated."),
+    "unknown": VerdictText("unknown", "?", "There is no verdict: evidence is missing, or a budget ran out."),
+    "not promised": VerdictText("not promised", "–", "The lock does not promise this, so it was not judged."),
+    "not judged": VerdictText("not exercised", "–", "The history has no case that this claim could judge."),
 }
 
 CLAIMS = {

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from checker.operations import GAVE_UP
-from fencepost.report.calls import Call, Ending
+from fencepost.report.call_pairing import Call, Ending
 
 #: A sentence pattern for each kind of fault. `{}` stands for its targets.
 _FAULTS = {
@@ -31,7 +31,7 @@ _FAULTS = {
 }
 
 
-def fault_words(kind: str, targets: str, shape: str = "") -> str:
+def describe_fault(kind: str, targets: str, shape: str = "") -> str:
     """Describe a fault in a short sentence, such as "n1 is cut off (isolated-leader)."."""
     several = "," in targets
     verb = "are" if several else "is"
@@ -39,8 +39,8 @@ def fault_words(kind: str, targets: str, shape: str = "") -> str:
     pattern = _FAULTS.get(kind)
     if pattern is None or not targets:
         return f"{kind.replace('-', ' ').capitalize()}{f' of {named}' if targets else ''}."
-    words = pattern.replace("{} ", f"{{}} {verb} ") if pattern.startswith("{} ") else pattern
-    return words.format(named) + (f" ({shape})" if shape else "") + "."
+    sentence = pattern.replace("{} ", f"{{}} {verb} ") if pattern.startswith("{} ") else pattern
+    return sentence.format(named) + (f" ({shape})" if shape else "") + "."
 
 
 def asked_and_answered(call: Call) -> str:

@@ -72,9 +72,9 @@ def svg(story: Story, *, alone: bool = False) -> str:
     for top, row in zip(tops, story.rows, strict=True):
         parts += _row(story, row, top, markers)
     if story.both is not None and held:
-        middle = _middle_of_both(_x(story, story.both[0]), _x(story, story.both[1]), len(_both_words(story)))
+        middle = _middle_of_both(_x(story, story.both[0]), _x(story, story.both[1]), len(_overlap_label(story)))
         y = held[0] + BAR[Kind.HELD] + (HEIGHTS[Kind.HELD] - BAR[Kind.HELD]) / 2 + 5
-        parts.append(f'<text x="{middle:.1f}" y="{y:.1f}" class="both">{_both_words(story)}</text>')
+        parts.append(f'<text x="{middle:.1f}" y="{y:.1f}" class="both">{_overlap_label(story)}</text>')
     return "".join([*parts, *markers, "</svg>"])
 
 
@@ -89,7 +89,7 @@ def _middle_of_both(left: float, right: float, letters: int) -> float:
     return max(middle, LABELS + half)
 
 
-def _both_words(story: Story) -> str:
+def _overlap_label(story: Story) -> str:
     assert story.both is not None
     return f"both held it for {lasting(story.both[1] - story.both[0])}"
 
@@ -109,10 +109,10 @@ def _x(story: Story, time: int) -> float:
 
 
 def _axis(story: Story, height: int) -> Iterator[str]:
-    for time, words in _ticks(story):
+    for time, label in _ticks(story):
         x = _x(story, time)
         yield f'<line x1="{x:.1f}" x2="{x:.1f}" y1="{TOP}" y2="{height}" class="grid"/>'
-        yield f'<text x="{x:.1f}" y="{height + 18}" class="axis">{words}</text>'
+        yield f'<text x="{x:.1f}" y="{height + 18}" class="axis">{label}</text>'
 
 
 def _ticks(story: Story, count: int = TICKS) -> Iterator[tuple[int, str]]:
@@ -158,8 +158,8 @@ def _label(bar: Bar, left: float, width: float, top: int, until: float) -> Itera
 
 
 def _box(x: float, y: float, width: float, height: float, style: str, title: str = "") -> str:
-    told = f"<title>{escape(title)}</title>" if title else ""
-    return f'<rect x="{x:.1f}" y="{y:.1f}" width="{width:.1f}" height="{height:g}" rx="4" {style}>{told}</rect>'
+    tooltip = f"<title>{escape(title)}</title>" if title else ""
+    return f'<rect x="{x:.1f}" y="{y:.1f}" width="{width:.1f}" height="{height:g}" rx="4" {style}>{tooltip}</rect>'
 
 
 def _time(ns: int) -> str:
@@ -185,23 +185,23 @@ def lines(story: Story, width: int) -> Iterator[Text]:
         return round(share * (room - 1))
 
     axis = [" "] * (room + 12)
-    for time, words in _ticks(story, max(2, room // 14)):
+    for time, label in _ticks(story, max(2, room // 14)):
         at = column(time)
-        if at + len(words) <= room and "".join(axis[max(0, at - 1) : at + len(words) + 1]).isspace():
-            axis[at : at + len(words)] = words
+        if at + len(label) <= room and "".join(axis[max(0, at - 1) : at + len(label) + 1]).isspace():
+            axis[at : at + len(label)] = label
     yield Text(" " * names + "".join(axis).rstrip(), style="dim")
     for row in story.rows:
-        drawn, told = Text(f"{row.name} {row.where}".strip().ljust(names)), Text(" " * names)
+        drawn, captions = Text(f"{row.name} {row.where}".strip().ljust(names)), Text(" " * names)
         for position, bar in enumerate(row.bars):
             sign, style = _SIGNS[bar.kind]
             first, last = column(bar.start), max(column(bar.start) + 1, column(bar.end) + 1)
             drawn.append(" " * max(0, names + first - cell_len(drawn.plain)))
             drawn.append(sign * max(0, names + last - cell_len(drawn.plain)), style=style)
             until = column(_next(row, position, story)) if position + 1 < len(row.bars) else room
-            words = (f"{bar.step} " if bar.step is not None else "") + bar.words
-            at = min(first, max(0, until - cell_len(words)))
-            if cell_len(words) <= until - at and names + at >= cell_len(told.plain):
-                told.append(" " * (names + at - cell_len(told.plain)))
-                told.append(words)
+            label = (f"{bar.step} " if bar.step is not None else "") + bar.words
+            at = min(first, max(0, until - cell_len(label)))
+            if cell_len(label) <= until - at and names + at >= cell_len(captions.plain):
+                captions.append(" " * (names + at - cell_len(captions.plain)))
+                captions.append(label)
         yield drawn
-        yield told
+        yield captions

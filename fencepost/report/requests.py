@@ -12,7 +12,7 @@ from typing import Any
 from checker.history import Event
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire.log import Record
-from fencepost.report.calls import Call, pair
+from fencepost.report.call_pairing import Call, pair
 from fencepost.terminal import harmless
 from nemesis.kinds import MESSAGE_FAULTS
 

@@ -39,12 +39,12 @@ def tell(events: Sequence[Event], finding: Finding) -> list[Line]:
     tokens = set(cited.values()) - {None}
     first = min(cited, default=0)
     last = max((operation.end or operation.index for operation in finding.operations), default=len(events) - 1)
-    told: list[Line] = []
+    diagram: list[Line] = []
     open_calls: dict[int | str, Event] = {}
     timeline = Timeline.of(events)
     for event in events[: last + 1]:
         if event.process == NEMESIS:
-            told += _nemesis(event)
+            diagram += _nemesis(event)
         elif event.type == "invoke":
             client = timeline.client(event.process) if isinstance(event.process, int) else event.process
             open_calls[event.process] = structs.replace(event, process=client)
@@ -52,14 +52,14 @@ def tell(events: Sequence[Event], finding: Finding) -> list[Line]:
             invoke = open_calls.pop(event.process)
             granted = invoke.f == "acquire" and (event.value or {}).get("token") in tokens
             if invoke.index in cited or (event.key == finding.key and (granted or invoke.index >= first)):
-                told += _call(invoke, event, cited.get(invoke.index), marked=invoke.index in cited)
+                diagram += _call(invoke, event, cited.get(invoke.index), marked=invoke.index in cited)
     for invoke in open_calls.values():
         if invoke.index in cited:
-            told.append(Line("lost", _client(invoke), _node(invoke), _words(invoke)))
-    if len(told) > LINES_MAX:
-        left_out = Line("note", NEMESIS, None, f"{len(told) - LINES_MAX} earlier lines left out")
-        told = [left_out, *told[-LINES_MAX:]]
-    return told
+            diagram.append(Line("lost", _client(invoke), _node(invoke), _words(invoke)))
+    if len(diagram) > LINES_MAX:
+        left_out = Line("note", NEMESIS, None, f"{len(diagram) - LINES_MAX} earlier lines left out")
+        diagram = [left_out, *diagram[-LINES_MAX:]]
+    return diagram
 
 
 def mermaid(events: Sequence[Event], finding: Finding) -> str:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from checker.history import NEMESIS, Event
-from fencepost.report.calls import Call, Ending
+from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.lanes import Lane
 
 US = 1_000

@@ -16,15 +16,15 @@ from checker.options import Options
 from checker.promises import EVERYTHING, Promises
 from cluster.wire.log import Record
 from fencepost.report import causes, series
-from fencepost.report.calls import Call, Ending, pair
+from fencepost.report.call_pairing import Call, Ending, pair
 from fencepost.report.glossary import MEANING_WITHOUT_LEASE, MEANINGS
 from fencepost.report.holds import Grant, grants_of
 from fencepost.report.leaders import Reign, leaders
-from fencepost.report.phrases import asked_and_answered, fault_words, headline, lasting
+from fencepost.report.phrases import asked_and_answered, describe_fault, headline, lasting
 from fencepost.report.requests import Diagram, diagram
 
 #: The order in which violations are explained: those that directly harm a client come first.
-TOLD_FIRST = (
+EXPLAINED_FIRST = (
     "alone",
     "mutual-exclusion",
     "permits",
@@ -125,7 +125,7 @@ class _Scene:
 
 def rank(claim: str) -> int:
     """Return a claim's position in the order of explanation; lower comes first."""
-    return TOLD_FIRST.index(claim) if claim in TOLD_FIRST else len(TOLD_FIRST)
+    return EXPLAINED_FIRST.index(claim) if claim in EXPLAINED_FIRST else len(EXPLAINED_FIRST)
 
 
 def chosen(results: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]] | None:
@@ -187,7 +187,7 @@ def tell(
         scene.cause = cause.call
         scene.tell(cause.time, cause.what, cause.more, cause.call.invoke.index)
     if claim == "available":
-        _tell_last_holder(scene)
+        _add_last_holder(scene)
     start, end = _frame(scene, both)
     faults = [
         fault
@@ -196,7 +196,7 @@ def tell(
     ]
     reigns = [reign for reign in leaders(events, last) if reign.time <= end and reign.end >= start]
     for position, fault in enumerate(faults[:FAULTS_MAX]):
-        what = fault_words(fault.kind, fault.targets, fault.shape).rstrip(".")
+        what = describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
         until = "" if fault.healed is None or fault.healed > end else f", until {fault.healed / 1e9:.3f} s"
         scene.tell(fault.start, what, f"{until}.", -10 - position)
     for place, reign in enumerate(reigns):
@@ -335,7 +335,7 @@ def _cause(
     return None
 
 
-def _tell_last_holder(scene: _Scene) -> None:
+def _add_last_holder(scene: _Scene) -> None:
     """Add the step in which the last holder released the lock, which shows that it was free."""
     last = min(scene.grants.values(), key=lambda grant: grant.start, default=None)
     if last is not None and last.released == "ok":
@@ -362,32 +362,32 @@ def _frame(scene: _Scene, both: tuple[int, int] | None) -> tuple[int, int]:
 
 def _chosen_steps(steps: list[tuple[Step, int]]) -> list[tuple[Step, int]]:
     """Return at most `STEPS_MAX` steps in time order, dropping fault and leader steps first."""
-    ordered = sorted(steps, key=lambda told: told[0].time)
-    spare = [told for told in ordered if told[1] <= -10]
+    ordered = sorted(steps, key=lambda pair: pair[0].time)
+    spare = [pair for pair in ordered if pair[1] <= -10]
     dropped = spare[len(spare) - max(0, len(ordered) - STEPS_MAX) :] if len(ordered) > STEPS_MAX else []
-    return [told for told in ordered if told not in dropped][:STEPS_MAX]
+    return [pair for pair in ordered if pair not in dropped][:STEPS_MAX]
 
 
 def _fault_rows(faults: Sequence[series.Fault], last: int, numbers: Mapping[int, int]) -> list[Row]:
     rows = []
     for position, fault in enumerate(faults[:FAULTS_MAX]):
-        words = fault_words(fault.kind, fault.targets, fault.shape).rstrip(".")
+        text = describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
         end = last if fault.healed is None else fault.healed
-        bar = Bar(Kind.FAULT, fault.start, end, words, numbers.get(-10 - position))
+        bar = Bar(Kind.FAULT, fault.start, end, text, numbers.get(-10 - position))
         rows.append(Row("fault", (bar,)))
     if len(faults) > FAULTS_MAX:
         rest = faults[FAULTS_MAX:]
         ends = max(last if fault.healed is None else fault.healed for fault in rest)
-        words = f"and {len(rest)} more: {', '.join(sorted({fault.kind for fault in rest}))}"
-        rows.append(Row("fault", (Bar(Kind.FAULT, min(fault.start for fault in rest), ends, words),)))
+        text = f"and {len(rest)} more: {', '.join(sorted({fault.kind for fault in rest}))}"
+        rows.append(Row("fault", (Bar(Kind.FAULT, min(fault.start for fault in rest), ends, text),)))
     return rows
 
 
 def _leader_rows(reigns: Sequence[Reign], numbers: Mapping[int, int]) -> list[Row]:
     rows: dict[int, list[Bar]] = {}
     for place, reign in enumerate(reigns):
-        words = reign.node if reign.term is None else f"{reign.node}, term {reign.term}"
-        rows.setdefault(reign.row, []).append(Bar(Kind.LEADER, reign.time, reign.end, words, numbers.get(-100 - place)))
+        text = reign.node if reign.term is None else f"{reign.node}, term {reign.term}"
+        rows.setdefault(reign.row, []).append(Bar(Kind.LEADER, reign.time, reign.end, text, numbers.get(-100 - place)))
     chosen = sorted(rows)[:LEADER_ROWS_MAX]
     return [Row("leader" if not position else "leader too", tuple(rows[row])) for position, row in enumerate(chosen)]
 
@@ -412,9 +412,9 @@ def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
         if grant is not None:
             token = f", token {grant.token}" if grant.fenced else ""
             too = any(other.key == grant.key and other.start <= grant.start < other.in_force_until for other in drawn)
-            words = f"holds {grant.key}{' too' * too}{token}"
+            text = f"holds {grant.key}{' too' * too}{token}"
             end = max(grant.in_force_until, grant.start)
-            bar = Bar(Kind.HELD, grant.start, end, words, step, numbers.get(END_OF_FIRST) if grant is first else None)
+            bar = Bar(Kind.HELD, grant.start, end, text, step, numbers.get(END_OF_FIRST) if grant is first else None)
             drawn.append(grant)
         else:
             end = scene.end if call.completion is None else call.completion.time

@@ -29,14 +29,14 @@ def replay_command(scenario: Scenario, folder: RunFolder) -> str:
     """
     if scenario.path is None:
         return invocation.command(["repro", str(folder.scenario)])
-    words = ["run", str(scenario.path), "--place", scenario.place]
+    arguments = ["run", str(scenario.path), "--place", scenario.place]
     if scenario.hosts is not None:
-        words += ["--hosts", scenario.hosts]
+        arguments += ["--hosts", scenario.hosts]
     if scenario.network is not None:
-        words += ["--network", scenario.network]
-    words += ["--seed", str(scenario.seed), "--nodes", str(scenario.nodes)]
-    words += ["--time-limit", f"{scenario.time_limit_ns / 1e9:g}s"]
-    return invocation.command(words)
+        arguments += ["--network", scenario.network]
+    arguments += ["--seed", str(scenario.seed), "--nodes", str(scenario.nodes)]
+    arguments += ["--time-limit", f"{scenario.time_limit_ns / 1e9:g}s"]
+    return invocation.command(arguments)
 
 
 def options(scenario: Scenario, tokens_span_keys: bool, evidence: checker.Evidence | None = None) -> checker.Options:
@@ -70,8 +70,8 @@ def claims(scenario: Scenario, evidence: checker.Evidence | None) -> tuple[str, 
 def overload_warning(events: Sequence[Event]) -> tuple[str, ...]:
     """Return a warning if the machine was overloaded, because less is judged during that time."""
     seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
-    words = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
-    return (words,) if seconds else ()
+    message = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
+    return (message,) if seconds else ()
 
 
 def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
@@ -129,8 +129,8 @@ def _expectation(outcome: Outcome) -> str | None:
     expected = outcome.scenario.expect.invalid
     if not expected:
         return None
-    words = f"this scenario expects a violation of {', '.join(expected)}"
-    return f"As expected: {words}." if outcome.expected else f"Not as expected: {words}."
+    message = f"this scenario expects a violation of {', '.join(expected)}"
+    return f"As expected: {message}." if outcome.expected else f"Not as expected: {message}."
 
 
 def write_report(path: Path, events: Sequence[Event], results: dict[str, object], about: report.About) -> str | None:

@@ -22,7 +22,7 @@ from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
-from workloads import kinds, lanes
+from workloads import kinds, step_threads
 from workloads.behaviours import Step, names
 from workloads.generator import Generator
 from workloads.interpreter import Interpreter
@@ -122,7 +122,7 @@ class FinalPhase:
                 continue
             caller: dict[str, Any] = {name: grant.value[name] for name in ("thread", "child") if name in grant.value}
             release = Step("release", grant.key, {**(names(grant.completion) or {}), **caller})
-            await clients.run(turns([(grant.process % (self._spec.clients * lanes.count(self._spec)), release)]))
+            await clients.run(turns([(grant.process % (self._spec.clients * step_threads.count(self._spec)), release)]))
 
     async def _round(self, clients: Interpreter, takers: Mapping[str, int], *, released: bool = True) -> bool:
         """Have each key acquired and released by its thread. Return whether another round can show more."""

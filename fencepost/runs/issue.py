@@ -27,9 +27,9 @@ def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]
         )
 
 
-def steps(told: Sequence[Step]) -> str:
+def steps(explanation: Sequence[Step]) -> str:
     """Return a numbered Markdown list."""
-    lines = (f"{step.time / 1e9:.3f} s: **{escaped(step.what)}**{escaped(step.more)}" for step in told)
+    lines = (f"{step.time / 1e9:.3f} s: **{escaped(step.what)}**{escaped(step.more)}" for step in explanation)
     return "\n".join(f"{number}. {line}" for number, line in enumerate(lines, 1))
 
 
@@ -39,10 +39,11 @@ def escaped(text: str) -> str:
     return re.sub(r"[\\`*_|\[\]#]", r"\\\g<0>", line)
 
 
-def _lines(folder: RunFolder, told: story.Story) -> Iterator[str]:
+def _lines(folder: RunFolder, explanation: story.Story) -> Iterator[str]:
     subject, recorded = folder.subject(), folder.recorded()
-    yield f"# {escaped(f'{subject.release}: {told.headline}' if subject else told.headline)}\n"
-    yield f"Violated guarantee: `{told.claim}`.\n\n## What happened\n\n{steps(told.steps)}\n\n## Versions\n"
+    yield f"# {escaped(f'{subject.release}: {explanation.headline}' if subject else explanation.headline)}\n"
+    happened = steps(explanation.steps)
+    yield f"Violated guarantee: `{explanation.claim}`.\n\n## What happened\n\n{happened}\n\n## Versions\n"
     facts = {
         "Tested": subject and subject.label,
         "Commit": subject and subject.commit,

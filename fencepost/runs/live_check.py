@@ -84,9 +84,9 @@ class SubprocessMonitor:
     def _listen(self, process: subprocess.Popen[bytes], loop: asyncio.AbstractEventLoop) -> None:
         assert process.stdout is not None
         assert process.stderr is not None
-        said = process.stdout.readline()
-        if said:
-            alarm = msgspec.json.decode(said, type=Alarm)
+        output = process.stdout.readline()
+        if output:
+            alarm = msgspec.json.decode(output, type=Alarm)
             with contextlib.suppress(RuntimeError):  # the event loop has closed
                 loop.call_soon_threadsafe(self._found, alarm)
         complaint = process.stderr.read().decode("utf-8", "replace").strip()

@@ -18,9 +18,10 @@ from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
-from checker import Applied, Evidence, Proposal, committed
+from checker import Applied, Evidence, Proposal, committed_log
 from cluster.node import applied_log
-from cluster.node.commands import (
+from cluster.node.core import Applied as AppliedByNode
+from cluster.node.log_commands import (
     Command,
     Configure,
     Confirm,
@@ -33,7 +34,6 @@ from cluster.node.commands import (
     Release,
     Result,
 )
-from cluster.node.core import Applied as AppliedByNode
 from cluster.node.requests import Proposed
 from fencepost.exits import UserError
 
@@ -82,9 +82,9 @@ def of(place: object, origin_ns: int) -> Evidence | None:
     """Return the place's evidence, timed from `origin_ns`, or None if it cannot inspect its nodes."""
     if not isinstance(place, SupportsEvidence):
         return None
-    words: _DescriptionCache = {}
+    descriptions: _DescriptionCache = {}
     applied = {
-        node: [_applied(life, at - origin_ns, one, words) for life, at, one in entries]
+        node: [_applied(life, at - origin_ns, one, descriptions) for life, at, one in entries]
         for node, entries in place.applied().items()
     }
     proposed = [one for of_node in place.proposed().values() for one in of_node]
@@ -121,7 +121,7 @@ def read(folder: Path) -> Evidence | None:
     proposals: list[tuple[int, int, str]] = []
     failures: list[str] = _decoded_lines(folder / "nodes" / FAILURES)
     leaders: dict[int, str] = {}
-    words: _DescriptionCache = {}
+    descriptions: _DescriptionCache = {}
     for file in files:
         node = file.parent.name
         entries = applied[node] = []
@@ -129,7 +129,7 @@ def read(folder: Path) -> Evidence | None:
             if one.index is not None:
                 command, result = one.command or Noop(), one.result or NothingDone()
                 at = _time(one.at, clock, origin)
-                entries.append(_applied(life, at, AppliedByNode(one.index, one.term, command, result), words))
+                entries.append(_applied(life, at, AppliedByNode(one.index, one.term, command, result), descriptions))
             elif one.proposed is not None:
                 proposals.append((one.proposed, one.term, one.tag))
             elif one.leads is not None and leaders.setdefault(one.leads, node) != node:
@@ -195,17 +195,24 @@ def _decoded_lines(file: Path) -> list[str]:
     return found
 
 
-def _applied(life: int, at: int | None, one: AppliedByNode, words: _DescriptionCache) -> Applied:
+def _applied(life: int, at: int | None, one: AppliedByNode, descriptions: _DescriptionCache) -> Applied:
     """Convert an applied entry for the checker. Descriptions are cached, as every node applies most entries."""
     command, result = one.command, one.result
-    said = words.get((command, result))
-    if said is None:
+    description = descriptions.get((command, result))
+    if description is None:
         key = None if isinstance(command, Noop | Configure | Confirm) else command.key
         token = result.token if isinstance(result, Granted) else None
         lease_ms = command.lease_ms if isinstance(command, Grant) else None
         expires = command.token if isinstance(command, Expire) else None
-        said = words[command, result] = (_command(command), _result(result), key, token, lease_ms, expires)
-    did, came_to, key, token, lease_ms, expires = said
+        description = descriptions[command, result] = (
+            _command(command),
+            _result(result),
+            key,
+            token,
+            lease_ms,
+            expires,
+        )
+    did, came_to, key, token, lease_ms, expires = description
     return Applied(life, one.index, did, came_to, key, token, one.term, at, lease_ms, expires)
 
 
@@ -230,6 +237,6 @@ def _result(result: Result) -> str:
         case Granted(token):
             return f"Granted {token}"
         case Expired(existed):
-            return committed.EXPIRED if existed else committed.EXPIRED_NOTHING
+            return committed_log.EXPIRED if existed else committed_log.EXPIRED_NOTHING
         case _:
             return type(result).__name__

@@ -29,18 +29,18 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
         ("workload", f"{workload.kind}: {size}, up to {workload.rate:g}/s"),
         ("time limit", format_duration(scenario.time_limit_ns)),
         ("checks", ", ".join(scenario.checks)),
-        *(("shortened", words) for words in scenario.adjusted),
+        *(("shortened", change) for change in scenario.adjusted),
     ]
     planned = fault_plan.plan(scenario)
-    lines += [("fault", fault_words(fault)) for fault in planned[:FAULTS_SHOWN_MAX]]
+    lines += [("fault", describe_fault(fault)) for fault in planned[:FAULTS_SHOWN_MAX]]
     if len(planned) > FAULTS_SHOWN_MAX:
         lines.append(("", f"and {len(planned) - FAULTS_SHOWN_MAX} more"))
     lines += [("folder", str(folder.path)), ("again", analysis.replay_command(scenario, folder))]
-    for name, words in lines:
-        console.print(Text.assemble((f"{name:<12}", "dim"), harmless(words)), soft_wrap=True)
+    for name, change in lines:
+        console.print(Text.assemble((f"{name:<12}", "dim"), harmless(change)), soft_wrap=True)
 
 
-def fault_words(planned: Planned) -> str:
+def describe_fault(planned: Planned) -> str:
     spec = planned.spec
     target = ", ".join(spec.target) if isinstance(spec.target, tuple) else spec.target
     what = " ".join(filter(None, [spec.fault, spec.shape, f"of {target}" if target else None]))

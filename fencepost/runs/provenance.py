@@ -25,8 +25,8 @@ from cluster.systems.server import Server
 from fencepost.files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs import sources
-from fencepost.scenario import Scenario, adapters, artefacts, replay
-from fencepost.scenario.replay import LIBRARY, SYSTEM
+from fencepost.scenario import Scenario, adapters, artefacts, replayed_code
+from fencepost.scenario.replayed_code import LIBRARY, SYSTEM
 
 #: A program's sources are copied into each run directory only up to this size.
 PROGRAM_BYTES_MAX = 20_000_000
@@ -83,7 +83,7 @@ class Provenance:
         if sum(file.stat().st_size for file in files) > PROGRAM_BYTES_MAX:
             files = [adapter.file]
         sources.copy(files, adapter.root, self.folder.code / LIBRARY)
-        self._locations[LIBRARY] = replay.location(adapter.root)
+        self._locations[LIBRARY] = replayed_code.location(adapter.root)
         self._clients.append(identity)
         return {
             "name": adapter.name,
@@ -142,13 +142,13 @@ class Provenance:
 
     def _store(self, part: str, files: Sequence[Path], root: Path) -> list[Subject]:
         sources.copy(files, root, self.folder.code / part)
-        self._locations[part] = replay.location(root)
+        self._locations[part] = replayed_code.location(root)
         first, *others = files
         helpers = [Subject("file", str(file.relative_to(root)), sha256=subject.digest(file)) for file in others]
         return [Subject.of_path("file", first), *helpers]
 
     def _as_first_recorded(self, component: Subject) -> Subject:
-        """Give a stored copy the commit and kind of its original."""
+        """On a replay from stored code, return the component as the original run recorded it, with its commit."""
         earlier = adapters.replayed(self.scenario)
         if earlier is None or component.kind not in ("wheel", "file") or not adapters.uses_stored_code(self.scenario):
             return component

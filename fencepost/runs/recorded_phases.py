@@ -15,7 +15,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
-from fencepost.runs import final_phase, place_health, quorum, step_triggers
+from fencepost.runs import final_phase, place_health, quorum_recovery, step_triggers
 from fencepost.runs.budgets import (
     COUNTERS_BUDGET_S,
     DRAIN_S,
@@ -34,13 +34,13 @@ from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.faults.client_processes import ClientClocks, ClientKills
 from nemesis.faults.clients import ClientPauses
 from nemesis.faults.clocks import ClockBound
-from nemesis.faults.replies import LostReplies
+from nemesis.faults.lost_replies import LostReplies
 from nemesis.ledger import Ledger
 from nemesis.monitor import Monitor
 from nemesis.nemesis import Nemesis
 from nemesis.signals import Signals
 from nemesis.spec import FaultSpec
-from workloads import kinds, lanes
+from workloads import kinds, step_threads
 from workloads.interpreter import HarnessError, Interpreter
 from workloads.steps import SIGNAL
 
@@ -79,7 +79,7 @@ class Recording:
             connect=service.connect,
             nodes=client_nodes(place.system, place.nodes),
             threads=scenario.workload.clients,
-            lanes=lanes.count(scenario.workload),
+            lanes=step_threads.count(scenario.workload),
             record=record if self._rounds is None else self._rounds.record,
             clock=clock,
             calls=self._workload.calls,
@@ -115,7 +115,7 @@ class Recording:
     async def run(self) -> None:
         place = self._place
         if isinstance(place, EmitsNotices):
-            place.tell_to(lambda words: self._record(NEMESIS, "info", "place", value={"says": words}))
+            place.tell_to(lambda message: self._record(NEMESIS, "info", "place", value={"says": message}))
         watches = [asyncio.create_task(self._watch(), name="monitor")]
         watches.append(asyncio.create_task(self._provider.watch_cpu(self._busy), name="busy"))
         loss = asyncio.create_task(place_health.wait_for_loss(self._place), name="loss")
@@ -246,8 +246,8 @@ class Recording:
 
     async def _recovery(self) -> None:
         if self._scenario.recovery == RECOVER_QUORUM:
-            nodes = quorum.pick(self._place.nodes, self._scenario.seed)
-            async with quorum.others_killed(self._place, nodes):
+            nodes = quorum_recovery.pick(self._place.nodes, self._scenario.seed)
+            async with quorum_recovery.others_killed(self._place, nodes):
                 await self._served_by(nodes)
         await self._served_by(self._place.nodes)
 
@@ -310,6 +310,6 @@ class Recording:
 def _messages(problem: BaseException) -> list[str]:
     """Return a message for each exception, flattening exception groups."""
     if isinstance(problem, BaseExceptionGroup):
-        return [words for part in problem.exceptions for words in _messages(part)]
+        return [message for part in problem.exceptions for message in _messages(part)]
     known = isinstance(problem, PlaceError | HarnessError)
     return [str(problem) if known else f"{type(problem).__name__}: {problem}"]

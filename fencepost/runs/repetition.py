@@ -43,8 +43,8 @@ class Repetition:
         rate = f"{self.violated} of {counted(len(self.outcomes), 'run')} violated a claim ({share:.0%})"
         claims = ", ".join(f"{claim} {count}" for claim, count in self.claims.most_common())
         failed = sum(outcome.exit is Exit.HARNESS for outcome in self.outcomes)
-        words = rate + (f": {claims}" if claims else "") + (f"; the harness failed in {failed}" if failed else "")
-        return words + (f"; no further run could start: {self.stopped}" if self.stopped else "")
+        summary = rate + (f": {claims}" if claims else "") + (f"; the harness failed in {failed}" if failed else "")
+        return summary + (f"; no further run could start: {self.stopped}" if self.stopped else "")
 
     def to_dict(self) -> dict[str, Any]:
         return {

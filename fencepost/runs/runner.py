@@ -143,10 +143,10 @@ def _run_here(
         try:
             write_json(folder.results, outcome.to_dict())
         except OSError as problem:
-            words = unwritable(folder.path, problem)
+            message = unwritable(folder.path, problem)
             # A full disk may also be why the run failed.
-            others = [] if outcome.failure in (None, words) else [str(outcome.failure)]
-            outcome = replace(outcome, failure="; ".join([*others, words]))
+            others = [] if outcome.failure in (None, message) else [str(outcome.failure)]
+            outcome = replace(outcome, failure="; ".join([*others, message]))
     return outcome
 
 
@@ -333,8 +333,8 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         network = places.network(scenario.place, scenario.network)
         provenance = Provenance(scenario, folder)
         provenance.add_system(run.service.system)
-        told = versions(about, scenario.place, run.service.clients.record(provenance), network=network)
-        write_json(folder.versions, told | provenance.to_dict(served_by, run.service.place))
+        version_record = versions(about, scenario.place, run.service.clients.record(provenance), network=network)
+        write_json(folder.versions, version_record | provenance.to_dict(served_by, run.service.place))
         try:
             if new_loop is None:
                 with stalls:
@@ -346,7 +346,10 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
                 watcher.close()
             about["version"] = served_by = run.service.serving or served_by
             with _best_effort("versions.json could not be updated"):
-                write_json(folder.versions, told | {"system": about} | provenance.to_dict(served_by, run.service.place))
+                write_json(
+                    folder.versions,
+                    version_record | {"system": about} | provenance.to_dict(served_by, run.service.place),
+                )
             resolved = run.resolved
             node_evidence.collect(folder.path, run.service.place, run.origin_ns)
     except asyncio.CancelledError:
@@ -366,8 +369,8 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
     breaches = () if run is None else run.service.contract.breaches()
     if failure is not None:
         logger.error("the harness failed: %s", failure)
-    for words in breaches:
-        logger.warning("%s", words)
+    for breach in breaches:
+        logger.warning("%s", breach)
     return _End(failure, interrupts.first, interrupts.hurried, resolved, spans, interrupts.enough, version, breaches)
 
 

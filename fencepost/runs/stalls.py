@@ -78,8 +78,8 @@ class StallWatch:
         call = calling(frame)
         if call is None:
             return  # the call has just returned
-        words = f"{call} blocked the event loop for {self._patience * LOOK_S:g} s, instead of awaiting"
+        message = f"{call} blocked the event loop for {self._patience * LOOK_S:g} s, instead of awaiting"
         if self._patience == LOOKS:
-            self._stalled(words)
+            self._stalled(message)
         self._patience = 1  # the run has failed; further blocking calls must not delay its end
-        raise Stalled(words)
+        raise Stalled(message)

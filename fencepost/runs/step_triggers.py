@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from checker.history import NEMESIS, Event
 from cluster.errors import PlaceError
 from cluster.places.base import Place
-from cluster.trigger import Moment
+from cluster.trigger_spec import Moment
 from nemesis.injector import Skipped
 from nemesis.triggers import moment
 from workloads.spec import Step
@@ -23,11 +23,11 @@ async def await_triggers(
     async def wait(position: int, step: Step, wanted: Moment) -> None:
         await asyncio.sleep(step.at_ns / 1e9)
         try:
-            said = {"seen": await moment(place, place.nodes, wanted)}
+            detail = {"seen": await moment(place, place.nodes, wanted)}
             await asyncio.sleep(wanted.after_ns / 1e9)
         except (Skipped, PlaceError) as reason:
-            said = {"missed": str(reason)}
-        tell(record(NEMESIS, "info", MOMENT, value={"step": position, **said}))
+            detail = {"missed": str(reason)}
+        tell(record(NEMESIS, "info", MOMENT, value={"step": position, **detail}))
 
     await asyncio.gather(
         *(wait(position, step, step.when) for position, step in enumerate(steps) if step.when is not None)

@@ -77,5 +77,5 @@ def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> R
     return table
 
 
-def row(name: str, words: str) -> Text:
-    return Text.assemble((f"{name:<12}", "dim"), harmless(words))
+def row(name: str, text: str) -> Text:
+    return Text.assemble((f"{name:<12}", "dim"), harmless(text))

@@ -85,14 +85,14 @@ def _work(pipe: Connection, work: Callable[[], Any], caller: int) -> NoReturn:
         except OSError as problem:
             logger.warning("no privileges to create hosts: %s", problem)  # the run reports its fallback network
         namespaces.end_with(caller)
-        said: tuple[Any, BaseException | None]
+        result: tuple[Any, BaseException | None]
         try:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
-            said = work(), None
+            result = work(), None
         except BaseException as problem:
             problem.add_note(traceback.format_exc())
-            said = None, problem
-        pipe.send(said)
+            result = None, problem
+        pipe.send(result)
         for stream in (sys.stdout, sys.stderr):
             stream.flush()
     finally:

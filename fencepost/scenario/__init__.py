@@ -9,7 +9,7 @@ scenario.expect.met_by(results)           # whether a run had the expected verdi
 
 from fencepost.scenario.model import Expectation, Scenario
 from fencepost.scenario.reader import load, override, read
-from fencepost.scenario.rules import resolved
+from fencepost.scenario.validation import resolved
 from fencepost.scenario.writer import dump
 from fencepost.scenario.yaml_file import Problem, ScenarioError
 

@@ -15,12 +15,12 @@ from checker.claims import (
     answers,
     available,
     fencing,
+    lost_lock,
     mutual_exclusion,
     permits,
     read_write,
     resource,
     timely,
-    told,
 )
 from checker.promises import missing
 from cluster import systems, venvs
@@ -32,7 +32,7 @@ from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
 from cluster.venvs.wheels import is_distribution
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import program_file, replay
+from fencepost.scenario import program_file, replayed_code
 from fencepost.scenario.model import Scenario
 
 #: The directory of the shipped adapters.
@@ -76,12 +76,12 @@ def promises(scenario: Scenario) -> Promises | None:
     try:
         if scenario.library is not None:
             return promised(find(scenario.library, scenario.path))
-        said = promises_of(systems.create(scenario.system))
+        declared = promises_of(systems.create(scenario.system))
     except UnknownNameError:
         part = "system" if scenario.library is None else "library"
         recorded = {} if scenario.path is None else RunFolder(scenario.path.parent).recorded().get(part)
-        said = recorded.get("promises") if isinstance(recorded, dict) else None
-    return Promises.of(said) if isinstance(said, Mapping) else None
+        declared = recorded.get("promises") if isinstance(recorded, dict) else None
+    return Promises.of(declared) if isinstance(declared, Mapping) else None
 
 
 def promised(found: Adapter) -> Promises:
@@ -89,12 +89,12 @@ def promised(found: Adapter) -> Promises:
 
     `token` implies increasing tokens per key, and `acquire_shared` implies that readers share the lock.
     """
-    said = dict(found.promises)
+    declared = dict(found.promises)
     if "acquire_shared" in found.can:
-        said.setdefault("shared", True)
+        declared.setdefault("shared", True)
     if "token" in found.can:
-        said.setdefault("tokens", "per-key")
-    return Promises.of(said)
+        declared.setdefault("tokens", "per-key")
+    return Promises.of(declared)
 
 
 def describe(scenario: Scenario) -> str:
@@ -115,7 +115,11 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
             raise venvs.InstallError(f"version {scenario.version} cannot be installed: the program {found.name} {has}")
         return venvs.build((), say)
     python = scenario.python or found.python
-    if scenario.python is None and earlier is not None and (used := earlier.section(replay.LIBRARY).get("python")):
+    if (
+        scenario.python is None
+        and earlier is not None
+        and (used := earlier.section(replayed_code.LIBRARY).get("python"))
+    ):
         minor = str(used).rpartition(".")[0]
         allowed = None if python is None else interpreters.specifier(python)
         with contextlib.suppress(venvs.InstallError):  # the run then warns that its Python differs
@@ -123,14 +127,14 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
             python = minor if allowed is None or available in allowed else python
     replacement = substitute(scenario)
     wanted = found.packages if replacement and found.packages and scenario.version == INSTALLED else packages(scenario)
-    pins = () if earlier is None else replay.pins(earlier)
+    pins = () if earlier is None else replayed_code.pins(earlier)
     return venvs.build(wanted, say, python=python, pins=pins, substitute=replacement)
 
 
 def replayed(scenario: Scenario) -> RunFolder | None:
     """Return the run directory or finding that the scenario was read from."""
     run = None if scenario.path is None else RunFolder(scenario.path.parent)
-    return run if run is not None and run.section(replay.SYSTEM) else None
+    return run if run is not None and run.section(replayed_code.SYSTEM) else None
 
 
 def substitute(scenario: Scenario) -> str | None:
@@ -140,7 +144,7 @@ def substitute(scenario: Scenario) -> str | None:
         project = any((path / name).is_file() for name in ("pyproject.toml", "setup.py"))
         return scenario.subject if project or is_distribution(path) else None
     earlier = replayed(scenario)
-    stored = earlier and earlier.section(replay.LIBRARY).get("substitute")
+    stored = earlier and earlier.section(replayed_code.LIBRARY).get("substitute")
     return located(stored, earlier.path) if earlier and isinstance(stored, str) else None
 
 
@@ -149,7 +153,7 @@ def uses_stored_code(scenario: Scenario) -> bool:
     found = of(scenario)
     if found is None or scenario.subject is not None:
         return False
-    return substitute(scenario) is not None or replay.run_containing(found.root) is not None
+    return substitute(scenario) is not None or replayed_code.run_containing(found.root) is not None
 
 
 def packages(scenario: Scenario) -> tuple[str, ...]:
@@ -161,13 +165,13 @@ def packages(scenario: Scenario) -> tuple[str, ...]:
 def find(name: str, scenario: Path | None) -> Adapter:
     """Look for an adapter beside the scenario, in the current directory and among the shipped ones.
 
-    `fencepost.scenario.replay` has the rules for a scenario in a run directory. Raises UnknownNameError.
+    `fencepost.scenario.replayed_code` has the rules for a scenario in a run directory. Raises UnknownNameError.
     """
     folders = [Path.cwd(), SHIPPED]
     if scenario is not None:
         run = RunFolder(scenario.parent)
-        recorded = run.section(replay.LIBRARY)
-        earlier = [run.path, *replay.source_folders(run, replay.LIBRARY)]
+        recorded = run.section(replayed_code.LIBRARY)
+        earlier = [run.path, *replayed_code.source_folders(run, replayed_code.LIBRARY)]
         if recorded.get("name") == name and "adapter" in recorded:
             for folder in [SHIPPED, *earlier] if recorded.get("shipped") else earlier:
                 with contextlib.suppress(UnknownNameError):  # an unrelated file can have the same name
@@ -196,9 +200,9 @@ def moved(scenario: Scenario, target: Path) -> Scenario:
 
 def _with_stored_wheels(found: Adapter) -> Adapter:
     """Point a stored adapter's local packages at the wheels that were stored with it."""
-    if (run := replay.run_containing(found.root)) is None:
+    if (run := replayed_code.run_containing(found.root)) is None:
         return found
-    wheels = iter(run.section(replay.LIBRARY).get("wheels") or ())
+    wheels = iter(run.section(replayed_code.LIBRARY).get("wheels") or ())
     stored = (located(next(wheels, None) or one, run.path) if is_folder(one) else one for one in found.packages)
     return replace(found, packages=tuple(stored))
 
@@ -206,19 +210,19 @@ def _with_stored_wheels(found: Adapter) -> Adapter:
 #: The claims checked for a library. Replies are judged separately, because many releases do not report a lost lock.
 CLAIMS = (
     *(mutual_exclusion.CLAIM, permits.CLAIM, read_write.CLAIM, fencing.CLAIM, resource.CLAIM),
-    *(available.CLAIM, told.CLAIM, answers.CLAIM, timely.CLAIM),
+    *(available.CLAIM, lost_lock.CLAIM, answers.CLAIM, timely.CLAIM),
 )
 
 
-def unjudged(claim: str, found: Adapter, said: Promises) -> str | None:
+def unjudged(claim: str, found: Adapter, declared: Promises) -> str | None:
     """Return why a claim does not apply to this library, or None if it applies."""
     if claim in found.unpromised:
         return "the adapter lists it as `unpromised`"
     if claim == timely.CLAIM and found.makes_locks:
         return "the lock does not accept a wait timeout"
-    if claim == told.CLAIM and found.can.isdisjoint(("held", "renew")) and not found.may_have_more:
+    if claim == lost_lock.CLAIM and found.can.isdisjoint(("held", "renew")) and not found.may_have_more:
         return "the adapter has neither `held` nor `renew`, so a holder cannot learn that it lost the lock"
-    return missing(claim, said)
+    return missing(claim, declared)
 
 
 class Defaults(NamedTuple):
@@ -236,9 +240,9 @@ def defaults(name: str | None, scenario: Path) -> Defaults:
         if name is None:
             return Defaults()
         found = find(name, scenario)
-        said = promised(found)
+        declared = promised(found)
     except (UnknownNameError, PromiseError):
         return Defaults()
-    checks = tuple(claim for claim in CLAIMS if unjudged(claim, found, said) is None)
+    checks = tuple(claim for claim in CLAIMS if unjudged(claim, found, declared) is None)
     asks = tuple(f for f, call in (("renew", "renew"), ("lost", "held")) if call in found.can)
     return Defaults(found.server or Defaults().system, checks, asks)

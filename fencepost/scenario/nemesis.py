@@ -9,7 +9,7 @@ from types import MappingProxyType
 from cluster import quantities
 from cluster.places.base import Clock
 from cluster.quantities import tidy
-from cluster.trigger import Moment
+from cluster.trigger_spec import Moment
 from fencepost.scenario import values
 from fencepost.scenario.values import COUNT_MAX
 from fencepost.scenario.yaml_file import Fields, InvalidValueError, Item, choice, folded, one_of

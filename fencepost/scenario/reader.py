@@ -13,13 +13,13 @@ from checker import CLAIMS
 from checker.claims.coverage import MINIMUM_KEYS
 from cluster import mutants, places, quantities, registry, systems
 from cluster.node.address import split_address
-from cluster.node.progress import USUAL_SIZES
+from cluster.node.follower_progress import USUAL_SIZES
 from cluster.places.networks.choice import NAMES as NETWORKS
 from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.plurals import counted
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, credentials, deployments, hosts_file, lock_test, replay, values
+from fencepost.scenario import adapters, credentials, deployments, hosts_file, lock_test, replayed_code, values
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
     OVERTAKING_NS,
@@ -32,8 +32,8 @@ from fencepost.scenario.model import (
     Scenario,
 )
 from fencepost.scenario.nemesis import read_nemesis
-from fencepost.scenario.rules import complaints
 from fencepost.scenario.time_limit import in_less_time
+from fencepost.scenario.validation import complaints
 from fencepost.scenario.values import COUNT_MAX, SEED_MAX
 from fencepost.scenario.workload import LIBRARY_STAND_IN, STAND_IN, WORKLOAD_FIELDS, read_workload
 from fencepost.scenario.yaml_file import (
@@ -122,7 +122,9 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     """
     scenario, document = _read(path)
     if registry.is_own(scenario.system) or registry.is_own(scenario.place):
-        registry.look_in(path.parent, Path.cwd(), *replay.source_folders(RunFolder(path.parent), replay.SYSTEM))
+        registry.look_in(
+            path.parent, Path.cwd(), *replayed_code.source_folders(RunFolder(path.parent), replayed_code.SYSTEM)
+        )
     scenario = _with_node_count(deployments.completed(scenario, document))
     _validate(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_without_links(path))

@@ -13,7 +13,7 @@ from dataclasses import replace
 from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
 from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario.model import Scenario
-from fencepost.scenario.rules import attainable, complaints
+from fencepost.scenario.validation import attainable, complaints
 from nemesis.spec import FaultSpec, first_start_ns
 from workloads.kinds import OUTLASTED_MS_MAX
 from workloads.spec import WorkloadSpec

@@ -16,7 +16,7 @@ from cluster.quantities import (
     format_speed,
     format_step,
 )
-from cluster.trigger import Moment
+from cluster.trigger_spec import Moment
 from fencepost.scenario import deployments, lock_test
 from fencepost.scenario.model import OVERTAKING_NS, PROGRESS_NS, RECOVER_ALL, SETTLE_NOTHING, Expectation, Scenario
 from nemesis.kinds import Form, parameters
@@ -81,7 +81,9 @@ def _line(name: str, value: Any) -> str:
     if name == "nemesis" and value:
         return "nemesis:\n" + "".join(f"  - {_flow(fault)}" for fault in value)
     if name == "workload" and "steps" in value:
-        fields = "".join(f"  {_flow({field: said}, braces=False)}" for field, said in value.items() if field != "steps")
+        fields = "".join(
+            f"  {_flow({field: content}, braces=False)}" for field, content in value.items() if field != "steps"
+        )
         steps = "".join(f"    - {_flow(step)}" for step in value["steps"])
         return f"workload:\n{fields}  steps:" + (f"\n{steps}" if steps else " []\n")
     return f"{name}: {_flow(value)}" if isinstance(value, dict | list) else _flow({name: value}, braces=False)
@@ -103,14 +105,14 @@ def _assumptions(scenario: Scenario) -> dict[str, Any]:
 
 
 def _simulation(odd: SimulationOptions) -> dict[str, Any]:
-    said = {
+    values = {
         "late": odd.late or None,
         "election": None if odd.election_ms is None else format_duration(odd.election_ms * NS_PER_MS),
         "chunk": odd.chunk_bytes,
         "entries": odd.append_entries,
         "batch": format_duration(odd.batch_ms * NS_PER_MS) if odd.batch_ms else None,
     }
-    return {name: value for name, value in said.items() if value is not None}
+    return {name: value for name, value in values.items() if value is not None}
 
 
 def _workload(spec: WorkloadSpec) -> dict[str, Any]:

@@ -24,7 +24,7 @@ from fencepost.dispatch import Dispatcher
 from fencepost.executors import WorkerCrashError, abandon
 from fencepost.exits import Exit
 from fencepost.scenario import Scenario
-from fencepost.search.gaps import Gaps, RunGaps
+from fencepost.search.coverage_gaps import Gaps, RunGaps
 from fencepost.search.simulation import simulate
 from fencepost.search.variants import changed, variant
 

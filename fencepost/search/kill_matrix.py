@@ -26,9 +26,9 @@ from cluster.plurals import counted
 from fencepost.dispatch import Dispatcher
 from fencepost.executors import Engine, abandon
 from fencepost.scenario import Scenario, load
-from fencepost.search import exploring, scenario_schedule
+from fencepost.search import model_checking, scenario_schedule
 from fencepost.search.fuzz import Job, Ran, work
-from fencepost.search.trials import repeats_for
+from fencepost.search.shrink_real_nodes import repeats_for
 from fencepost.search.variants import SHORT_FROM
 
 #: The names of the scenarios aimed at each mutant's bug.
@@ -169,12 +169,12 @@ def hunt(
             if ran.failure is not None:
                 # A harness failure, such as a mutant that never serves, counts as a detection.
                 took = clock() - started
-                said = _headline(ran.failure)
-                return Hunt(mutant, scenario.name, number + 1, took, ("harness",), said, first_seed, runs)
+                headline = _headline(ran.failure)
+                return Hunt(mutant, scenario.name, number + 1, took, ("harness",), headline, first_seed, runs)
             if ran.violated:
                 took = clock() - started
-                said = _headline(ran.message)
-                return Hunt(mutant, scenario.name, number + 1, took, ran.violated, said, first_seed, runs)
+                headline = _headline(ran.message)
+                return Hunt(mutant, scenario.name, number + 1, took, ran.violated, headline, first_seed, runs)
     names = ", ".join(one.name for one in scenarios)
     return Hunt(mutant, names, seeds, clock() - started, (), "", first_seed, runs)
 
@@ -200,7 +200,7 @@ class Trace:
 
 def trace(mutant: str) -> Trace | None:
     """Find a mutant's shortest violating trace within its bounds, or return None on timeout."""
-    _, begin, explored = exploring.run(exploring.SHOWS[mutant], mutant, depth=None, for_s=EXPLORE_S)
+    _, begin, explored = model_checking.run(model_checking.SHOWS[mutant], mutant, depth=None, for_s=EXPLORE_S)
     if explored.violation is None:
         return None
     events = len(explored.trace) - len(begin)
@@ -274,7 +274,7 @@ def rows(known: Iterable[Row], seeds: int, repeats: int, engine: Engine) -> Gene
     table = {row.mutant: row for row in known}
     jobs: list[Callable[[], Hunt | Trace | None]] = []
     for name, row in table.items():
-        if name in exploring.SHOWS and row.trace is None:
+        if name in model_checking.SHOWS and row.trace is None:
             jobs.append(partial(trace, name))
     for repeat in range(repeats):
         for name, row in table.items():

@@ -27,8 +27,8 @@ from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
+from fencepost.search.coverage_gaps import RunGaps
 from fencepost.search.fuzz import Ran, Tally
-from fencepost.search.gaps import RunGaps
 from fencepost.suites import workers
 from fencepost.suites.planning import Job
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, HOLDS, KILL, LOSE_REPLY, MESSAGE_FAULTS, PAUSE

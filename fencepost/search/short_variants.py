@@ -18,7 +18,7 @@ from cluster.places.simulation_options import SimulationOptions
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
-from nemesis.dense import dense_faults
+from nemesis.dense_schedule import dense_faults
 from workloads import kinds
 from workloads.abandoned_locks import FEW
 from workloads.key_names import ALIKE, PLAIN

@@ -27,7 +27,7 @@ from itertools import islice
 from cluster.plurals import counted
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Expectation, Scenario
-from fencepost.scenario.rules import complaints
+from fencepost.scenario.validation import complaints
 from fencepost.search.shrink_candidates import PASSES
 from fencepost.search.simulation import Simulated, simulate
 from nemesis.spec import FaultSpec

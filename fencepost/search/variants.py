@@ -22,7 +22,7 @@ from cluster.quantities import parse_numbers
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
-from fencepost.scenario.rules import complaints
+from fencepost.scenario.validation import complaints
 from fencepost.scenario.values import SEED_MAX
 from fencepost.search import short_variants
 from fencepost.search.edge_cases import unusual

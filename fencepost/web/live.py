@@ -46,8 +46,8 @@ def progress(run: Run, folder: RunFolder) -> Progress:
     faults: dict[str, Fault] = {}
     phase, leader, recent = "start", "", 0
     for event in events:
-        said = event.get("value")
-        value: dict[str, Any] = said if isinstance(said, dict) else {}
+        payload = event.get("value")
+        value: dict[str, Any] = payload if isinstance(payload, dict) else {}
         if event.get("process") != "nemesis":
             recent += event.get("type") == "ok" and event["time"] / 1e9 > at_s - 5
         elif event.get("f") == "leader":

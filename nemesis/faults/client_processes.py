@@ -16,13 +16,13 @@ class ClientKills(ClientFaults):
 
     async def apply(self, fault: Fault) -> str:
         assert self._library is not None
-        told = self._take(fault)
+        summary = self._take(fault)
         self._clients.bury(self._frozen[fault.id])
         await self._library.kill(fault.targets)
         alive = [one.name for one in self._processes(fault.targets) if one.state() is not ProcessState.DEAD]
         if alive:
             raise Skipped(f"{', '.join(alive)} did not end on SIGKILL")
-        return f"the processes of {', '.join(fault.targets)} are gone; {told}"
+        return f"the processes of {', '.join(fault.targets)} are gone; {summary}"
 
     async def undo(self, fault: Fault) -> None:
         assert self._library is not None

@@ -18,8 +18,8 @@ from cluster.places.base import CutsClients, Place, ProcessState
 from nemesis.faults.probes import HEAL_BUDGET_S, PASS_TIMEOUT_S, until_healed
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
+from nemesis.partition_shapes import majority, minority
 from nemesis.schedule import Planned
-from nemesis.shapes import majority, minority
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
 
 #: How long a probe must fail to prove a cut. This time is always spent in full.
@@ -121,9 +121,9 @@ class ClientPauses(ClientFaults):
     kind = CLIENT_PAUSE
 
     async def apply(self, fault: Fault) -> str:
-        told = self._take(fault)
+        summary = self._take(fault)
         await self._verify_stopped(fault.targets)
-        return f"{', '.join(fault.targets)} began nothing more and learnt nothing; {told}"
+        return f"{', '.join(fault.targets)} began nothing more and learnt nothing; {summary}"
 
     async def undo(self, fault: Fault) -> None:
         for process in self._processes(map(client_name, self._frozen.get(fault.id, ()))):

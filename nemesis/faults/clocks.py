@@ -81,9 +81,9 @@ async def read(place: Place, node: str, clock: Clock, timeout_s: float = ASK_TIM
     except NodeUnreachable:
         return None
     took_ns = round(loop.time() * 1e9) - before_ns
-    says = status.lease_ns if clock is Clock.LEASE else status.wall_ns
+    reading = status.lease_ns if clock is Clock.LEASE else status.wall_ns
     middle_ns = before_ns + took_ns // 2
-    return None if says is None else Reading(middle_ns, says - middle_ns, took_ns // 2 + 1)
+    return None if reading is None else Reading(middle_ns, reading - middle_ns, took_ns // 2 + 1)
 
 
 async def read_closely(place: Place, node: str, clock: Clock) -> Reading:

@@ -7,15 +7,15 @@ from nemesis import kinds
 from nemesis.faults.clients import ClientPartitions
 from nemesis.faults.clocks import ClockBound, Clocks
 from nemesis.faults.cuts import Cuts
-from nemesis.faults.damage import Cuts as FileCuts
-from nemesis.faults.damage import Files, Flips, Restores, Wipes
 from nemesis.faults.disks import MODES, Disks
+from nemesis.faults.file_corruption import Cuts as FileCuts
+from nemesis.faults.file_corruption import Files, Flips, Restores, Wipes
+from nemesis.faults.leader_transfers import Transfers
 from nemesis.faults.links import Resets, ShapedLinks, Shapings
 from nemesis.faults.membership import Memberships
 from nemesis.faults.partition import Flappings, Partitions
 from nemesis.faults.processes import CrashLoops, Holds, Kills, Pauses, Stops
 from nemesis.faults.starvation import Starvations
-from nemesis.faults.transfers import Transfers
 from nemesis.injector import FaultInjector
 
 SHAPED = (

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from cluster.places.base import Link, Place
-from nemesis import shapes
+from nemesis import partition_shapes
 from nemesis.injector import Skipped
 from nemesis.schedule import Planned
 from nemesis.spec import PARTITION, SHAPES, FaultSpec
@@ -52,7 +52,7 @@ async def take_aim(place: Place, nodes: Sequence[str], planned: Planned) -> Aim:
     if spec.shape is None:
         links = frozenset(Link(a, b) for a in nodes for b in nodes if a != b and (a in around or b in around))
         return Aim(around, links, "all links of")
-    return Aim(around, shapes.build(spec.shape, nodes, around, draws), spec.shape)
+    return Aim(around, partition_shapes.build(spec.shape, nodes, around, draws), spec.shape)
 
 
 def _target(spec: FaultSpec) -> str | Sequence[str]:

@@ -22,8 +22,8 @@ from cluster.systems.base import ChangesMembers, Member, Outcome
 from nemesis.faults.processes import Holds
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import MEMBERSHIP
+from nemesis.partition_shapes import majority
 from nemesis.schedule import Planned
-from nemesis.shapes import majority
 from nemesis.targets import LEADER_BUDGET_S, LEADER_POLL_S, NoTargetError, ask_all, choose
 
 #: A change takes milliseconds, plus an election if the leader is lost. Other faults wait meanwhile.

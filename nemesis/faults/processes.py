@@ -90,11 +90,11 @@ class ProcessFaults(ABC):
         return dict(zip(nodes, await asyncio.gather(*map(self._place.state, nodes)), strict=True))
 
     def _describe(self, states: Mapping[str, ProcessState]) -> str:
-        told = []
+        summaries = []
         for node, state in states.items():
             holder = self._holds.holder(node)
-            told.append(f"{node} is {state}" + (f" by {holder}" if holder else ""))
-        return ", ".join(told)
+            summaries.append(f"{node} is {state}" + (f" by {holder}" if holder else ""))
+        return ", ".join(summaries)
 
     async def _drive_to_state(self, fault: Fault, step: Callable[[str], Awaitable[None]], state: ProcessState) -> None:
         """Hold all targets and apply `step` to each. Raises Skipped unless all then have `state`."""
@@ -200,8 +200,8 @@ class CrashLoops(Kills):
 
     async def confirm(self, fault: Fault) -> str:
         deaths, error = self._deaths.pop(fault.id, 0), self._errors.pop(fault.id, None)
-        told = f"{counted(deaths, 'kill')} in all; {await super().confirm(fault)}"
-        return told if error is None else f"{told}; {error}"
+        summary = f"{counted(deaths, 'kill')} in all; {await super().confirm(fault)}"
+        return summary if error is None else f"{summary}; {error}"
 
 
 class Pauses(ProcessFaults):

@@ -66,21 +66,21 @@ class Starvations:
         usages = await self._usages(fault.targets)
         if free := [node for node, usage in usages.items() if usage.limits.memory is None]:
             raise Skipped(f"{', '.join(free)} has no limit of memory after all")
-        told = ", ".join(f"{node} may use {usage.limits.memory} bytes" for node, usage in usages.items())
-        return f"as read back: {told}"
+        summary = ", ".join(f"{node} may use {usage.limits.memory} bytes" for node, usage in usages.items())
+        return f"as read back: {summary}"
 
     async def _verify_cpu_limit(self, fault: Fault, before: dict[str, float]) -> str:
         usages = await self._usages(fault.targets)
         since = await self._rates(fault.targets, SINCE_S)
-        told = []
+        summaries = []
         for node, rate in since.items():
             share = usages[node].limits.cpu
             if share is None:
                 raise Skipped(f"{node} has no limit of CPU time after all")
             if rate > share * EXCESS + EXCESS_S / SINCE_S:
                 raise Skipped(f"{node} used {rate:.1%} of a core in spite of its {share:.1%}")
-            told.append(f"{node} {rate:.1%} of a core (of {share:.1%}), and {before[node]:.1%} before")
-        return f"CPU time used over {SINCE_S:g} s: {', '.join(told)}"
+            summaries.append(f"{node} {rate:.1%} of a core (of {share:.1%}), and {before[node]:.1%} before")
+        return f"CPU time used over {SINCE_S:g} s: {', '.join(summaries)}"
 
     async def _rates(self, nodes: Sequence[str], window_s: float) -> dict[str, float]:
         """Return each node's CPU usage over the window, in cores. Raises PlaceError if a process has exited."""
@@ -131,16 +131,18 @@ class Starvations:
         await all_of(self._place.start_node(node) for node in ended if self._holds.holder(node) is None)
 
     async def confirm(self, fault: Fault) -> str:
-        told = []
+        summaries = []
         for node in fault.targets:
             try:
                 limits = (await self._usage(node)).limits
             except PlaceError:
-                told.append(f"{node} is down")
+                summaries.append(f"{node} is down")
                 continue
             still = [name for name, value in (("CPU time", limits.cpu), ("memory", limits.memory)) if value is not None]
-            told.append(f"{node} is limited in {' and '.join(still)} by another fault" if still else f"{node} is free")
-        return f"as read back: {', '.join(told)}"
+            summaries.append(
+                f"{node} is limited in {' and '.join(still)} by another fault" if still else f"{node} is free"
+            )
+        return f"as read back: {', '.join(summaries)}"
 
 
 def _limits(spec: FaultSpec) -> Limits:

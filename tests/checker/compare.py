@@ -30,22 +30,22 @@ import networkx as nx
 
 from checker.claims import fencing
 from checker.columns import sweep as column_sweep
-from checker.columns.joint import Locks
+from checker.columns.cross_key import Locks
 from checker.columns.table import Columns
 from checker.explain.narrator import Narrator
 from checker.history import Event, History
 from checker.live import online
-from checker.lock import dense, precedence
-from checker.lock import joint as together
+from checker.lock import dense_tokens, precedence
+from checker.lock import linked_moments as together
 from checker.lock.grants import Terms, by_time, reentries
 from checker.lock.holds import Undecided
+from checker.lock.lease_constraints import Timed
 from checker.lock.overlaps import clashes, succession
 from checker.lock.sweep import decide
-from checker.lock.timed import Timed
 from checker.operations import operation_of
 from checker.timeline import Timeline
 from checker.verdict import Verdict
-from checker.verifier import Promises, Proof, Rejected, counting, holders
+from checker.verifier import Promises, Proof, Rejected, holders, reference_sweep
 from tests.checker import exhaustive, generate
 from tests.checker.filed import columns_of
 from tests.checker.one_holder import one_after_the_other
@@ -136,7 +136,7 @@ def together_accepts(history: History) -> bool | None:
 
 
 def dense_accepts(history: History) -> bool:
-    return all(dense.decide(operations) is None for operations in history.by_key.values())
+    return all(dense_tokens.decide(operations) is None for operations in history.by_key.values())
 
 
 def leases_accept(history: History, clock_error: float) -> bool | None:
@@ -191,9 +191,9 @@ class _Case:
         }
         if every_way:
             found["monitor"] = monitor_accepts(self.events), fits
-            found["verifier"] = all(map(counting.fits, history.by_key.values())), fits
+            found["verifier"] = all(map(reference_sweep.fits, history.by_key.values())), fits
             found["verifier, dense"] = (
-                all(counting.fits(of, dense=True) for of in history.by_key.values()),
+                all(reference_sweep.fits(of, dense=True) for of in history.by_key.values()),
                 self.fits_dense,
             )
         if every_way:

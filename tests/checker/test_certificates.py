@@ -269,7 +269,7 @@ def test_a_witness_by_hand() -> None:
     ("columns", "complaint"),
     [
         ({"token": [], "enter": [], "exit": [], "acquire": []}, "does not explain the acquire at 0"),
-        ({"token": [5], "enter": [1], "exit": [4], "acquire": [0]}, "was not open in gap 1"),
+        ({"token": [5], "enter": [1], "exit": [4], "acquire": [0]}, "was not pending at position 1"),
         ({"token": [5], "enter": [0], "exit": [5], "acquire": [0]}, "does not explain the release at 4"),
         ({"token": [5], "enter": [0], "exit": [1], "acquire": [0]}, "does not explain the acquire at 2"),
         ({"token": [5], "enter": [0], "exit": [None], "acquire": [0]}, "does not explain the release"),

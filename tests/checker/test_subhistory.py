@@ -7,7 +7,7 @@ import random
 import pytest
 
 from checker import Evidence, History, Options, check, subhistory
-from checker.committed import Applied, Proposal
+from checker.committed_log import Applied, Proposal
 from checker.history import Event, Operation
 from checker.lock import sweep
 from tests.checker import exhaustive, generate, script

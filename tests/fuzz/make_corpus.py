@@ -6,7 +6,8 @@ import hashlib
 import tempfile
 from pathlib import Path
 
-from cluster.node.commands import Grant
+from cluster.node.authentication import Hail, Proof
+from cluster.node.log_commands import Grant
 from cluster.node.members import Member, Members
 from cluster.node.messages import Batch, Compaction, HardState, Snapshot
 from cluster.node.protocol import (
@@ -31,7 +32,6 @@ from cluster.node.protocol import (
     encode,
 )
 from cluster.node.raftlog import Entry
-from cluster.node.secure import Hail, Proof
 from cluster.node.storage import Storage
 from cluster.node.wire import frame, framed
 from tests.fuzz.targets import CORPUS

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from cluster.places.processes import vdso
 from fencepost.runs import budgets
 from nemesis import nemesis, targets, triggers
-from nemesis.faults import clients, clocks, damage, disks, links, membership, probes, transfers
+from nemesis.faults import clients, clocks, disks, file_corruption, leader_transfers, links, membership, probes
 from tests.patience import PATIENCE_S
 
 #: For one answer.
@@ -36,7 +36,7 @@ def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
         (clients, "HEAL_BUDGET_S", EVIDENCE_S),
         (clocks, "SILENCE_BUDGET_S", EVIDENCE_S),
         (clocks, "READINGS_MAX", 100),
-        (damage, "TAKE_BUDGET_S", EVIDENCE_S),
+        (file_corruption, "TAKE_BUDGET_S", EVIDENCE_S),
         (disks, "WRITE_BUDGET_S", EVIDENCE_S),
         (disks, "END_BUDGET_S", EVIDENCE_S),
         (links, "PASS_TIMEOUT_S", ANSWER_S),
@@ -44,6 +44,6 @@ def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
         (membership.configuration, "__defaults__", (EVIDENCE_S,)),
         (membership, "LEADER_BUDGET_S", EVIDENCE_S),
         (membership, "CHANGE_BUDGET_S", EVIDENCE_S),
-        (transfers, "MOVE_BUDGET_S", EVIDENCE_S),
+        (leader_transfers, "MOVE_BUDGET_S", EVIDENCE_S),
     ):
         put(owner, name, value)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from cluster.places import node_names
 from cluster.places.base import Link
-from nemesis.shapes import Cuts, build, majority, minority
+from nemesis.partition_shapes import Cuts, build, majority, minority
 from nemesis.spec import SHAPES
 
 draws = st.integers(0, 2**32).map(random.Random)

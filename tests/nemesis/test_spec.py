@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from cluster.places import node_names
 from cluster.places.base import Capability
 from nemesis.kinds import Value
+from nemesis.partition_shapes import build
 from nemesis.schedule import plan
-from nemesis.shapes import build
 from nemesis.spec import FAULTS, SHAPES, TARGETS, FaultSpec, validate
 
 SECOND = 1_000_000_000

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.places import node_names
-from nemesis.shapes import majority, minority
+from nemesis.partition_shapes import majority, minority
 from nemesis.targets import NoTargetError, choose
 
 clusters = st.integers(1, 9).map(node_names)

@@ -15,7 +15,7 @@ from tests.workloads.virtual import MS, S, constant, invokes, well_formed
 from workloads.combinators import limit, phases, sequence, stagger, synchronize, time_limit
 from workloads.generator import PENDING, Context, Generator, Nothing, Op, Wait
 from workloads.seeds import Seed
-from workloads.threads import each_thread, groups, per_key
+from workloads.thread_combinators import each_thread, groups, per_key
 
 latencies = st.integers(1, 50 * MS)
 

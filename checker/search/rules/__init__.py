@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 
 from checker.search.calls import Call
 from checker.search.models import CasRegister, FifoQueue, KeyValue, Model, Register, Set
-from checker.search.rules import queues, registers, sets, texts
+from checker.search.rules import queues, registers, sets, strings
 from checker.search.rules.contradiction import Contradiction
 
 __all__ = ["Contradiction", "decide"]
@@ -28,7 +28,7 @@ def decide(calls: Sequence[Call], model: Model) -> bool | Contradiction | None:
 _DECIDERS: dict[type[Model], Callable[[Sequence[Call], Model], bool | Contradiction | None]] = {
     Register: registers.decide,
     CasRegister: registers.decide,
-    KeyValue: texts.decide,
+    KeyValue: strings.decide,
     FifoQueue: queues.decide,
     Set: sets.decide,
 }

@@ -98,8 +98,8 @@ class Agent:
         await self._choose_filter()
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._ended.set)
         server = await asyncio.start_server(self._take, host, port, limit=limit)
-        says = "not filtering" if self._filter is None else f"filtering with {self._filter.name}"
-        print(says, file=sys.stderr, flush=True)
+        status = "not filtering" if self._filter is None else f"filtering with {self._filter.name}"
+        print(status, file=sys.stderr, flush=True)
         if ready is not None:
             ready(server.sockets[0].getsockname()[1])
         await self._ended.wait()
@@ -152,8 +152,8 @@ class Agent:
             case "blocked":
                 return self._blocked.plain()
             case "lost":
-                thins = self._loss_filter()
-                return thins.lost(await run_step(thins.tell_lost()), request["from"])
+                loss_filter = self._loss_filter()
+                return loss_filter.lost(await run_step(loss_filter.count_lost()), request["from"])
             case "links":
                 return await self._open_links(request)
             case "shape":
@@ -288,13 +288,13 @@ async def run_step(step: Step) -> str:
         raise AgentError(f"{tool}: {problem.strerror}") from problem
     try:
         async with asyncio.timeout(TOOL_BUDGET_S):
-            said, complaint = await process.communicate(step.text.encode())
+            stdout, stderr = await process.communicate(step.text.encode())
     except TimeoutError:
         process.kill()
         raise AgentError(f"{tool} took more than {TOOL_BUDGET_S:g} s") from None
     if process.returncode != 0 and not step.optional:
-        raise AgentError(f"{tool}: {complaint.decode(errors='replace').strip()}")
-    return said.decode(errors="replace")
+        raise AgentError(f"{tool}: {stderr.decode(errors='replace').strip()}")
+    return stdout.decode(errors="replace")
 
 
 def main() -> None:

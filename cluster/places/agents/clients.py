@@ -75,8 +75,8 @@ class Agents:
 
     async def blocked(self, name: str) -> Blocked:
         """Return the blocks that the agent reports. Raises PlaceError."""
-        says = await self._ask(name, {"do": "blocked"})
-        return Blocked.of(says)
+        reply = await self._ask(name, {"do": "blocked"})
+        return Blocked.of(reply)
 
     async def set_cuts(self, links: Iterable[Link]) -> None:
         """Cut exactly these links. Raises PlaceError."""

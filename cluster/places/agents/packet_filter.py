@@ -118,10 +118,10 @@ class Filter(Protocol):
 class SupportsPacketLoss(Protocol):
     """A filter that supports `Blocked.thinned`."""
 
-    def tell_lost(self) -> Step:
+    def count_lost(self) -> Step:
         """Return the command whose output `lost` parses."""
 
-    def lost(self, told: str, address: str) -> int:
+    def lost(self, listing: str, address: str) -> int:
         """Return the number of packets from `address` dropped at random since the rules were installed."""
 
 
@@ -176,11 +176,11 @@ class Nft:
         spared = f"insert rule inet {self._table} input iif lo ip saddr @thinned4 accept\n"
         return [Step(("nft", "-f", "-"), nat + spared)]
 
-    def tell_lost(self) -> Step:
+    def count_lost(self) -> Step:
         return Step(("nft", "-j", "list", "counters", "table", "inet", self._table))
 
-    def lost(self, told: str, address: str) -> int:
-        counters = [one["counter"] for one in json.loads(told)["nftables"] if "counter" in one]
+    def lost(self, listing: str, address: str) -> int:
+        counters = [one["counter"] for one in json.loads(listing)["nftables"] if "counter" in one]
         return sum(int(one["packets"]) for one in counters if one["name"] == _counter(address))
 
     def remove(self) -> Sequence[Step]:

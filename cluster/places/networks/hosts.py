@@ -278,11 +278,11 @@ async def _run(argv: Sequence[str], text: str) -> str:
         raise HostError(f"{argv[0]}: {problem.strerror}") from problem
     try:
         async with asyncio.timeout(TOOL_BUDGET_S):
-            said, complaint = await process.communicate(text.encode())
+            stdout, stderr = await process.communicate(text.encode())
     except TimeoutError:
         with contextlib.suppress(ProcessLookupError):
             process.kill()
         raise HostError(f"{argv[0]} took more than {TOOL_BUDGET_S:g} s") from None
     if process.returncode != 0:
-        raise HostError(f"{argv[0]}: {complaint.decode(errors='replace').strip()}")
-    return said.decode(errors="replace")
+        raise HostError(f"{argv[0]}: {stderr.decode(errors='replace').strip()}")
+    return stdout.decode(errors="replace")

@@ -14,9 +14,9 @@ from cluster.places.agents.cuts import Cuts
 from cluster.places.agents.packet_filter import Blocked, Nft, Step
 from cluster.places.agents.probing import ProbePorts, relay
 from cluster.places.base import Link, LinkCounts, PortCut, Shaping
-from cluster.places.networks.frames import FrameLinks
+from cluster.places.networks.frame_proxies import FrameProxies
 from cluster.places.networks.hosts import GATEWAY, Host, Hosts
-from cluster.places.networks.packets import PacketLinks
+from cluster.places.networks.packet_shaping import PacketLinks
 from cluster.systems.base import MAIN_PORT, Address
 
 #: Linux's default ephemeral port range.
@@ -30,7 +30,7 @@ class HostLinks:
         self._hosts = hosts
         self._filter = Nft(node_port=node_port)
         self._packets = PacketLinks(hosts)
-        self._frames = FrameLinks(hosts, self._run, self._reset_nodes)
+        self._frames = FrameProxies(hosts, self._run, self._reset_nodes)
         self._cuts = Cuts()
         self._ports: dict[str, Mapping[str, Address]] = {}
         self._nodes: dict[str, Mapping[str, Address]] = {}
@@ -97,8 +97,8 @@ class HostLinks:
         counts = LinkCounts(*map(sum, zip(self._packets.counts(link), self._frames.counts(link), strict=True)))
         if link.target not in self._blocked:
             return counts
-        told = await self._run(self._hosts[link.target], self._filter.tell_lost())
-        return counts._replace(lost=self._filter.lost(told, self._cuts.address(link.source)))
+        listing = await self._run(self._hosts[link.target], self._filter.count_lost())
+        return counts._replace(lost=self._filter.lost(listing, self._cuts.address(link.source)))
 
     async def reset_links(self, links: Collection[Link]) -> int:
         """Reset every connection that the links' sources opened, and return the count."""

@@ -90,7 +90,7 @@ class ProxiedNetwork:
         return self._listens[MAIN_PORT][node]
 
     def client_address(self, node: str) -> Address:
-        return self.proxies.door(node) or self.address(node)
+        return self.proxies.client_proxy(node) or self.address(node)
 
     # ---- processes
 

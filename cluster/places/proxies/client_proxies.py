@@ -22,7 +22,7 @@ class ClientProxies:
             raise PlaceError(f"cannot start the proxies between clients and nodes: {problem}") from problem
 
     def address(self, node: str) -> Address:
-        found = self._links.door(node)
+        found = self._links.client_proxy(node)
         assert found is not None, "open() must be called first"
         return found
 

@@ -39,12 +39,12 @@ class Links:
         self._targets = targets
         pairs = [Link(source, target) for source in targets for target in targets if source != target]
         self._gates = {link: Gate(_draws(link), framed) for link in pairs}
-        self._doors = {
+        self._client_proxies = {
             node: ProxyListener(target, Gate(_draws(node)), Gate(_draws(node)))
             for node, target in targets.items()
             if doors
         }
-        self._door_addresses: dict[str, Address] = {}
+        self._client_proxy_addresses: dict[str, Address] = {}
         self._listeners = {
             link: ProxyListener(
                 targets[link.target],
@@ -61,8 +61,8 @@ class Links:
         for link, listener in self._listeners.items():
             if sources is None or link.source in sources:
                 self._addresses[link] = await listener.open()
-        for node, door in self._doors.items():
-            self._door_addresses[node] = await door.open()
+        for node, proxy in self._client_proxies.items():
+            self._client_proxy_addresses[node] = await proxy.open()
 
     def make_transparent(self) -> None:
         """Forward each connection between nodes to the port that it was redirected from."""
@@ -77,23 +77,23 @@ class Links:
             self._listeners[there] = ProxyListener(target, self._gates[there], self._gates[there.reverse])
             self._addresses[there] = await self._listeners[there].open()
 
-    def door(self, node: str) -> Address | None:
+    def client_proxy(self, node: str) -> Address | None:
         """Return the address of the node's client proxy, or None if it has none."""
-        return self._door_addresses.get(node)
+        return self._client_proxy_addresses.get(node)
 
     def shut_doors(self, nodes: Collection[str]) -> None:
         """Cut clients off from exactly these nodes, in both directions. Raises KeyError if one has no client proxy."""
-        shut = {node: self._doors[node] for node in nodes}
-        for node, door in self._doors.items():
-            door.there.set(node in shut)
-            door.back.set(node in shut)
+        shut = {node: self._client_proxies[node] for node in nodes}
+        for node, proxy in self._client_proxies.items():
+            proxy.there.set(node in shut)
+            proxy.back.set(node in shut)
 
     def lose_reply(self, node: str, lose: bool) -> None:
         """Set whether to drop the node's next reply through its client proxy and reset that connection."""
-        self._doors[node].back.loses_next = lose
+        self._client_proxies[node].back.loses_next = lose
 
     def replies_lost(self, node: str) -> int:
-        return self._doors[node].back.tally.lost
+        return self._client_proxies[node].back.tally.lost
 
     def shape(self, shapings: Mapping[Link, Shaping]) -> None:
         """Shape exactly these links. Raises KeyError for an unknown link."""
@@ -145,7 +145,7 @@ class Links:
             listener.close()
 
     def close(self) -> None:
-        for listener in (*self._listeners.values(), *self._doors.values()):
+        for listener in (*self._listeners.values(), *self._client_proxies.values()):
             listener.close()
 
 

@@ -85,9 +85,9 @@ class PortLinks:
         """Open a probe address for one port; see `Links.probe_address`. Raises KeyError for an unknown port."""
         return self._ports[port].probe_address(link, via)
 
-    def door(self, node: str) -> Address | None:
+    def client_proxy(self, node: str) -> Address | None:
         """Return the address of the node's client proxy, or None if it has none."""
-        return self.main.door(node)
+        return self.main.client_proxy(node)
 
     def shut_doors(self, nodes: Collection[str]) -> None:
         """Cut clients off from exactly these nodes, in both directions. Raises KeyError if one has no client proxy."""

@@ -47,5 +47,5 @@ def family_of(edge: int) -> int:
 @functools.lru_cache(maxsize=1 << 15)
 def _number(fact: Fact) -> int:
     # The cache treats True as 1, so the digest must too.
-    words = repr([str(int(part) if isinstance(part, bool) else part) for part in fact])
-    return int.from_bytes(blake2b(words.encode(), digest_size=7).digest(), "big") * FAMILIES
+    text = repr([str(int(part) if isinstance(part, bool) else part) for part in fact])
+    return int.from_bytes(blake2b(text.encode(), digest_size=7).digest(), "big") * FAMILIES

@@ -15,17 +15,17 @@ from typing import NamedTuple
 
 from cluster.node.messages import Batch, HardState
 from cluster.node.raft import Persistent
-from cluster.node.storage import FORMAT, LOG_NAME, MARK, ZEROS_BEHIND, Identity, Storage, log_anew, pack
+from cluster.node.storage import FORMAT, LOG_NAME, MARK, ZEROS_BEHIND, Identity, Storage, pack, rewritten_log
 
 #: The maximum bytes of noise or zeros after a torn write.
 TAIL_MAX = 64
 
 
 class _Write(NamedTuple):
-    """An unsynced write. With `anew`, it replaces the whole file by a rename."""
+    """An unsynced write. With `rewrites`, it replaces the whole file by a rename."""
 
     data: bytes
-    anew: bool
+    rewrites: bool
 
 
 class SimDisk:
@@ -76,8 +76,8 @@ class SimDisk:
                 self._hard_state = batch.hard_state
                 records.append(pack(batch.hard_state))
             if batch.compaction is not None:
-                anew = log_anew(self._node, self._hard_state, batch.compaction)
-                self._unsynced.append(_Write(b"".join(map(pack, anew)), True))
+                rewritten = rewritten_log(self._node, self._hard_state, batch.compaction)
+                self._unsynced.append(_Write(b"".join(map(pack, rewritten)), True))
                 records.clear()
             records.extend(map(pack, batch.entries))
         if records:
@@ -108,7 +108,7 @@ class SimDisk:
             if fate < 0.4:
                 self._put(write)
                 continue
-            if fate < 0.8 and not write.anew:
+            if fate < 0.8 and not write.rewrites:
                 self._image += write.data[: self._draws.randrange(len(write.data))]
                 tail = self._draws.randrange(TAIL_MAX)
                 self._image += self._draws.randbytes(tail) if self._draws.random() < 0.3 else bytes(tail)
@@ -116,6 +116,6 @@ class SimDisk:
         self._unsynced.clear()
 
     def _put(self, write: _Write) -> None:
-        if write.anew:
+        if write.rewrites:
             self._image.clear()
         self._image += write.data

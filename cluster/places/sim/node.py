@@ -16,9 +16,9 @@ from typing import Any
 
 from cluster.faulty.control import FORGETFUL, DiskMode
 from cluster.node.core import Applied, Core
+from cluster.node.follower_progress import USUAL_SIZES, Sizes
 from cluster.node.members import Members
 from cluster.node.messages import Batch
-from cluster.node.progress import USUAL_SIZES, Sizes
 from cluster.node.protocol import LockRequest, Ping, Pong, StatusReply, StatusRequest
 from cluster.node.raft import Role, Timing
 from cluster.node.requests import Proposed
@@ -27,7 +27,7 @@ from cluster.places.base import Clock, ClockSetting, DiskReport, Limits, Process
 from cluster.places.sim.clocks import START_MAX_NS, SimClock
 from cluster.places.sim.coverage import Reached, idle, state
 from cluster.places.sim.disk import SimDisk
-from cluster.places.sim.elections import Elections
+from cluster.places.sim.election_check import Elections
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, Connection, Latency, SimLink
 from cluster.places.sim.random_streams import stream
@@ -281,8 +281,8 @@ class SimNode:
 
     def _fail(self, problem: Exception) -> None:
         where = traceback.extract_tb(problem.__traceback__)[-1]
-        words = f"{type(problem).__name__}: {problem} ({where.name}, line {where.lineno})"
-        self.failures.append(f"{self.id} failed at {self._loop.now / 1e9:.6f} s: {words}")
+        message = f"{type(problem).__name__}: {problem} ({where.name}, line {where.lineno})"
+        self.failures.append(f"{self.id} failed at {self._loop.now / 1e9:.6f} s: {message}")
         self._disk.crash()
         self._die("failed")
         self.log.append(traceback.format_exc())
@@ -401,8 +401,8 @@ class SimNode:
             self._timer_at, self._timer_reading = at, reading
             loop.at(at, self._on_timer, self.life, at)
 
-    def _log_event(self, words: str) -> None:
-        self.log.append(f"{self._loop.now / 1e9:.6f} node={self.id} {words}")
+    def _log_event(self, message: str) -> None:
+        self.log.append(f"{self._loop.now / 1e9:.6f} node={self.id} {message}")
 
     # ---- disk
 

@@ -34,12 +34,12 @@ from cluster.places.base import (
     Usage,
 )
 from cluster.places.sim.coverage import Reached
-from cluster.places.sim.elections import Elections
+from cluster.places.sim.election_check import Elections
+from cluster.places.sim.lock_table_check import differences
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, PLAIN, US, Connection, Copies, Gateway, Latency, SimLink, connect
 from cluster.places.sim.node import SimNode
 from cluster.places.sim.random_streams import SplitMix64, stream
-from cluster.places.sim.tables import differences
 from cluster.places.simulation_options import USUAL
 from cluster.systems.base import Address, NodeStatus, System, TakesSnapshots
 

@@ -256,12 +256,12 @@ def main() -> None:
     config = AgentConfig(**{**given, "listen": tuple(given["listen"]), "probes": tuple(given["probes"])})
     # Not every login has the sbin directories on its PATH.
     os.environ["PATH"] = f"{os.environ.get('PATH', os.defpath)}:/usr/local/sbin:/usr/sbin:/sbin"
-    answer, told = os.pipe()
+    answer, ready_fd = os.pipe()
     if os.fork() == 0:
         os.close(answer)
-        _in_background(config, told)
+        _in_background(config, ready_fd)
         os._exit(0)
-    os.close(told)
+    os.close(ready_fd)
     with os.fdopen(answer) as lines:
         print(lines.readline().strip() or json.dumps({"error": "it exited immediately"}))
 

@@ -79,13 +79,13 @@ class Connection:
         self, command: Sequence[str], *, stdin: bytes = b"", budget_s: float, sudo: bool = False, again: bool = False
     ) -> Done:
         """Run a command on the host and wait for it. With `again`, retry once if the connection drops."""
-        words = ["sudo", "-n", *command] if sudo else list(command)
+        argv = ["sudo", "-n", *command] if sudo else list(command)
         try:
-            return self._run(words, stdin, budget_s)
+            return self._run(argv, stdin, budget_s)
         except ConnectionLostError:
             if not again:
                 raise
-            return self._run(words, stdin, budget_s)
+            return self._run(argv, stdin, budget_s)
 
     def output(
         self, command: Sequence[str], *, stdin: bytes = b"", budget_s: float, sudo: bool = False, again: bool = False

@@ -9,9 +9,9 @@ from cluster.errors import PlaceError
 from cluster.image import wheel
 from cluster.places.processes import vdso
 from cluster.places.ssh.connection import Connection
+from cluster.places.ssh.host_commands import Remote
 from cluster.places.ssh.host_info import HostInfo
 from cluster.places.ssh.hosts import Host
-from cluster.places.ssh.remote import Remote
 
 THREADS = 32
 

@@ -47,13 +47,13 @@ from cluster.places.links import Linked
 from cluster.places.ownership import Harness
 from cluster.places.processes import control_files, data_folder
 from cluster.places.ssh import inspection, resources
+from cluster.places.ssh.agent_client import HostAgents
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.forward import Forward
+from cluster.places.ssh.host_commands import Remote
 from cluster.places.ssh.host_info import HostInfo
 from cluster.places.ssh.hosts import Host
-from cluster.places.ssh.links import HostAgents
-from cluster.places.ssh.remote import Remote
 from cluster.places.ssh.resources import RunResources
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports, packages
 
@@ -294,12 +294,12 @@ class SshPlace(Linked):
                 if isinstance(outcome, Exception):
                     logger.warning("%s", outcome)
 
-    def _heard(self, node: str, words: str) -> None:
+    def _heard(self, node: str, message: str) -> None:
         """Report a reconnect. May be called from any thread."""
-        logger.warning("%s: %s", node, words)
+        logger.warning("%s: %s", node, message)
         loop = self._heartbeat.get_loop() if self._heartbeat is not None else None
         if loop is not None and not loop.is_closed():
-            loop.call_soon_threadsafe(self._tell, f"{node}: {words}")
+            loop.call_soon_threadsafe(self._tell, f"{node}: {message}")
 
     # ---- nodes
 

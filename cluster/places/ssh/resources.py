@@ -21,7 +21,7 @@ from cluster.places.ownership import Harness
 from cluster.places.ssh.hosts import Host
 
 if TYPE_CHECKING:
-    from cluster.places.ssh.remote import Remote
+    from cluster.places.ssh.host_commands import Remote
 
 #: The record's name in the run directory.
 RECORD = "hosts.json"
@@ -125,7 +125,7 @@ def remove(left: RunResources) -> list[str]:
 def _remove(left: RunResources, node: str, host: Host) -> tuple[list[str], list[str]]:
     """Clean up one host. Return what could not be collected and what could not be removed."""
     from cluster.places.ssh.connection import Connection
-    from cluster.places.ssh.remote import Remote
+    from cluster.places.ssh.host_commands import Remote
 
     connection = Connection(host)
     try:
@@ -175,7 +175,7 @@ def left_on(hosts: Sequence[Host]) -> tuple[list[RunResources], list[str]]:
 
 def _ask(_: str, host: Host) -> tuple[list[dict[str, Any]], list[str]]:
     from cluster.places.ssh.connection import Connection
-    from cluster.places.ssh.remote import Remote
+    from cluster.places.ssh.host_commands import Remote
 
     connection = Connection(host)
     try:

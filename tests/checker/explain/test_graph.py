@@ -18,10 +18,10 @@ from checker.claims import linearizable
 from checker.explain import drawing, graph
 from checker.explain.graph import Edge
 from checker.history import OPEN, History
-from checker.lock import dense as without_gaps
+from checker.lock import dense_tokens as without_gaps
 from checker.lock import sweep
 from checker.operations import Operation
-from checker.verifier import counting, cycles
+from checker.verifier import cycles, reference_sweep
 from checker.verifier.clock import Clock, leases
 from checker.verifier.cycles import NEVER, InvalidEdgeError, Key, Point, Step, Time
 from tests.checker import exhaustive, script
@@ -69,15 +69,15 @@ def test_cycles_are_contradictions() -> None:
                     assert _holds(edge, {operation.index: operation for operation in operations}), (number, edge)
             assert len({operation for edge in cycle for operation in edge.operations}) <= 8
             steps = msgspec.convert([edge.step() for edge in cycle], list[Step])
-            lock = counting.Lock(operations)
-            cycles.verify(operations, lock.tokens, steps, lambda lock=lock: counting.count({"": lock})[""])
+            lock = reference_sweep.Lock(operations)
+            cycles.verify(operations, lock.tokens, steps, lambda lock=lock: reference_sweep.count({"": lock})[""])
     assert found > 4 * counted > 0
 
 
 def counted(operations: Sequence[Operation], time: Time | None = None, *, dense: bool = False) -> Key:
     leases = {} if time is None else {token: found[0].granted_by for token, found in time.leases.items()}
-    lock = counting.Lock(operations, dense=dense, leases=leases)
-    return Key(operations, lock.tokens, lambda: counting.count({"": lock})[""], time=time)
+    lock = reference_sweep.Lock(operations, dense=dense, leases=leases)
+    return Key(operations, lock.tokens, lambda: reference_sweep.count({"": lock})[""], time=time)
 
 
 def test_what_the_verifier_takes_for_true_of_a_history_that_fits_is_no_contradiction() -> None:
@@ -182,7 +182,9 @@ TWO = "1 acquire a\n1 ok 1\n1 release a 1\n1 ok\n2 acquire a\n2 ok 2\n3 inspect 
 def test_a_broken_cycle_is_refused(steps: list[Step], words: str) -> None:
     (operations,) = History.of(script.events(TWO)).by_key.values()
     with pytest.raises(InvalidEdgeError, match=re.escape(words)):
-        cycles.verify(operations, [1, 2], steps, lambda: counting.count({"": counting.Lock(operations)})[""])
+        cycles.verify(
+            operations, [1, 2], steps, lambda: reference_sweep.count({"": reference_sweep.Lock(operations)})[""]
+        )
 
 
 def _holds(edge: Edge, by_index: dict[int, Operation]) -> bool:

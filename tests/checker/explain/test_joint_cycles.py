@@ -14,12 +14,12 @@ import checker
 from checker import subhistory
 from checker.claims import linearizable
 from checker.history import Event, History
-from checker.lock import joint as together
+from checker.lock import linked_moments as together
 from checker.lock import sweep
 from checker.operations import Operation
-from checker.verifier import cycles, joint_cycles
-from checker.verifier.counting import Lock, count
+from checker.verifier import cross_key_cycles, cycles
 from checker.verifier.cycles import NEVER, InvalidEdgeError, Point, Reach, Step
+from checker.verifier.reference_sweep import Lock, count
 from tests.checker import exhaustive, generate, script
 from tests.checker.compare import history_of
 from tests.checker.together import TOGETHER
@@ -64,7 +64,7 @@ def counted(keys: Mapping[str, Sequence[Operation]]) -> dict[str, list[Reach]]:
 
 
 def verify(keys: Mapping[str, Sequence[Operation]], cycle: Sequence[Step]) -> None:
-    joint_cycles.verify(keys, cycle, lambda: counted(keys))
+    cross_key_cycles.verify(keys, cycle, lambda: counted(keys))
 
 
 def test_every_refusal_has_a_cycle_that_holds() -> None:
@@ -99,7 +99,7 @@ def test_what_is_taken_for_true_of_keys_that_fit_together_is_no_contradiction() 
 
 
 def _all_true(keys: Mapping[str, Sequence[Operation]]) -> nx.DiGraph[Point]:
-    joint = joint_cycles.Joint(keys, lambda: counted(keys))
+    joint = cross_key_cycles.Joint(keys, lambda: counted(keys))
     operations = [operation for of_key in keys.values() for operation in of_key]
     events: list[Point] = [(what, operation.index) for operation in operations for what in ("invoke", "end")]
     tokens = {o.token for o in operations if o.outcome == "ok" and o.token is not None} | {-5, 1000}

@@ -7,10 +7,10 @@ import pytest
 
 import checker
 from checker import History, Options
-from checker.verifier import cycles, joint_cycles
+from checker.verifier import cross_key_cycles, cycles
 from checker.verifier.clock import Clock, leases
-from checker.verifier.counting import Lock
 from checker.verifier.cycles import InvalidEdgeError, Step, Time
+from checker.verifier.reference_sweep import Lock
 from tests.checker import script
 from tests.checker.compare import history_of, timed_history_of
 
@@ -47,7 +47,7 @@ def test_every_finding_has_a_cycle_that_holds() -> None:
                         continue
                     cycle = msgspec.convert([edge["step"] for edge in finding.data["cycle"]], list[Step])
                     if finding.key is None:
-                        joint_cycles.verify(history.by_key, cycle, dict)
+                        cross_key_cycles.verify(history.by_key, cycle, dict)
                     else:
                         verify(history, finding.key, cycle, clock_error)
                     kind = finding.data["kind"]

@@ -18,7 +18,7 @@ from checker.claims import linearizable
 from checker.explain.narrator import Narrator
 from checker.history import Event, History
 from checker.lock import sweep
-from checker.lock.facts import NEVER_LEFT, Observations
+from checker.lock.key_facts import NEVER_LEFT, Observations
 from checker.timeline import Timeline
 from tests.checker import exhaustive, generate, script
 from tests.checker.compare import compare, sweep_accepts

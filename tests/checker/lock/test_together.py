@@ -16,9 +16,9 @@ from checker.certificates.write import seal
 from checker.columns import claims as column_claims
 from checker.explain.narrator import Narrator
 from checker.history import Event, History
-from checker.lock import dense
-from checker.lock import joint as together
-from checker.lock.timed import Timed
+from checker.lock import dense_tokens
+from checker.lock import linked_moments as together
+from checker.lock.lease_constraints import Timed
 from checker.operations import OPEN
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Verdict
@@ -107,7 +107,7 @@ def test_it_gives_up_after_so_many_cases(monkeypatch: pytest.MonkeyPatch) -> Non
     assert "one token order" in result.findings[0].message
 
 
-_before_all = dense._Dense._before_all
+_before_all = dense_tokens._Dense._before_all
 _latest_enter = Timed.latest_enter
 
 
@@ -128,9 +128,9 @@ WRONG: dict[str, tuple[Any, str, Any, str]] = {
         "leases",
     ),
     "leases last no time": (Timed, "latest_enter", lambda *_: OPEN, "leases"),
-    "gaps are no grants": (dense, "_filled", lambda facts: iter(facts.token_evidence), "dense"),
+    "gaps are no grants": (dense_tokens, "_filled", lambda facts: iter(facts.token_evidence), "dense"),
     "nobody was granted anything before the first": (
-        dense._Dense,
+        dense_tokens._Dense,
         "_before_all",
         lambda self, reach, count, found: None if count else _before_all(self, reach, count, found),
         "dense",
@@ -185,12 +185,12 @@ def test_a_certificate_of_each_key_proves_nothing_of_all_together(tmp_path: Path
 def test_tokens_without_gaps() -> None:
     """Token 3 was granted to somebody in between, which only [4] can have been, and that came too late."""
     text = "1 acquire a\n1 ok 2\n2 acquire a\n2 ok 4\n3 acquire a\n3 info"
-    dense_tokens = checker.Options(tokens_dense=True)
+    options = checker.Options(tokens_dense=True)
     assert checker.check(script.events(text), ["linearizable"]).verdict is Verdict.VALID
-    (finding,) = checker.check(script.events(text), ["linearizable"], dense_tokens).claims["linearizable"].findings
+    (finding,) = checker.check(script.events(text), ["linearizable"], options).claims["linearizable"].findings
     assert finding.message.startswith("key 'a', as tokens leave no gaps: there is no instant at which token 3 can")
     in_time = "3 acquire a\n3 info\n1 acquire a\n1 ok 2\n2 acquire a\n2 ok 4"
-    assert checker.check(script.events(in_time), ["linearizable"], dense_tokens).verdict is Verdict.VALID
+    assert checker.check(script.events(in_time), ["linearizable"], options).verdict is Verdict.VALID
 
 
 def test_tokens_without_gaps_over_all_keys() -> None:

@@ -3,12 +3,12 @@ from __future__ import annotations
 import pytest
 
 from cluster.explore import Bounds, Space, elect, explore, lines, mermaid
-from cluster.explore.frozen import freeze, pack, unpack
+from cluster.explore.core_copies import freeze, pack, unpack
 from cluster.explore.space import State
 from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 from cluster.node.protocol import Acquire, Inspect
-from fencepost.search import exploring
+from fencepost.search import model_checking
 
 
 def test_all_states_of_two_nodes_that_elect_a_leader_are_valid() -> None:
@@ -55,7 +55,7 @@ def test_grants_crashes_and_ended_leases_are_valid_as_far_as_is_said() -> None:
     ],
 )
 def test_a_mutant_is_found_with_the_shortest_trace(mutant: str, claim: str, events: int) -> None:
-    space, begin, explored = exploring.run(exploring.SHOWS[mutant], mutant, depth=17, for_s=None)
+    space, begin, explored = model_checking.run(model_checking.SHOWS[mutant], mutant, depth=17, for_s=None)
     assert explored.violation is not None
     assert explored.violation.claim == claim
     assert len(explored.trace) - len(begin) == events
@@ -64,9 +64,9 @@ def test_a_mutant_is_found_with_the_shortest_trace(mutant: str, claim: str, even
     assert mermaid(told).count("\n") == len(told) + 1
 
 
-@pytest.mark.parametrize("mutant", sorted(exploring.SHOWS))
+@pytest.mark.parametrize("mutant", sorted(model_checking.SHOWS))
 def test_the_true_node_is_valid_where_a_mutant_is_not(mutant: str) -> None:
-    _, _, explored = exploring.run(exploring.SHOWS[mutant], None, depth=7, for_s=None)
+    _, _, explored = model_checking.run(model_checking.SHOWS[mutant], None, depth=7, for_s=None)
     assert explored.violation is None
 
 
@@ -113,4 +113,4 @@ def test_the_same_is_explored_every_time() -> None:
 
 
 def test_mutants_that_show_exist() -> None:
-    assert exploring.SHOWS.keys() <= MUTANTS.keys()
+    assert model_checking.SHOWS.keys() <= MUTANTS.keys()

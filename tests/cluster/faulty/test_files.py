@@ -13,7 +13,7 @@ import pytest
 
 from cluster.faulty.control import ControlFile, DiskMode, Order, Report
 from cluster.faulty.files import FaultyFiles
-from cluster.node.commands import Noop
+from cluster.node.log_commands import Noop
 from cluster.node.messages import Batch, HardState
 from cluster.node.raftlog import Entry
 from cluster.node.storage import Storage

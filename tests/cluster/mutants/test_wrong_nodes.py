@@ -8,16 +8,16 @@ from typing import Any
 import pytest
 
 from cluster.mutants import MUTANTS
-from cluster.node.commands import Grant, Noop
 from cluster.node.core import Core
 from cluster.node.leases import MS
 from cluster.node.locks import Hold, LockTable
+from cluster.node.log_commands import Grant, Noop
 from cluster.node.members import Members
 from cluster.node.messages import Append, HardState, Snapshot, SnapshotChunk, SnapshotReply, VoteReply
-from cluster.node.origins import Owners, Session
 from cluster.node.protocol import Acquire, Forward, encode
 from cluster.node.raft import Persistent, Raft, Role, Timing
 from cluster.node.raftlog import Entry
+from cluster.node.request_origins import Owners, Session
 from cluster.node.snapshots import pack_state
 from cluster.node.storage import Base, Contents
 from tests.cluster.node.scripted import Script, followers

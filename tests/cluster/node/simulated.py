@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from checker.history import Event
-from cluster.node.commands import Command, Expired, Granted
 from cluster.node.core import Applied, Core
 from cluster.node.leases import MS
+from cluster.node.log_commands import Command, Expired, Granted
 from cluster.node.members import Members
 from cluster.node.messages import Batch
 from cluster.node.protocol import (
@@ -35,7 +35,7 @@ from cluster.node.protocol import (
 )
 from cluster.node.raft import Role
 from cluster.node.raftlog import Entry
-from cluster.node.storage import Contents, Record, log_anew
+from cluster.node.storage import Contents, Record, rewritten_log
 
 
 class SimulatedNode:
@@ -143,7 +143,7 @@ class SimulatedNode:
             records.insert(0, batch.hard_state)
         if batch.compaction is not None:
             state = batch.hard_state or self.disk.hard_state
-            self.disk, records = Contents(), log_anew(self.id, state, batch.compaction)
+            self.disk, records = Contents(), rewritten_log(self.id, state, batch.compaction)
         for record in records:
             self.disk.take(record, Path("log"))
 

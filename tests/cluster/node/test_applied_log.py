@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from cluster.node.applied_log import Line, Record, decode, machine_clock
-from cluster.node.commands import Expire, Expired, Grant, Granted, Noop, NothingDone
 from cluster.node.core import Applied
+from cluster.node.log_commands import Expire, Expired, Grant, Granted, Noop, NothingDone
 from cluster.node.requests import Proposed
 
 

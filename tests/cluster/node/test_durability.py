@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.commands import Grant, Noop
-from cluster.node.files import Files
+from cluster.node.file_system import Files
+from cluster.node.log_commands import Grant, Noop
 from cluster.node.members import Members
 from cluster.node.messages import Batch, Compaction, HardState, Snapshot
 from cluster.node.raftlog import Entry
@@ -58,9 +58,9 @@ class SimulatedFiles(Files):
         if self.steps == self._crash_at:
             raise OSError(self._fail_with, "injected") if self._fail_with else CrashError
 
-    def open(self, path: Path, *, anew: bool = False) -> int:
+    def open(self, path: Path, *, truncate: bool = False) -> int:
         self._step()
-        if anew or path not in self.names:
+        if truncate or path not in self.names:
             self.names[path] = Inode()
         self._open[len(self._open)] = self.names[path]
         return len(self._open) - 1

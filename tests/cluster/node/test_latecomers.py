@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from cluster.node import requests
+from cluster.node.follower_progress import Progress
 from cluster.node.members import Members
 from cluster.node.messages import Snapshot, SnapshotReply
-from cluster.node.origins import Session
-from cluster.node.progress import Progress
 from cluster.node.protocol import Acquire, Gone
+from cluster.node.request_origins import Session
 from tests.cluster.node.test_core import Script, cluster, followers, forward
 from tests.patience import HOUR_MS
 

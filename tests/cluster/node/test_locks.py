@@ -3,7 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.node.commands import (
+from cluster.node.locks import LockTable
+from cluster.node.log_commands import (
     Expire,
     Expired,
     Grant,
@@ -15,7 +16,6 @@ from cluster.node.commands import (
     Release,
     Released,
 )
-from cluster.node.locks import LockTable
 
 
 def test_every_command_and_every_result() -> None:

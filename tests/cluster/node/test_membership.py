@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.node.commands import Configure, Grant
+from cluster.node.log_commands import Configure, Grant
 from cluster.node.members import Member, Members
 from cluster.node.messages import Append, AppendReply, HardState, TimeoutNow, VoteRequest
 from cluster.node.protocol import AddMember, MoveLeadership, Refused, RemoveMember

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.node.commands import Grant, Noop
 from cluster.node.leases import MS
+from cluster.node.log_commands import Grant, Noop
 from cluster.node.members import Members
 from cluster.node.messages import Append, AppendReply, Batch, HardState, VoteReply, VoteRequest
 from cluster.node.raft import Persistent, Raft, Role, Timing

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 import checker
-from cluster.node.commands import Expired, Grant
+from cluster.node.log_commands import Expired, Grant
 from tests.cluster.node.scripted import Script, cluster, commands, followers
 from tests.cluster.node.simulated import SimulatedClient, SimulatedCluster
 

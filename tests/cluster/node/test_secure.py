@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from cluster.node.authentication import Channel
 from cluster.node.protocol import Inspect, Ping, Pong, encode
-from cluster.node.secure import Channel
 from cluster.node.wire import FRAME_BYTES_MAX, FrameError, framed
 
 SECRET = b"sixteen bytes or more"

@@ -7,8 +7,8 @@ import asyncio
 import pytest
 
 from cluster.node.client import Client, Reply
-from cluster.node.commands import Confirm
 from cluster.node.core import Core
+from cluster.node.log_commands import Confirm
 from cluster.node.protocol import Ack, Answer, GrantedTo
 from cluster.node.wire import frame
 from tests.cluster.node.scripted import Script, cluster, followers

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.node.commands import Grant
 from cluster.node.core import Core
+from cluster.node.follower_progress import Sizes
 from cluster.node.locks import Hold, LockTable
+from cluster.node.log_commands import Grant
 from cluster.node.members import Members
 from cluster.node.messages import Batch, Compaction, HardState, Snapshot
-from cluster.node.origins import Owners
-from cluster.node.progress import Sizes
 from cluster.node.raftlog import Entry
+from cluster.node.request_origins import Owners
 from cluster.node.snapshots import pack_state, unpack_state
 from cluster.node.storage import Storage
 from tests.cluster.node.scripted import Script, followers

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 import checker
-from cluster.node.commands import Configure, Expire, Expired, Grant, Granted, Release, Released
+from cluster.node.log_commands import Configure, Expire, Expired, Grant, Granted, Release, Released
 from cluster.node.members import Member
 from cluster.node.protocol import AddMember, RemoveMember
 from tests.cluster.node.simulated import SimulatedClient, SimulatedCluster, SimulatedNode, check_log_matching

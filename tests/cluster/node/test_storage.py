@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.node.commands import Grant
+from cluster.node.log_commands import Grant
 from cluster.node.members import Members
 from cluster.node.messages import Batch, Compaction, HardState, Snapshot
 from cluster.node.raftlog import Entry

@@ -5,12 +5,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.node.commands import Grant, Noop
+from cluster.node.follower_progress import USUAL_SIZES
+from cluster.node.log_commands import Grant, Noop
 from cluster.node.messages import Append
-from cluster.node.origins import Session
-from cluster.node.progress import USUAL_SIZES
 from cluster.node.protocol import Acquire, Forward, Ping, ToNode
 from cluster.node.raftlog import Entry
+from cluster.node.request_origins import Session
 from cluster.node.wire import FRAME_BYTES_MAX, FrameError, FrameReader, frame
 
 MESSAGES = [

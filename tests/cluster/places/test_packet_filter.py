@@ -109,7 +109,7 @@ print(came)
     came, told = in_namespace(
         [Step(("ip", "link", "set", "lo", "up")), *nft.install(), *nft.replace(thinned, 60)],
         f"{shlex.join([sys.executable, '-c', send])}",
-        again + shlex.join(nft.tell_lost().argv),
+        again + shlex.join(nft.count_lost().argv),
     )
     assert 700 < int(came) < 900
     assert nft.lost(told, "127.0.0.1") == 1000 - int(came)

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from cluster.node.client import connect
-from cluster.node.commands import Noop
+from cluster.node.log_commands import Noop
 from cluster.node.messages import Batch, HardState
 from cluster.node.raftlog import Entry
 from cluster.node.storage import Storage

@@ -10,7 +10,7 @@ import checker
 from checker import History, Options, incidents
 from checker.history import Event
 from fencepost.report import About, render
-from fencepost.report.calls import pair
+from fencepost.report.call_pairing import pair
 from fencepost.report.clocks import SAMPLES_MAX, offsets
 from fencepost.report.holds import grants_of
 from fencepost.report.lanes import GRANTS_MAX, LANES_MAX, lanes

@@ -24,9 +24,9 @@ from fencepost.commands import fuzz as fuzz_command
 from fencepost.commands import shrink as shrink_command
 from fencepost.exits import Exit, Finished
 from fencepost.report import sequence, story
-from fencepost.runs import quorum, runner
+from fencepost.runs import quorum_recovery, runner
 from fencepost.scenario import Expectation, Scenario
-from fencepost.scenario.rules import complaints
+from fencepost.scenario.validation import complaints
 from fencepost.search import fuzz, shrink
 from fencepost.search import kill_matrix as matrix
 from fencepost.search import shrink_candidates as simpler
@@ -223,7 +223,7 @@ def test_a_majority_by_itself_has_to_serve_when_that_is_demanded(seed: int) -> N
     run = simulate(replace(plan, nodes=5, recovery="quorum", checks=("recovery", "linearizable")))
     alone, all_nodes = [event.value or {} for event in run.events if event.f == "ready"]
     assert (len(alone["nodes"]), "nodes" in all_nodes) == (3, False)
-    assert tuple(alone["nodes"]) == quorum.pick([f"n{number}" for number in range(1, 6)], seed)
+    assert tuple(alone["nodes"]) == quorum_recovery.pick([f"n{number}" for number in range(1, 6)], seed)
     assert run.results is not None
     assert run.results.claims["recovery"].verdict == "valid"
 

@@ -12,7 +12,7 @@ from fencepost.field.facts import FIELD
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import load
-from fencepost.scenario.rules import complaints
+from fencepost.scenario.validation import complaints
 from fencepost.search import library_fuzz
 from fencepost.search.fuzz import Ran
 from fencepost.suites.planning import Job

@@ -12,9 +12,9 @@ import pytest
 from checker.history import Event
 from cluster.node.members import Members
 from cluster.node.messages import VoteReply
-from cluster.places.sim.elections import Elections
+from cluster.places.sim.election_check import Elections
 from fencepost import scenario as scenarios
-from fencepost.scenario.rules import complaints
+from fencepost.scenario.validation import complaints
 from fencepost.search import fuzz, scenario_schedule
 from fencepost.search.simulation import simulate
 from fencepost.search.variants import SHORT_FROM, changed, is_short, variant

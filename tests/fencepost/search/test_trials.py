@@ -14,8 +14,8 @@ from fencepost.exits import Exit, Finished
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.search.shrink import NothingToShrinkError, Shrinker
+from fencepost.search.shrink_real_nodes import SAMPLE, Trials, rate_at_least, repeats_for
 from fencepost.search.simulation import Simulated, simulate
-from fencepost.search.trials import SAMPLE, Trials, rate_at_least, repeats_for
 from tests.fencepost.started import finish, start
 from tests.patience import PATIENCE_S
 

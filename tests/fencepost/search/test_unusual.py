@@ -14,7 +14,7 @@ from cluster.systems.base import Outcome
 from fencepost import scenario as scenarios
 from fencepost.runs import runner
 from fencepost.runs.shared_connections import Sharing
-from fencepost.scenario.rules import complaints
+from fencepost.scenario.validation import complaints
 from fencepost.search import edge_cases as things
 from fencepost.search.simulation import simulate
 from fencepost.search.variants import UNUSUAL_FROM, all_seeds, variant

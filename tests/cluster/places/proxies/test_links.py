@@ -374,7 +374,7 @@ async def test_a_door_can_be_shut_and_holds_what_came_meanwhile() -> None:
     links = Links({"a": target}, doors=True)
     await links.open()
     try:
-        door = links.door("a")
+        door = links.client_proxy("a")
         assert door is not None
         reader, writer = await asyncio.open_connection(door.host, door.port)
         writer.write(b"one")

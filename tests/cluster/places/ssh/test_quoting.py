@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 
 from cluster.places.ssh.connection import Connection, Done
+from cluster.places.ssh.host_commands import Remote
 from cluster.places.ssh.hosts import Host
 from cluster.places.ssh.quoting import for_any_shell
-from cluster.places.ssh.remote import Remote
 from tests.needed import needs_program
 
 SHELLS = [pytest.param(shell, marks=needs_program(shell)) for shell in ("sh", "bash", "tcsh")]

@@ -64,7 +64,7 @@ class Lock:
             self.earliest["exit", token] = max((o.index for o in own if o.f != "acquire"), default=BEFORE_ALL)
 
     def reaches(self, latest: Gaps, earliest: Gaps) -> Iterator[Reach]:
-        """Yield the reach of each moment within these bounds, in order.
+        """Yield, for the start and the end of each grant in turn, the latest history positions within these bounds.
 
         The last one is the end of the final free interval, or the first moment that cannot be placed.
         """

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from cluster.node.commands import Command, Confirm, Grant, Granted, Result
-from cluster.node.message import Message
+from cluster.node.log_commands import Command, Confirm, Grant, Granted, Result
+from cluster.node.message_base import Message
 
 
 class Session(Message, frozen=True):

@@ -59,16 +59,16 @@ class Remote:
         if "SyntaxError" in done.complaint:
             raise PlaceError(f"{host} has too old a Python as {host.python}: {remedy}")
         try:
-            says = json.loads(done.output)
+            reply = json.loads(done.output)
         except ValueError:
-            said = done.complaint.strip().splitlines() or [repr(done.output[:200])]
-            raise PlaceError(f"{host}: unexpected output from {host.python}: {said[-1]}") from None
-        if says.pop("platform") != "linux":
+            stderr_lines = done.complaint.strip().splitlines() or [repr(done.output[:200])]
+            raise PlaceError(f"{host}: unexpected output from {host.python}: {stderr_lines[-1]}") from None
+        if reply.pop("platform") != "linux":
             raise PlaceError(f"{host} does not run Linux, which SSH hosts require")
         if host.systemd is False:
-            says["systemd"] = ""
-        lists: dict[str, Any] = {name: tuple(value) for name, value in says.items() if isinstance(value, list)}
-        found = HostInfo(**says | lists)
+            reply["systemd"] = ""
+        lists: dict[str, Any] = {name: tuple(value) for name, value in reply.items() if isinstance(value, list)}
+        found = HostInfo(**reply | lists)
         if found.python < PYTHON_MIN:
             raise PlaceError(f"{host} has Python {'.'.join(map(str, found.python))} as {host.python}: {remedy}")
         self._sudo = found.sudo
@@ -106,13 +106,13 @@ class Remote:
         if self._systemd:
             user = [] if root or not self.sudo else [f"--uid={config.user}"]
             command = [*host_script.unit_command(config.run, self._systemd), *user, *command]
-        said = self.connection.output(
+        output = self.connection.output(
             command,
             stdin=json.dumps(asdict(config)).encode() + b"\n",
             budget_s=AGENT_BUDGET_S,
             sudo=(root or system) and self.sudo,
         )
-        answer = json.loads(said)
+        answer = json.loads(output)
         if "error" in answer:
             raise PlaceError(f"the agent could not start on {self.host}: {answer['error']}")
         return int(answer["ok"])

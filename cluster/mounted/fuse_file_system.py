@@ -182,9 +182,9 @@ class FaultyFolder:
         return 0
 
     def statfs(self, path: str) -> dict[str, int]:
-        says = os.statvfs(self._real(path))
+        stats = os.statvfs(self._real(path))
         names = ("f_bsize", "f_frsize", "f_blocks", "f_bfree", "f_bavail", "f_files", "f_ffree", "f_namemax")
-        return {name: getattr(says, name) for name in names}
+        return {name: getattr(stats, name) for name in names}
 
     # ---- the control file
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.node.members import Members
-from cluster.node.message import Message
+from cluster.node.message_base import Message
 
 
 class Grant(Message, frozen=True):

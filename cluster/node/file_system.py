@@ -13,9 +13,9 @@ with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do 
 class Files:
     """The real file system. Every method may raise OSError."""
 
-    def open(self, path: Path, *, anew: bool = False) -> int:
-        """Open or create a file for reading and writing. With `anew`, truncate it."""
-        return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | (os.O_TRUNC if anew else 0), 0o644)
+    def open(self, path: Path, *, truncate: bool = False) -> int:
+        """Open or create a file for reading and writing. With `truncate`, truncate it."""
+        return os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | (os.O_TRUNC if truncate else 0), 0o644)
 
     def lock(self, file: int) -> None:
         """Lock the file exclusively until it is closed. Fail immediately if it is already locked."""

@@ -5,7 +5,7 @@ Two promises go beyond what `checker.lock.sweep` decides for a single key:
 * *One token order across all keys*: a larger token was granted later, whatever its key. So `enter 5 <= enter 7`, even
   if 5 and 7 belong to different keys.
 * *Leases*: an acknowledged grant does not end before its lease can have expired, unless it is released. So `enter 5 +
-  lease <= exit 5`; `checker.lock.timed` has the details.
+  lease <= exit 5`; `checker.lock.lease_constraints` has the details.
 
 Greatest moments
 ================
@@ -41,9 +41,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from checker.lock.facts import Duplicate, Facts, TokenEvidence
+from checker.lock.key_facts import Duplicate, Facts, TokenEvidence
+from checker.lock.lease_constraints import Timed
 from checker.lock.sweep import NO_LIMIT, NOT_BEFORE_START, START, Bound, Later, Reach, Refusal, Sweep
-from checker.lock.timed import Timed
 from checker.operations import Operation
 
 #: The number of cases to try before the result is `Undecided`.

@@ -26,7 +26,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from cluster.node.message import Message
+from cluster.node.message_base import Message
 from cluster.node.protocol import Ping, Refused, ToClient, ToNode, encode
 from cluster.node.wire import FrameError, FrameReader, framed
 
@@ -66,8 +66,8 @@ class _Seal:
 
     def head(self, size: int) -> bytes:
         """Return the header MAC of the next frame, which has `size` bytes after its length prefix."""
-        told = self._position.to_bytes(8, "big") + size.to_bytes(4, "big")
-        return hashlib.blake2b(told, key=self._key, digest_size=HEAD_BYTES, person=b"length").digest()
+        header = self._position.to_bytes(8, "big") + size.to_bytes(4, "big")
+        return hashlib.blake2b(header, key=self._key, digest_size=HEAD_BYTES, person=b"length").digest()
 
     def check(self, size: int, head: bytes) -> None:
         if not hmac.compare_digest(head, self.head(size)):

@@ -1,9 +1,9 @@
-"""Checks one token order across keys on columns, by the greatest moments of `checker.lock.joint`.
+"""Checks one token order across keys on columns, by the greatest moments of `checker.lock.linked_moments`.
 
 The upper bound of every grant is capped by those of all larger tokens, in one vectorised step. Each key is then swept.
 If its grants turn out earlier than their bounds, the bounds are capped again and the affected keys are swept again. If
-the grants end up in token order, they are a solution. Otherwise `checker.lock.joint`, which considers every use of the
-unknown acquires, has to decide.
+the grants end up in token order, they are a solution. Otherwise `checker.lock.linked_moments`, which considers
+every use of the unknown acquires, has to decide.
 """
 
 from __future__ import annotations
@@ -83,8 +83,8 @@ class Locks:
         return None
 
     def impossible(self) -> list[Operation]:
-        """Return a few operations whose bounds alone conflict, if any: the ones that `checker.lock.joint` finds
-        first."""
+        """Return a few operations whose bounds alone conflict, if any: the ones that
+        `checker.lock.linked_moments` finds first."""
         if not self.unique:
             return self._granted_twice()
         limits = self._joined([lock.limits[0:-1:2] for lock in self._locks])

@@ -23,9 +23,11 @@ MARK = 0xFE
 _TABLE = "table ip frames\ndelete table ip frames\n"
 
 
-class FrameLinks:
-    """The frame proxies of one run. `run` executes a tool in a host's network; `reset` resets all connections between
-    nodes. Raises PlaceError."""
+class FrameProxies:
+    """The proxies that duplicate and reorder messages between nodes, while such a fault is active.
+
+    `run` executes a tool in a host's network; `reset` resets all connections between nodes. Methods raise PlaceError.
+    """
 
     def __init__(
         self, hosts: Hosts, run: Callable[[Host, Step], Awaitable[str]], reset: Callable[[], Awaitable[int]]

@@ -72,10 +72,10 @@ class Damages(ProcessFaults):
             raise Skipped(f"{node} has no file {pattern} with anything in it")
         draws = random.Random(f"{fault.id}/{node}/{spec}")
         (name,) = draws.choices(list(used), weights=list(used.values()))
-        damaged, words = self._damage(files[name], spec, draws)
+        damaged, summary = self._damage(files[name], spec, draws)
         self._kept[node] = files
         await place.replace_data(node, {**files, name: damaged})
-        return f"{node}: {words} of {name} (sha256 {_digest(files[name])} became {_digest(damaged)})"
+        return f"{node}: {summary} of {name} (sha256 {_digest(files[name])} became {_digest(damaged)})"
 
     async def _await_reaction(self, node: str) -> str:
         """Wait for the node to start or exit, and describe its reaction."""
@@ -181,10 +181,10 @@ class Restores(ProcessFaults):
     async def apply(self, fault: Fault) -> str:
         await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
         copies = self._copies.pop(fault.id)
-        words = await all_of(put_in_place(self._place, node, copies[node]) for node in fault.targets)
-        if not any(words):
+        summaries = await all_of(put_in_place(self._place, node, copies[node]) for node in fault.targets)
+        if not any(summaries):
             raise Skipped(f"the data of {', '.join(fault.targets)} was the same so long before")
-        return f"{'; '.join(filter(None, words))}; {fault.detail['age_ms']} ms old"
+        return f"{'; '.join(filter(None, summaries))}; {fault.detail['age_ms']} ms old"
 
     async def _heal_node(self, node: str) -> None:
         await self._place.start_node(node)
@@ -198,10 +198,10 @@ class Wipes(ProcessFaults):
 
     async def apply(self, fault: Fault) -> str:
         await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
-        words = await all_of(put_in_place(self._place, node, {}) for node in fault.targets)
-        if not any(words):
+        summaries = await all_of(put_in_place(self._place, node, {}) for node in fault.targets)
+        if not any(summaries):
             raise Skipped(f"{', '.join(fault.targets)} had no data")
-        return "; ".join(filter(None, words))
+        return "; ".join(filter(None, summaries))
 
     async def _heal_node(self, node: str) -> None:
         await self._place.start_node(node)

@@ -19,13 +19,15 @@ def dense_faults(draws: random.Random, count: int, time_limit_ns: int) -> tuple[
 
     def throughout(kind: str, target: str | None, shape: str | None = None, **options: Value) -> FaultSpec:
         at_ns = draws.randrange(50, 600) * NS_PER_MS
-        said = tuple(sorted(options.items()))
-        return FaultSpec(kind, target, shape, at_ns=at_ns, for_ns=time_limit_ns - at_ns, options=said)
+        option_items = tuple(sorted(options.items()))
+        return FaultSpec(kind, target, shape, at_ns=at_ns, for_ns=time_limit_ns - at_ns, options=option_items)
 
     def repeated(kind: str, target: str | None, shape: str | None = None, **options: Value) -> FaultSpec:
         at_ns, for_ns, rest_ns = (draws.randrange(*ms) * NS_PER_MS for ms in ((100, 1_200), (500, 1_100), (100, 900)))
-        said = tuple(sorted(options.items()))
-        return FaultSpec(kind, target, shape, at_ns=at_ns, every_ns=for_ns + rest_ns, for_ns=for_ns, options=said)
+        option_items = tuple(sorted(options.items()))
+        return FaultSpec(
+            kind, target, shape, at_ns=at_ns, every_ns=for_ns + rest_ns, for_ns=for_ns, options=option_items
+        )
 
     some = ("one", "follower", "majority", "all")
     faults = (

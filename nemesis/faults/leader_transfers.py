@@ -84,18 +84,20 @@ class Transfers:
     async def _move(self, before: Leader, to: str) -> Leader:
         """Request the transfer and return the new leader. Raises Skipped if there is none."""
         clock = asyncio.get_running_loop().time
-        deadline, ask_at, said = clock() + MOVE_BUDGET_S, clock(), "nothing"
+        deadline, ask_at, last_answer = clock() + MOVE_BUDGET_S, clock(), "nothing"
         while clock() < deadline:
             if clock() >= ask_at:
                 outcome = await _system(self._place).move_leadership(
                     self._place.address(before.node), to, ASK_TIMEOUT_S
                 )
-                said, ask_at = outcome.error or outcome.type, clock() + ASK_AGAIN_S
+                last_answer, ask_at = outcome.error or outcome.type, clock() + ASK_AGAIN_S
             for status in await ask_all(self._place, self._nodes):
                 if status.leads and status.term > before.term and status.id != before.node:
                     return Leader(status.id, status.term)
             await asyncio.sleep(POLL_S)
-        raise Skipped(f"{before.node} still led after {MOVE_BUDGET_S:g} s; its answer to the transfer was {said}")
+        raise Skipped(
+            f"{before.node} still led after {MOVE_BUDGET_S:g} s; its answer to the transfer was {last_answer}"
+        )
 
     async def _repeat(self, fault: Fault) -> None:
         draws = random.Random(f"{fault.id}/{fault.explicit}")

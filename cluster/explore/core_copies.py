@@ -18,7 +18,7 @@ from collections.abc import Hashable
 from enum import Enum
 from typing import Any, NamedTuple
 
-from cluster.node.message import Message
+from cluster.node.message_base import Message
 
 #: Statistics that affect no decision, and attributes that are constant within an exploration.
 LEFT_OUT = frozenset({"counters", "draw", "timing"})

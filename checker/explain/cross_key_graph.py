@@ -2,7 +2,7 @@
 
 One rule is added: a larger token was granted later, whatever its key. A counted edge holds however each key assigns its
 unknown acquires, with the moments of all other keys as late as possible. If the search had to split into cases across
-keys there is no single cycle, because each case has its own reason; see `checker.lock.joint.Split`.
+keys there is no single cycle, because each case has its own reason; see `checker.lock.linked_moments.Split`.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 
 from checker.explain import graph
 from checker.explain.graph import NEVER, Edge, Node, Window
-from checker.lock.facts import Facts
-from checker.lock.joint import Refused, Shortage
+from checker.lock.key_facts import Facts
+from checker.lock.linked_moments import Refused, Shortage
 from checker.lock.sweep import Refusal
 from checker.operations import Operation
 

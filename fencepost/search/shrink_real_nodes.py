@@ -85,7 +85,7 @@ class Trials:
         shrinker.claim = claim = min((claim for claim, _ in Counter(violated).most_common()), key=shrinker.rank)
         failing = [run for run in runs if claim in run.violated]
         shrinker.repeats = repeats_for(len(failing), len(runs))
-        self.say(f"{_rate_words(runs, claim)}; candidates run {shrinker.repeats} times at most")
+        self.say(f"{_describe_rate(runs, claim)}; candidates run {shrinker.repeats} times at most")
         return shrinker.reduce(failing[0])
 
     def confirm(self, accepted: Sequence[Simulated]) -> tuple[Simulated, str]:
@@ -98,9 +98,9 @@ class Trials:
             scenario = accepted[position].scenario
             claim, runs = scenario.expect.invalid[0], self._sample(scenario, least=0)
             if any(claim in run.violated for run in runs):
-                return accepted[position], _rate_words(runs, claim)
+                return accepted[position], _describe_rate(runs, claim)
             if runs:
-                self.say(f"discarded a smaller scenario: {_rate_words(runs, claim)}")
+                self.say(f"discarded a smaller scenario: {_describe_rate(runs, claim)}")
             elif position == last:
                 return accepted[last], "not measured: the time was up; it failed twice during the search"
             position //= 2
@@ -143,7 +143,7 @@ class Trials:
         return Simulated(scenario, checker.read(outcome.folder.history).events, outcome.results, faults)
 
 
-def _rate_words(runs: Sequence[Simulated], claim: str) -> str:
+def _describe_rate(runs: Sequence[Simulated], claim: str) -> str:
     failed = sum(claim in run.violated for run in runs)
     least = f": in {rate_at_least(failed, len(runs)):.0%} of all at least, with {CONFIDENCE:.0%} confidence"
     return f"{claim} is violated in {failed} of {len(runs)} runs" + (least if failed else "")
