@@ -393,7 +393,7 @@ def _signal_problems(spec: FaultSpec) -> Iterator[Problem]:
     if spec.step is not None and spec.fault not in kinds.MESSAGE_FAULTS:
         yield Problem("step", f"it for the fault {spec.fault}", f"`after`, or one of {_listing(kinds.MESSAGE_FAULTS)}")
     if spec.until and spec.fault in kinds.DROPS:
-        yield Problem("until", f"it for the fault {spec.fault}", "no `until`: a drop is over at once")
+        yield Problem("until", f"it for the fault {spec.fault}", "no `until`: a drop has no duration")
     if spec.uses_signals and (spec.every_ns is not None or spec.fault == RANDOM):
         yield Problem("fault", "id, after, until or step on a repeated or random fault", "a fault that happens once")
 

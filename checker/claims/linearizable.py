@@ -76,7 +76,7 @@ def _decide_keys(keys: Keys, narrator: Narrator, tokens_span_keys: bool, tokens_
 def _counted(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Finding:
     """Return the finding for a key that is linearizable only if its tokens may have gaps."""
     assert isinstance(reason, Refusal)
-    headline = f"key {key!r}, as tokens leave no gaps: {_headline(reason)}"
+    headline = f"key {key!r}, with consecutive tokens: {_headline(reason)}"
     data = {"kind": "no-moment-left", **_moment(reason), "dense": True, "cycle": _cycle(reason)}
     return narrator.finding(CLAIM, Verdict.INVALID, headline, cited(reason), key=key, data=data)
 
@@ -104,7 +104,7 @@ def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Fin
     if isinstance(reason, together.Shortage):
         token = reason.shown_by.token
         headline = (
-            f"all keys together, as tokens leave no gaps: token {token} implies {reason.needed} grants that no "
+            f"all keys together, with consecutive tokens: token {token} implies {reason.needed} grants that no "
             f"successful acquire received, but only {reason.available} acquires of unknown outcome had been invoked"
         )
         data = {"kind": "shortage", "token": token, "needed": reason.needed, "available": reason.available}
@@ -270,7 +270,7 @@ def _upper(refusal: Refusal, reach: Reach, before: int) -> list[_Step]:
                 sweep, reach, lease = limit.by
                 token_evidence, limits = sweep.token_evidence, sweep.limits
                 if lease is not None:
-                    message = f"token {lease.token} was granted for a lease that can't have been over sooner"
+                    message = f"token {lease.token} was granted with a lease that cannot have expired sooner"
                     steps.append(_Step(lease, "lasts", limit.gap, message))
                     before = reach.latest + 1
                 else:

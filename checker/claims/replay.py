@@ -115,7 +115,7 @@ class Replay:
             if holder is None:
                 yield Broken("expired-while-free", entry, "a lock expired while the key was free", key.since)
             elif entry.expires is not None and entry.expires != holder.token:
-                message = f"the lease of token {entry.expires} was over, and token {holder.token} lost the key"
+                message = f"the lease of token {entry.expires} expired, and token {holder.token} lost the key"
                 yield Broken("expired-another", entry, message, holder)
             elif holder.lease_ms is not None:
                 known, granted = self._log.known_by.get(entry.index), self._log.known_by.get(holder.index)
@@ -136,7 +136,7 @@ class Replay:
         if known < over_ns:
             early_s = (over_ns - known) / NANOSECONDS
             message = (
-                f"token {grant.token} expired {early_s:.3f} s before its lease of {grant.lease_ms:,} ms could be over"
+                f"token {grant.token} expired {early_s:.3f} s earlier than its lease of {grant.lease_ms:,} ms allows"
             )
             yield Broken("expired-early", entry, message, grant)
         late_s = (known - granted - grant.lease_ms * MS * (1 + self._clock_error)) / NANOSECONDS
@@ -147,7 +147,7 @@ class Replay:
     def _expired_nothing(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
         holder = None if key is None else key.holder
         if holder is not None and entry.expires == holder.token:
-            message = f"the lease of token {holder.token} was over, but it kept holding the key"
+            message = f"the lease of token {holder.token} expired, but it kept holding the key"
             yield Broken("not-expired", entry, message, holder)
 
     def _set(self, entry: Applied, holder: Applied | None, not_before_ns: int) -> None:

@@ -284,7 +284,7 @@ def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
         if any(other.what == "time" and other.of <= time.of for other in graph.adj.get(enter, ())):
             continue
         since = _edges(graph, paths[end])
-        because = f"{token} had ended before {end.words()}, and its lease had to be over"
+        because = f"{token} had ended before {end.words()}, and its lease must have expired"
         add(enter, time, because, lease.grant.invoke.index, *_operations(since), rule="lease", since=since)
         for node, other in numbers.items():
             if timed.clock.start(time.of) < other:

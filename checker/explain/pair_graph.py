@@ -59,7 +59,7 @@ def too_early(grant: Operation, observation: Operation, shown_before: Operation 
             Edge(Node("invoke", first.index), before, f"[{first.index}] shows {earlier}", (first.index,), "effect"),
             Edge(before, enter, f"{earlier} is smaller than {token}", (), "tokens"),
         ]
-    because = f"{token} had ended before {end.words()}, and its lease had to be over"
+    because = f"{token} had ended before {end.words()}, and its lease must have expired"
     cited = tuple(sorted({grant.index, observation.index, first.index}))
     return _plain(Edge(enter, Node("invoke", first.index), because, cited, "lease", tuple(ended)), *shown)
 

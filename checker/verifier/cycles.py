@@ -275,7 +275,7 @@ class Key:
             return True
         reach = self._reaches.get(moment)
         if reach is None:
-            raise InvalidEdgeError(f"nothing is known of {words(moment)}")
+            raise InvalidEdgeError(f"the history has no evidence about {words(moment)}")
         at = self._number(event)
         for used, latest in reach.latest.items():
             earliest = max(reach.earliest, self._unknown[used - 1] if used else -1)

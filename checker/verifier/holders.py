@@ -71,7 +71,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
                 if one.f == "acquire" and one.outcome == "ok" and one.lease_ns is None and one.settled is None:
                     raise Rejected(f"the lease of the acquire at {one.index} is unknown")
             if not _fits(clock.numbered(operations), clock, promises.clock_error):
-                raise Rejected(f"key {name!r}: its grants can't have been in force one after the other")
+                raise Rejected(f"key {name!r}: its grants overlap in every possible order")
         return
     by_index = {one.index: one for one in history.operations}
     named = [by_index[index] for index in dict.fromkeys(proof.operations) if index in by_index]

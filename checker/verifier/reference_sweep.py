@@ -107,7 +107,7 @@ class Lock:
         refused = self._refused.get(token)
         return min(self._saw_free.by(gap), OPEN if refused is None else refused.by(gap))
 
-    def _ghost(self, used: int, end: int) -> bool:
+    def _fits_unknown_acquire(self, used: int, end: int) -> bool:
         """Return whether one more unknown acquire can have been granted by the gap `end`."""
         return used < len(self.unknown) and self.unknown[used] <= end
 
@@ -122,18 +122,18 @@ class Lock:
             if end <= furthest:
                 continue
             furthest = found[used] = end
-            if end < limit and self._ghost(used, end):
+            if end < limit and self._fits_unknown_acquire(used, end):
                 entries[used + 1] = max(entries.get(used + 1, -1), min(self._leave(end), limit))
         return found
 
     def _numbered_before(self, first: int, limit: int) -> dict[int, int]:
-        """Like `_free`, before the first shown token, when the unobserved grants have the preceding token numbers."""
+        """Return the latest gaps for the first observed grant, if unobserved ones have the preceding tokens."""
         found: dict[int, int] = {}
         for count in range(len(self.unknown) + 1):
             gap = BEFORE_ALL
             for used, token in enumerate(range(first - count, first)):
                 end = min(self._saw_held.by(gap), limit)
-                if not self._ghost(used, end):
+                if not self._fits_unknown_acquire(used, end):
                     return found
                 gap = min(self._leave(end, token), limit)
             found[count] = min(self._saw_held.by(gap), limit)
@@ -142,14 +142,14 @@ class Lock:
         return found
 
     def _numbered_after(self, ways: Mapping[int, int]) -> dict[int, int]:
-        """Like `_free`, after the last shown token, when the unobserved grants have the following token numbers."""
+        """Return the latest gaps after the last observed grant, if unobserved ones have the following tokens."""
         found: dict[int, int] = {}
         for before, entered in ways.items():
             used, gap, token = before, entered, self.tokens[-1]
             while True:
                 end = self._saw_held.by(gap)
                 found[used] = max(found.get(used, end), end)
-                if end == OPEN or not self._ghost(used, end):
+                if end == OPEN or not self._fits_unknown_acquire(used, end):
                     break
                 used, token = used + 1, token + 1
                 gap = self._leave(end, token)

@@ -230,7 +230,7 @@ class Storage:
 
     @staticmethod
     def recover(data: bytes, path: Path) -> tuple[Contents, int]:
-        """Like `Contents.read`, but raise DamageError for corruption that a crash cannot explain."""
+        """Read the log file. Raises DamageError for corruption that a crash cannot explain."""
         contents, end = Contents.read(data, path)
         remedy = "wipe this node, remove it from its cluster and add it again"
         if data.find(MARK, end) >= 0:

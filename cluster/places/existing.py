@@ -15,7 +15,7 @@ from cluster.systems.base import Address, System
 
 
 class ExistingPlace:
-    """See `cluster.places.base.Place`. `servers` lists the nodes' addresses in order."""
+    """A place whose servers are already running. `servers` lists the nodes' addresses in order."""
 
     name = "existing"
     capabilities = frozenset({Capability.CUT_CLIENTS})

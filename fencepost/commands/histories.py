@@ -39,7 +39,7 @@ def check(
         list[Path],
         typer.Argument(
             metavar="HISTORY",
-            help="A history, the folder of a run or of fencepost.watch, or - for standard input.",
+            help="A history file, a run directory, a fencepost.watch recording, or - for standard input.",
         ),
     ],
     claims: Annotated[
@@ -60,7 +60,7 @@ def check(
     ] = False,
     tokens_dense: Annotated[
         bool,
-        typer.Option("--tokens-dense", help="Tokens leave no gaps, and the history holds every acquire."),
+        typer.Option("--tokens-dense", help="Tokens are consecutive, and the history has every acquire."),
     ] = False,
     settle: Annotated[
         bool,
@@ -232,7 +232,7 @@ def _write_certificate(request: Request, results: Results, path: Path) -> Iterat
 
 @app.command(epilog=EPILOG)
 def verify(
-    history: Annotated[Path, typer.Argument(metavar="HISTORY", help="A history file, or the folder of a run.")],
+    history: Annotated[Path, typer.Argument(metavar="HISTORY", help="A history file or a run directory.")],
     certificate: Annotated[Path, typer.Argument(metavar="CERTIFICATE", help="From `check --certificate`.")],
     as_json: JsonOption = False,
 ) -> None:

@@ -163,7 +163,7 @@ def runs(
     still running or was killed; `fencepost check` checks what it recorded.
     """
     if not folder.is_dir():
-        raise UserError(f"{folder}: there is no such folder; use --store to name the folder of runs")
+        raise UserError(f"{folder}: there is no such folder; use --store to say where the runs are")
     found = index.runs(folder)
     states = {run.folder: _state(folder / run.folder) for run in found[:most] if run.verdict is None}
     if as_json:

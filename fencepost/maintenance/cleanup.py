@@ -48,16 +48,16 @@ def heal(path: Path, say: Say) -> Report:
     """
     folder = RunFolder(path.resolve())
     if not folder.path.is_dir():
-        raise UserError(f"{path}: there is no such folder; give the folder of a run")
+        raise UserError(f"{path}: there is no such folder; give a run directory")
     found, without_docker = leftovers.find(folder.path)
     theirs = [leftover for leftover in found if leftover.folder == folder.path]
     if not theirs and not folder.is_run():
-        raise UserError(f"{path}: not the folder of a run; expected one such as store/<scenario>/<time>")
+        raise UserError(f"{path}: not a run directory; expected one such as store/<scenario>/<time>")
     own = Harness.parse(str(folder.recorded().get("harness")))
     for harness in [own, *(leftover.harness for leftover in theirs)]:
         if harness is not None and harness.alive():
             raise UserError(
-                f"{path}: its harness is alive (process {harness.pid}) and heals what it does by itself;"
+                f"{path}: its harness is alive (process {harness.pid}) and heals its own faults;"
                 " end it with Ctrl-C or SIGTERM"
             )
     report = Report()

@@ -69,9 +69,9 @@ def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> R
         table.add_column(column, justify="right" if column in ("seed", "exit") else "left")
     for run in runs:
         verdict = run.verdict or states.get(run.folder)
-        words = [run.time, run.scenario, run.seed, run.place, verdict, run.exit_code, store / run.folder]
+        values = [run.time, run.scenario, run.seed, run.place, verdict, run.exit_code, store / run.folder]
         style = _STYLES.get(Verdict(run.verdict), "") if run.verdict in tuple(Verdict) else ""
-        cells = [Text("-" if word is None else harmless(str(word))) for word in words]
+        cells = [Text("-" if word is None else harmless(str(word))) for word in values]
         cells[4].stylize(style)
         table.add_row(*cells)
     return table

@@ -71,6 +71,6 @@ def _meaning(text: str, *, wrapped: bool = True) -> str | None:
     if not wrapped:
         plain = (one for one in events if isinstance(one, yaml.ScalarEvent) and one.style is None)
         written = (text[one.start_mark.index : one.end_mark.index] for one in plain if one.start_mark and one.end_mark)
-        if any(re.search(r"\n *- ", words) for words in written):
+        if any(re.search(r"\n *- ", block) for block in written):
             return None
     return repr(events)

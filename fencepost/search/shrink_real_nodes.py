@@ -107,7 +107,7 @@ class Trials:
         return accepted[0], "as measured at the start: no smaller scenario reproduced, so this is the original"
 
     def attempt(self, candidate: Attempt) -> tuple[Simulated | None, int]:
-        """Like `shrink.attempt`, but the candidate must fail twice: one failure may be due to a busy machine."""
+        """Run a smaller candidate. It must fail twice to count: one failure may be due to a busy machine."""
         run, tried = self._until_failure(candidate)
         if run is None:
             return None, tried

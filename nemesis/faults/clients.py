@@ -92,7 +92,7 @@ class ClientFaults:
                 self._freeze([chosen])
                 return [chosen]
             await asyncio.sleep(HOLDER_POLL_S)
-        but = ", but for those that stand still already" if self._clients.holding() else ""
+        but = ", apart from clients that are already paused" if self._clients.holding() else ""
         raise Skipped(f"no client held a lock within {HOLDER_BUDGET_S:g} s{but}")
 
     def _freeze(self, threads: Sequence[int]) -> None:

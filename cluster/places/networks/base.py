@@ -46,7 +46,7 @@ class Network(Protocol):
     def links(self) -> Links: ...
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
-        """See `cluster.places.base.DetectsProxyBypass`."""
+        """Return the links on which nodes bypass the proxies; see `cluster.places.base.DetectsProxyBypass`."""
 
     async def cut_clients(self, nodes: Collection[str]) -> None: ...
 

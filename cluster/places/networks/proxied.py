@@ -155,7 +155,7 @@ def _connections(process: psutil.Process | None) -> set[tuple[Any, Any]]:
 
 
 class ProxyLinks:
-    """See `cluster.places.links.Links`."""
+    """Cuts and shapes links through loopback proxies; see `cluster.places.links.Links`."""
 
     def __init__(self, proxies: PortLinks) -> None:
         self._proxies = proxies

@@ -228,19 +228,19 @@ async def _hang_up(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Non
     writer.close()
 
 
-def _in_background(config: AgentConfig, told: int) -> None:
-    """Detach and serve. Write the start-up result as one JSON line to the descriptor `told`."""
+def _in_background(config: AgentConfig, status_fd: int) -> None:
+    """Detach and serve. Write the start-up result as one JSON line to the descriptor `status_fd`."""
     os.setsid()
     log = os.open(Path(config.home) / AGENT_LOG_NAME, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     for number, file in enumerate((os.open(os.devnull, os.O_RDONLY), log, log)):
         os.dup2(file, number)
 
     def tell(answer: dict[str, Any]) -> None:
-        nonlocal told
-        if told >= 0:
-            os.write(told, json.dumps(answer).encode() + b"\n")
-            os.close(told)
-            told = -1
+        nonlocal status_fd
+        if status_fd >= 0:
+            os.write(status_fd, json.dumps(answer).encode() + b"\n")
+            os.close(status_fd)
+            status_fd = -1
 
     try:
         asyncio.run(HostAgent(config).run(lambda port: tell({"ok": port})))

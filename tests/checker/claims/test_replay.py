@@ -67,8 +67,8 @@ def test_a_log_that_keeps_the_rules_is_valid(after: list[Applied]) -> None:
     ("kind", "after", "words"),
     [
         ("granted-while-held", [entry(2, "Grant a 500", "Granted 2", 200)], "token 2 was granted while token 1 held"),
-        ("expired-another", [entry(2, "Expire a 7", "Expired", 700)], "lease of token 7 was over, and token 1 lost"),
-        ("expired-early", [entry(2, "Expire a 1", "Expired", 400)], "expired 0.195 s before its lease of 500 ms"),
+        ("expired-another", [entry(2, "Expire a 7", "Expired", 700)], "lease of token 7 expired, and token 1 lost"),
+        ("expired-early", [entry(2, "Expire a 1", "Expired", 400)], "expired 0.195 s earlier than its lease of 500 ms"),
         ("not-expired", [entry(2, "Expire a 1", "Expired nothing", 700)], "kept holding"),
         ("not-found-while-held", [entry(2, "Release a", "NotFound", 200)], "while token 1 held the key"),
         ("refused-while-free", [entry(2, "Grant b 500", "GrantRejected", 200)], "while the key was free"),

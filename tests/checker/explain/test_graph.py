@@ -175,7 +175,7 @@ TWO = "1 acquire a\n1 ok 1\n1 release a 1\n1 ok\n2 acquire a\n2 ok 2\n3 inspect 
         ([Step(("end", 0), ("end", 0), "guess")], "there is no rule 'guess'"),
         ([Step(("end", 7), ("end", 7), "order")], "end 7 is not the end of an operation of the key"),
         ([Step(("end", 1), ("end", 1), "once")], "end 1 is not the end of an operation of the key"),
-        ([Step(("enter", 9), ("enter", 9), "counted")], "nothing is known of enter 9"),
+        ([Step(("enter", 9), ("enter", 9), "counted")], "the history has no evidence about enter 9"),
         ([Step(NEVER, NEVER, "last", (Step(NEVER, NEVER, "last"),))], "cannot have supporting edges"),
     ],
 )

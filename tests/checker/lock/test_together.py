@@ -188,7 +188,7 @@ def test_tokens_without_gaps() -> None:
     options = checker.Options(tokens_dense=True)
     assert checker.check(script.events(text), ["linearizable"]).verdict is Verdict.VALID
     (finding,) = checker.check(script.events(text), ["linearizable"], options).claims["linearizable"].findings
-    assert finding.message.startswith("key 'a', as tokens leave no gaps: there is no instant at which token 3 can")
+    assert finding.message.startswith("key 'a', with consecutive tokens: there is no instant at which token 3 can")
     in_time = "3 acquire a\n3 info\n1 acquire a\n1 ok 2\n2 acquire a\n2 ok 4"
     assert checker.check(script.events(in_time), ["linearizable"], options).verdict is Verdict.VALID
 
@@ -208,7 +208,7 @@ def test_tokens_without_gaps_over_all_keys() -> None:
     text = "1 acquire a\n1 ok 1\n2 acquire b\n2 ok 4\n3 acquire b\n3 info"
     (finding,) = checker.check(script.events(text), ["linearizable"], options).claims["linearizable"].findings
     assert finding.message.splitlines()[0] == (
-        "all keys together, as tokens leave no gaps: token 4 implies 2 grants that no successful acquire received,"
+        "all keys together, with consecutive tokens: token 4 implies 2 grants that no successful acquire received,"
         " but only 0 acquires of unknown outcome had been invoked"
     )
 

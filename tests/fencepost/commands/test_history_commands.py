@@ -384,7 +384,7 @@ def test_tokens_without_gaps(fencepost: Fencepost, tmp_path: Path) -> None:
     assert fencepost("check", path, "--claims", "linearizable").returncode == 0
     counted = fencepost("check", path, "--claims", "linearizable", "--tokens-dense")
     assert counted.returncode == 1
-    assert "as tokens leave no gaps" in counted.stdout
+    assert "with consecutive tokens" in counted.stdout
     certificate = tmp_path / "c.json"
     assert fencepost("check", path, "--tokens-dense", "--certificate", certificate).returncode == 1
     verified = fencepost("verify", path, certificate)

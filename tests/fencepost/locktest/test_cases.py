@@ -50,7 +50,7 @@ def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
         ("step: unlock", "step: rival", "client-1, which takes step rival"),
         ("id: late", "id: rival", "a unique name"),
         ("id: unlock,", "id: unlock, after: rival,", "a cycle"),
-        ("hold-request", "drop-request", "a drop is over at once"),
+        ("hold-request", "drop-request", "a drop has no duration"),
         ("time_limit: 30s", "test: standard", "each case of a test has its own"),
     ],
 )

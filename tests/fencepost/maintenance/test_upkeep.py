@@ -55,7 +55,7 @@ def test_a_folder_that_there_is_not_is_the_users_mistake(tmp_path: Path) -> None
 
 def test_a_folder_that_is_no_runs_is_the_users_mistake(tmp_path: Path) -> None:
     (tmp_path / "notes.txt").write_text("mine")
-    with pytest.raises(UserError, match="not the folder of a run"):
+    with pytest.raises(UserError, match="not a run directory"):
         upkeep.heal(tmp_path, print)
 
 

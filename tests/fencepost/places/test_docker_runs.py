@@ -94,7 +94,7 @@ def killed(tmp_path: Path) -> Iterator[Path]:
         run = run_of(folder)
         code, _, stderr = finish(start("heal", cwd=tmp_path))
         assert code == 254
-        assert f"its harness is alive (process {process.pid}) and heals what it does by itself" in stderr
+        assert f"its harness is alive (process {process.pid}) and heals its own faults" in stderr
         assert left(run) == ["6 containers and 2 networks"]
         assert blocked(run) == ["n1", "n2"]  # now: a cut outlives its harness by a few seconds only
         for reaper in psutil.Process(process.pid).children():

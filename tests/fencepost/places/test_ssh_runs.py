@@ -128,7 +128,7 @@ def test_heal_undoes_what_a_killed_harness_left_and_says_where_it_could_not(
     lose_connections(lasting, lab)
     code, _, stderr = lasting.heal()
     assert code == 254
-    assert f"its harness is alive (process {lasting.process.pid}) and heals what it does by itself" in stderr
+    assert f"its harness is alive (process {lasting.process.pid}) and heals its own faults" in stderr
     lasting.kill()
     assert lab.left(0)
     until(lambda: "elements" not in lab.run(1, "nft list ruleset"), "the cut ends by itself", 30)
