@@ -242,7 +242,7 @@ HELD = "1 acquire a\n1 ok 5\n2 acquire a\n2 fail held\n1 release a 5\n1 ok\n3 in
 
 
 def test_an_opposite_verdict_is_not_believed() -> None:
-    refute(HELD, Proof("valid"), "not about the keys")
+    refute(HELD, Proof("valid"), "keys differ from")
     refute(HELD, Proof("invalid", key="a"), "a cycle has 1 to")
     refute(HELD, Proof("invalid", key="b"), "no key 'b'")
     refute(HELD, Proof("invalid"), "share no token order")
@@ -276,7 +276,7 @@ def test_a_witness_by_hand() -> None:
         ({"token": [6], "enter": [0], "exit": [4], "acquire": [0]}, "got another token"),
         ({"token": [5], "enter": [0], "exit": [4], "acquire": [2]}, "no acquire that can have been granted"),
         ({"token": [5], "enter": [4], "exit": [0], "acquire": [0]}, "out of order"),
-        ({"token": [5], "enter": [0], "exit": [], "acquire": [0]}, "different lengths"),
+        ({"token": [5], "enter": [0], "exit": [], "acquire": [0]}, "differ in length"),
         ({"token": [5, None], "enter": [0, 4], "exit": [4, 4], "acquire": [0, 0]}, "granted twice"),
     ],
 )
