@@ -43,6 +43,8 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     promise: str = ""
     #: Only if more is known than the version that the first scenario ran.
     affected: str = ""
+    #: A version that showed it too, and is newer than the one that the suite runs.
+    newer: str = ""
     #: Only if the control does not run a fixed release.
     fixed_in: str = ""
     workaround: str = ""

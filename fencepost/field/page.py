@@ -115,8 +115,9 @@ def _servers(observed: Sequence[Seen | Tested]) -> str:
 
 
 def _bug(number: int, entry: Entry, seen: Mapping[str, Seen]) -> str:
-    version = seen[entry.scenarios[0]].library
-    affected = f"{entry.affected}; newest tried: {version}" if entry.affected else f"{version}, the newest tried"
+    affected = f"{_versions(entry, seen)}, the newest tried"
+    if entry.affected:
+        affected = f"{entry.affected}. Newest tried: {entry.newer or seen[entry.scenarios[0]].library}"
     reports = f"Reported: {_links(entry)}." if entry.reports else "No report found."
     items = (
         f"Promise: {entry.promise}.",
@@ -128,12 +129,16 @@ def _bug(number: int, entry: Entry, seen: Mapping[str, Seen]) -> str:
 
 
 def _row(number: int, entry: Entry, seen: Mapping[str, Seen]) -> list[str]:
-    library = f"{entry.library} {seen[entry.scenarios[0]].library}"
+    library = f"{entry.library} {_versions(entry, seen)}"
     if entry.kind == "holds":
         return [library, entry.happened, f"{_names(entry)}: {_count(entry.scenarios, seen)}"]
     happened = f"{entry.happened} Documentation: {entry.promise}." if entry.kind == "documented" else entry.happened
     remedy = entry.workaround if entry.kind == "documented" else entry.fixed_in or seen[entry.controls[0]].library
     return [str(number), library, f"{happened} {_links(entry)}".strip(), remedy, _evidence(entry, seen)]
+
+
+def _versions(entry: Entry, seen: Mapping[str, Seen]) -> str:
+    return " and ".join(filter(None, [seen[entry.scenarios[0]].library, entry.newer]))
 
 
 def _evidence(entry: Entry, seen: Mapping[str, Seen]) -> str:

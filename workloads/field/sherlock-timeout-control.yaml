@@ -15,6 +15,6 @@ workload:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 0}, grant: held}
     - {at: 500ms, client: 1, do: acquire, key: k2, value: {lease_ms: 70000, wait_ms: 0}, grant: before}
     - {at: 1s, client: 1, do: release, key: k2, grant: before}
-    - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 40000}, grant: late}
+    - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 45000}, grant: late}
     - {at: 62s, client: 0, do: release, key: k1, grant: held}
 checks: [mutual-exclusion, timely]

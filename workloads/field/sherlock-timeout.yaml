@@ -1,4 +1,4 @@
-# sherlock's timeout counts only its sleeps. With a network delay of 40 ms, a 40 s wait takes about 56 s.
+# sherlock's timeout counts only its sleeps. With a round trip of 24 ms, a 45 s wait takes over 55 s.
 name: sherlock-timeout
 library: sherlock:Patient
 version: "0.4.1"
@@ -15,9 +15,9 @@ workload:
     - {at: 0s, client: 0, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 0}, grant: held}
     - {at: 500ms, client: 1, do: acquire, key: k2, value: {lease_ms: 70000, wait_ms: 0}, grant: before}
     - {at: 1s, client: 1, do: release, key: k2, grant: before}
-    - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 40000}, grant: late}
+    - {at: 2s, client: 1, do: acquire, key: k1, value: {lease_ms: 70000, wait_ms: 45000}, grant: late}
     - {at: 62s, client: 0, do: release, key: k1, grant: held}
 nemesis:
-  - {fault: delay, cuts: [[client-1, n1]], delay: 40ms, at: 1500ms, for: 60s}
+  - {fault: delay, cuts: [[client-1, n1], [n1, client-1]], delay: 12ms, at: 1500ms, for: 60s}
 checks: [mutual-exclusion, timely]
 expect: {invalid: [timely]}
