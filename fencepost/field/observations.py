@@ -19,6 +19,7 @@ from fencepost.scenario import Scenario, ScenarioError, adapters, load, read
 from fencepost.store import index
 
 _VERSION = re.compile(r"\d+(?:\.\d+)+")
+_STARVED = re.compile(r"too busy during (\d+)")
 #: One failure decides a claim. A case outside the promises, or without evidence, does not outweigh those that held.
 _PRECEDENCE = (State.BROKEN, State.UNKNOWN, State.HELD, State.NOT_PROMISED, State.NOT_EXERCISED)
 
@@ -43,10 +44,11 @@ class Seen(Versions, frozen=True):
 
 
 class Tested(Versions, frozen=True):
-    """The state of each claim over all cases of a test."""
+    """The state of each claim over all cases of a test. `starved` of them passed while short of CPU time."""
 
     cases: int
     claims: dict[str, State]
+    starved: int = 0
 
 
 def of(file: Path, store: Path, runs: Iterable[index.Run]) -> Seen | None:
@@ -80,7 +82,8 @@ def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> Tested | Non
             claim: min((row[claim] for row in done.guarantees.values()), key=_PRECEDENCE.index) for claim in done.claims
         }
         versions = _versions(folder, adapter)
-        return Tested(versions.packages, versions.server, len(done.cases), claims)
+        starved = sum(int(match[1]) for note in done.notes if (match := _STARVED.search(note)))
+        return Tested(versions.packages, versions.server, len(done.cases), claims, starved)
     return None
 
 

@@ -21,7 +21,7 @@ What Fencepost found in other projects' locks. `fencepost field` generates this 
 
 Each row is one [`fencepost test`](guides/test.md) of a shipped adapter. *Held* means that no case violated the claim,
 which is not a proof: some entries below need a setting, call or race that the test lacks. A dash means that the claim
-does not apply.
+does not apply. In parentheses are the cases that ran short of CPU time, which can hide a violation.
 """
 
 METHOD = """\
@@ -103,8 +103,9 @@ def _guarantees(facts: Facts, tested: Mapping[str, Tested], numbers: Mapping[str
         if (test := tested.get(adapter)) is not None:
             states = (test.claims.get(claim, State.NOT_PROMISED) for claim in COLUMNS)
             see = ", ".join(map(str, sorted(numbers[name] for name in library.see if name in numbers)))
+            count = f"{test.cases} ({test.starved})" if test.starved else str(test.cases)
             cells = (_CELLS.get(state, state) for state in states)
-            rows.append([f"{library.name} {test.library}", f"`{adapter}`", str(test.cases), *cells, see])
+            rows.append([f"{library.name} {test.library}", f"`{adapter}`", count, *cells, see])
     return _table(("Library", "Adapter", "Cases", *COLUMNS.values(), "Entries"), rows)
 
 
