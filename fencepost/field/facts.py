@@ -50,8 +50,8 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     workaround: str = ""
     reports: tuple[Report, ...] = ()
     remark: str = ""
-    #: "both": a script found it, and `fencepost fuzz` finds it too.
-    found_by: Literal["script", "search", "both"] = "script"
+    #: "both": a script found it, and `fencepost fuzz` finds it too. "test": `fencepost test` found it.
+    found_by: Literal["script", "search", "both", "test"] = "script"
     #: Default: the scenario with the entry's name.
     scenarios: tuple[str, ...] = ()
 

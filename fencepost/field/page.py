@@ -59,7 +59,7 @@ SEVERITIES = {
     "a free lock is unavailable": ("available", "recovery"),
     "wrong answers and missed timeouts": ("answers", "timely"),
 }
-FOUND_BY = {"script": "script", "search": "search", "both": "script and search"}
+FOUND_BY = {"script": "script", "search": "search", "both": "script and search", "test": "`fencepost test`"}
 
 _CELLS = {State.BROKEN: "**broken**", State.NOT_PROMISED: "-"}
 _TABLES: dict[Kind, tuple[str, tuple[str, ...]]] = {

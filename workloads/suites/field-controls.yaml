@@ -94,3 +94,4 @@ scenarios:
   - {scenario: symfony-300s-control, seeds: 0..19}
   - {scenario: symfony-old-replies-control, seeds: 0..19}
   - {scenario: symfony-whole-seconds-control, seeds: 0..19}
+  - {scenario: etcd3-lost-wakeup-control, seeds: 0..19}

@@ -174,3 +174,5 @@ scenarios:
   - symfony-old-replies-control
   - symfony-whole-seconds
   - symfony-whole-seconds-control
+  - etcd3-lost-wakeup
+  - etcd3-lost-wakeup-control
