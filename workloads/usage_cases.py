@@ -20,7 +20,7 @@ SETTLE_NS = 700_000_000
 
 @dataclass(frozen=True, slots=True)
 class UsageCase:
-    """A violation in a case that is not `promised` is an observation, and fails nothing."""
+    """One scripted way of using a lock. If the lock has not `promised` it, a violation is reported but passes."""
 
     name: str
     title: str

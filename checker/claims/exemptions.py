@@ -260,7 +260,7 @@ class Exemptions:
         return max(earliest, grant.invoke.time)
 
     def _bounded(self, threat: Threat, grant: Operation) -> Threat | None:
-        """Apply rule 4. Return None if the grant survived the threat."""
+        """Return the threat as far as it applies to this grant (rule 4), or None if the grant survived it."""
         life = lifetime_ns(self.promises, grant.lease_ns) if self._connected else grant.lease_ns or 0
         bound = self.expires_by(grant, max(threat.end, _completed(grant)), life) + SETTLE_NS
         key = self._keys[grant.key]

@@ -61,7 +61,7 @@ class HostError(Exception):
 
 
 class Host:
-    """One virtual host, created by `Hosts`."""
+    """A set of Linux namespaces that gives a node its own address, host name and /tmp. Created by `Hosts`."""
 
     def __init__(self, name: str, number: int) -> None:
         self.name = name
