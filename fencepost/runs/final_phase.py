@@ -2,13 +2,14 @@
 
 Clients take turns on each key, so a healthy lock is never contended and the phase takes a few round trips. A client
 that is not served retries until `checker.claims.reacquire` can tell a slow lock from a broken one, and the phase then
-ends.
+ends. A client whose release raises takes its turn again, for the same reason.
 """
 
 from __future__ import annotations
 
 import asyncio
 import itertools
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -45,11 +46,11 @@ def is_judged(scenario: Scenario) -> bool:
 
 
 def budget_s(scenario: Scenario) -> float:
-    """Return how long the rounds may take: one that has to outlast a grant, and one that fails."""
+    """Return how long the rounds may take: one that has to outlast a grant, and one whose releases fail."""
     spec = scenario.workload
     leases = [spec.lease_ms, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
     patience_s = _patience_s(adapters.promises(scenario) or Promises(), min(max(leases), kinds.OUTLASTED_MS_MAX))
-    return 2 * patience_s + FAILING_S + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
+    return FAILURES_MIN * patience_s + FAILING_S + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
 
 
 class FinalPhase:
@@ -63,6 +64,8 @@ class FinalPhase:
         self._invokes: dict[int, Event] = {}
         self._worked: set[str] = set()
         self._last_acquire: dict[str, Operation] = {}
+        #: The keys whose latest grant was followed by a release that raised.
+        self._release_raised: set[str] = set()
         self._unreleased: dict[object, Operation] = {}
         #: The longest lease (ms) of the grants that may exist without a holder, by key.
         self._orphans: dict[str, int] = {}
@@ -79,6 +82,10 @@ class FinalPhase:
     def _observe(self, call: Operation, answer: Event) -> None:
         if call.outcome == "ok":
             self._worked.add(call.f)
+        if call.f == "release" and (call.error or "").startswith(RAISED):
+            self._release_raised.add(call.key)
+        elif call.outcome == "ok":
+            self._release_raised.discard(call.key)
         acquire = call
         if call.f == "acquire":
             self._last_acquire[call.key] = call
@@ -128,13 +135,21 @@ class FinalPhase:
         """Have each key acquired and released by its thread. Return whether another round can show more."""
         time = asyncio.get_running_loop().time
         began, pending = time(), dict(takers)
+        raised: defaultdict[str, list[float]] = defaultdict(list)
         for attempt in itertools.count():
             before = dict(self._last_acquire)
             steps = [(thread, self._acquire(key, attempt, released=released)) for key, thread in pending.items()]
             await clients.run(turns(steps))
             if before == self._last_acquire or "acquire" not in self._worked:
                 break  # the run was stopped, or the coverage floor will report the adapter
-            pending = {key: thread for key, thread in pending.items() if self._last_acquire[key].outcome != "ok"}
+            granted = {key for key in pending if self._last_acquire[key].outcome == "ok"}
+            # If no release ever worked, the coverage floor reports the adapter.
+            for key in sorted(granted & self._release_raised) if "release" in self._worked else ():
+                granted.remove(key)
+                raised[key].append(began := time())
+                if len(raised[key]) >= FAILURES_MIN and began - raised[key][0] > FAILING_S:
+                    return False
+            pending = {key: thread for key, thread in pending.items() if key not in granted}
             if not pending:
                 return "release" in self._worked
             if attempt >= FAILURES_MIN and time() - began > max(map(self._limit_s, pending)):

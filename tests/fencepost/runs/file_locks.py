@@ -87,3 +87,32 @@ class Blocking(Flock):
 
     def release(self, key):
         (self.folder / key).rmdir()
+
+
+class StaleRelease(OnlyExpires):
+    """The first release works. Later ones raise in every process that existed then, as after a server's restart."""
+
+    def open(self):
+        self.fresh = (self.folder / "restarted").exists()
+
+    def release(self, _):
+        if (self.folder / "restarted").exists() and not self.fresh:
+            self.failed()
+        (self.folder / "restarted").touch()
+        (self.folder / "k1").write_text("")
+
+    def failed(self):
+        raise LookupError("no such script")
+
+
+class ReloadsItsScript(StaleRelease):
+    def failed(self):
+        self.fresh = True
+        super().failed()
+
+
+class ReleasesThenRaises(Flock):
+    def release(self, key):
+        super().release(key)
+        if self.client == "client-1" and self.depth > 1:
+            raise BrokenPipeError("never reconnects")

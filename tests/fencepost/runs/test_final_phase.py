@@ -65,6 +65,8 @@ def test_a_nested_release_must_not_free_the_lock(lock, verdict):
         ("NeverReleases", "free-key"),
         pytest.param("OnlyExpires", "free-key", marks=pytest.mark.slow),
         pytest.param("OneClientBreaks", "keeps-failing", marks=pytest.mark.slow),
+        pytest.param("StaleRelease", "keeps-failing", marks=pytest.mark.slow),
+        pytest.param("ReleasesThenRaises", "keeps-failing", marks=pytest.mark.slow),
         pytest.param("NoNewClients", "keeps-failing", marks=pytest.mark.slow),
     ],
 )
@@ -73,6 +75,13 @@ def test_a_lock_that_stops_working_is_invalid(lock, kind):
     available = results["claims"]["available"]
     assert available["verdict"] == "invalid"
     assert available["findings"][0]["data"]["kind"] in (kind, "stuck")
+
+
+@pytest.mark.slow
+def test_a_release_that_raises_once_is_tried_again():
+    results, history = run(in_order(acquire(1, "a"), release(1, "a")), library="file_locks:ReloadsItsScript")
+    assert results["verdict"] == "valid"
+    assert [one.outcome for one in history.operations if one.f == "release"] == ["ok", *["info", "ok"] * 2, "ok"]
 
 
 def test_a_second_release_that_the_api_does_not_offer_is_not_made():
