@@ -107,14 +107,14 @@ def build(
                     **others,
                 }
         resolved = resolve()
-        folder = root / "libraries" / key(interpreter, resolved, resolution.sources())
+        contents = resolution.contents(resolved, interpreter, root)
+        folder = root / "libraries" / key(interpreter, resolved, resolution.sources(), *contents)
         with locked(folder):
             if not (folder / _DONE).exists():
                 names = ", ".join([*(one.subject.release for one in local.values()), *remote]) or "no packages"
                 say(f"installing {names} into {folder}")
-                _install(
-                    folder, interpreter, resolved, f"{names} could not be installed on Python {interpreter.version}"
-                )
+                failure = f"{names} could not be installed on Python {interpreter.version}"
+                _install(folder, interpreter, resolved, failure, mutable=bool(contents or resolution.linked_files()))
     except OSError as problem:
         reason = f"{problem.filename or root}: {problem.strerror or problem}"
         raise InstallError(f"the clients' environment cannot be built: {reason}") from problem
@@ -138,11 +138,11 @@ def _distributions(python: Path) -> Iterable[metadata.Distribution]:
     return (one for one in metadata.distributions(path=path) if one.name)
 
 
-def _install(folder: Path, interpreter: Interpreter, resolved: Sequence[str], failure: str) -> None:
+def _install(folder: Path, interpreter: Interpreter, resolved: Sequence[str], failure: str, *, mutable: bool) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     uv(["venv", "--quiet", "--no-project", "--python", interpreter.path, folder], failure)
     command = ["pip", "install", "--quiet", "--no-deps", "--python", str(folder / "bin" / "python"), "-r", "-"]
-    if resolution.linked_files():
+    if mutable:  # uv's cache goes by names and timestamps
         command.append("--no-cache")
     # Compile now, so that a lazy import does not slow a client's call. setuptools is large and rarely used.
     tools = [line for line in resolved if bare(line) == "setuptools"]

@@ -14,7 +14,7 @@ from uv import find_uv_bin
 
 #: Large packages are sometimes built from source.
 INSTALL_BUDGET_S = 900.0
-_ERROR_LINES_MAX = 12
+_ERROR_LINES_MAX = 20
 #: pip's option, uv's variable, and uv's list separator.
 _PIP_OPTIONS = (
     ("index-url", "UV_INDEX_URL", " "),

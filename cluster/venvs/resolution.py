@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 import tempfile
@@ -9,7 +10,8 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from cluster.requirements import bare
+from cluster import subject
+from cluster.requirements import bare, located
 from cluster.venvs import interpreters
 from cluster.venvs.cache import key, locked, publish
 from cluster.venvs.installer import InstallError, index_settings, uv
@@ -57,6 +59,26 @@ def sources() -> list[object]:
         {**os.environ, **index_settings()}.get, ("UV_INDEX_URL", "UV_EXTRA_INDEX_URL", "UV_INDEX", "UV_DEFAULT_INDEX")
     )
     return [*indexes, *((file, file.stat().st_ctime_ns) for file in linked_files())]
+
+
+def contents(resolved: Sequence[str], python: Interpreter, cache: Path) -> list[str]:
+    """Return the digests of the requirements that name a path or URL, whose content can change under the same name.
+
+    Raises InstallError, OSError.
+    """
+    digests = []
+    for line in resolved:
+        if " @ file:" in line and cache.as_uri() not in line:
+            digests.append(subject.digest(Path(located(line.partition(" @ ")[2], cache))))
+        elif re.search(r" @ https?://", line) and "#sha256=" not in line:
+            digests.append(_downloaded(line, python))
+    return digests
+
+
+@functools.cache
+def _downloaded(requirement: str, python: Interpreter) -> str:
+    options = ["--no-deps", "--no-cache", "--generate-hashes"]
+    return _compile([requirement], (), python, options, f"{bare(requirement)} could not be downloaded")
 
 
 def linked_files() -> list[Path]:

@@ -86,13 +86,42 @@ def _build(source: Path, python: Interpreter, scratch: Path, say: Callable[[str]
     if source.suffix == ".whl":
         return Path(shutil.copyfile(source, scratch / source.name))
     say(f"building {source}")
+    # setuptools' automatic discovery takes a store in the project for a package: it refuses to build, or includes it.
+    stores = _stores(source) if source.is_dir() else set()
+    try:
+        built = _run_backend(source, python, scratch / "first", source)
+        if stores.isdisjoint(member.partition("/")[0] for member in _members(built)):
+            return built
+    except InstallError:
+        if not stores:
+            raise
+    copy = scratch / "copy" / source.name
+    copy.mkdir(parents=True)
+    for name in (file.relative_to(source) for file in subject.source_files(source)):
+        if name.parts[0] not in stores:
+            (copy / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(source / name, copy / name)
+    if (source / ".git").exists():  # the version may come from Git
+        (copy / ".git").symlink_to(source.absolute() / ".git")
+    return _run_backend(copy, python, scratch / "second", source)
+
+
+def _stores(project: Path) -> set[str]:
+    """Return the names of the project's top-level directories that hold runs or audits, and no modules."""
+    runs = (file for depth in (3, 4, 5) for file in project.glob(f"{'*/' * depth}harness.log"))
+    names = {file.relative_to(project).parts[0] for file in runs}
+    return {name for name in names if all(file.suffix != ".py" for file in subject.source_files(project / name))}
+
+
+def _run_backend(source: Path, python: Interpreter, scratch: Path, original: Path) -> Path:
+    scratch.mkdir()
     # setuptools would otherwise package stale files that an earlier build left in the project's build/ directory.
     settings = scratch / "setuptools.cfg"
     base = str(scratch).replace("%", "%%")
     settings.write_text(f"[build]\nbuild_base = {base}/build\n", encoding="utf-8")
     uv(
         ["build", "--wheel", "--python", python.path, "--out-dir", scratch, source],
-        f"{source} could not be built",
+        f"{original} could not be built",
         extra={"DIST_EXTRA_CONFIG": str(settings)},
     )
     return next(scratch.glob("*.whl"))

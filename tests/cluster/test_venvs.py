@@ -1,15 +1,19 @@
 """Environments follow the content of their packages."""
 
+import functools
 import os
 import shutil
 import subprocess
 import sys
+import threading
+import zipfile
+from http.server import HTTPServer, SimpleHTTPRequestHandler
 
 import pytest
 
 from cluster import venvs
 from cluster.requirements import located
-from cluster.venvs import installer, interpreters
+from cluster.venvs import installer, interpreters, resolution
 from tests.wheels import offline, project, wheel
 
 
@@ -38,6 +42,43 @@ def test_a_rebuilt_wheel_in_a_find_links_directory_is_installed_again(index):
     for x in (1, 2):
         wheel(index, "mylock", "1.1", f"X = {x}")
         assert value("mylock==1.1") == x
+
+
+@pytest.mark.usefixtures("index")
+def test_a_changed_dependency_that_is_named_by_path_is_installed_again(tmp_path):
+    for x in (1, 2):
+        dependency = project(tmp_path / "my code", "mylock", "1.1", f"X = {x}")
+        assert value(wheel(tmp_path, "app", "1.0", "", [f"mylock @ {dependency.as_uri()}"])) == x
+
+
+@pytest.mark.usefixtures("index")
+def test_a_wheel_that_changed_at_its_url_is_installed_again(tmp_path, monkeypatch):
+    monkeypatch.delenv("PIP_NO_INDEX")
+    with HTTPServer(("127.0.0.1", 0), functools.partial(SimpleHTTPRequestHandler, directory=tmp_path)) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        monkeypatch.setenv("PIP_INDEX_URL", url := f"http://127.0.0.1:{server.server_port}")
+        try:
+            for x in (1, 2):
+                resolution._downloaded.cache_clear()  # as in a new command
+                assert value(f"mylock @ {url}/{wheel(tmp_path, 'mylock', '1.1', f'X = {x}').name}") == x
+        finally:
+            server.shutdown()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("settings", ["", "[tool.setuptools.packages.find]"])
+def test_setuptools_does_not_take_a_store_for_a_package(tmp_path, settings):
+    for name, text in {
+        "pyproject.toml": f'[project]\nname = "mylock"\nversion = "1"\n{settings}',
+        "mylock/__init__.py": "X = 1",
+        "store/calm/time/harness.log": "",
+        "store/calm/time/code/library/adapter.py": "",
+    }.items():
+        (tmp_path / "code" / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / "code" / name).write_text(text)
+    [built] = venvs.build([str(tmp_path / "code")], print, tmp_path / "cache").wheels.values()
+    with zipfile.ZipFile(built.file) as archive:
+        assert [name for name in archive.namelist() if name.endswith(".py")] == ["mylock/__init__.py"]
 
 
 @pytest.mark.usefixtures("index")
