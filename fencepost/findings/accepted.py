@@ -95,6 +95,11 @@ def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> di
     return entries
 
 
+def version_key(release: str) -> Version:
+    """Return a key that sorts texts such as "mylock 1.2" by version."""
+    return _version(release) or Version("0")
+
+
 def _all(item: Item) -> tuple[Accepted, ...]:
     return item.each("findings", _accepted)
 

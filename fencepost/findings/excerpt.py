@@ -16,6 +16,7 @@ import msgspec
 import checker
 from checker.history import NEMESIS, Event, HistoryError
 from fencepost.exits import UserError
+from fencepost.findings.signature import separate_bugs
 from fencepost.report import story
 from fencepost.report.story import Story
 from fencepost.run_folder import RunFolder
@@ -31,7 +32,7 @@ def write(run: RunFolder, events: Sequence[Event], told: Story, target: RunFolde
         options = replace(stored.options, evidence=None)
         for part in _candidates(events, told):
             results = checker.check(checker.History.of(part), stored.scenario.checks, options)
-            if (violation := story.chosen(results.to_dict())) is not None:
+            for violation in filter(None, map(story.chosen, separate_bugs(results.to_dict()))):
                 again = story.tell(*violation, part, options.clock_error)
                 if (again.claim, again.headline, again.steps) == (told.claim, told.headline, told.steps):
                     target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))

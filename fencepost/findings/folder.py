@@ -4,7 +4,8 @@ findings/f7c1e02a/finding.json    signature, counts per suite run, state
                   finding.md      the same for readers
                   picture.svg     a diagram of the best example so far
                   history.jsonl   the part of its history that shows the violation
-                  repro.yaml, issue.md, versions.json, requirements.txt, code/    copied from its run
+                  issue.md        the text for an issue tracker
+                  repro.yaml, versions.json, requirements.txt, code/    copied from its run
 """
 
 from __future__ import annotations
@@ -12,16 +13,17 @@ from __future__ import annotations
 import contextlib
 import shutil
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 from checker.history import NEMESIS, Event, HistoryError, read
 from fencepost import scenario as scenarios
 from fencepost.files import document, write_json, write_text
-from fencepost.findings import excerpt
+from fencepost.findings import accepted, excerpt
 from fencepost.findings.finding import Finding, Night, Size, State
-from fencepost.findings.signature import Signature
+from fencepost.findings.signature import Signature, separate_bugs
 from fencepost.report import picture, story
 from fencepost.run_folder import RunFolder
 from fencepost.runs import issue
@@ -41,8 +43,8 @@ class Update:
 
     #: All findings, by ID.
     known: dict[str, Finding]
-    #: The ID of the finding that each violating entry shows, by the entry's position.
-    shown: dict[int, str] = field(default_factory=dict)
+    #: The IDs of the findings that each violating entry shows, by the entry's position.
+    shown: dict[int, list[str]] = field(default_factory=dict)
     #: The IDs of the findings whose scenarios ran.
     counted: list[str] = field(default_factory=list)
     problem: str | None = None
@@ -78,27 +80,23 @@ def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *
     runs = {place: RunFolder(entry.folder) for place, entry in enumerate(entries) if entry.folder is not None}
     libraries = {place: _library(run) for place, run in runs.items()}
     result = Update({one.id: _migrated(one, folder, entries) for one in load(folder)})
-    signatures = {
-        place: signature
+    bugs = [
+        (place, signature, replace(entries[place], results=part))
         for place, run in runs.items()
         if entries[place].status is Status.VIOLATION
-        and (
-            signature := Signature.of(
-                entries[place].results or {}, str(run.section("system").get("name", "")), libraries[place]
-            )
-        )
-    }
+        for part in separate_bugs(entries[place].results or {})
+        if (signature := Signature.of(part, str(run.section("system").get("name", "")), libraries[place]))
+    ]
     # Signatures with fewer faults come first, because they cover the others.
-    for place, signature in sorted(signatures.items(), key=lambda item: (len(item[1].faults), item[0])):
-        result.shown[place] = _add(result, folder, signature, entries[place], runs[place])
+    for place, signature, entry in sorted(bugs, key=lambda bug: (len(bug[1].faults), bug[0])):
+        result.shown.setdefault(place, []).append(_add(result, folder, signature, entry, runs[place]))
     for finding in result.known.values():
-        seen = [place for place, name in result.shown.items() if name == finding.id]
+        seen = [place for place, names in result.shown.items() if finding.id in names]
         same_lock = (place for place in runs if libraries[place] == finding.signature.library and place not in seen)
         places = [*seen, *(place for place in same_lock if _could_show(entries[place], finding))]
         if not places:
             continue
-        subject, server = runs[places[0]].subject(), str(runs[places[0]].section("system").get("version", ""))
-        release, revision = (server, "") if subject is None else (subject.release, subject.revision or "")
+        release, revision, server = _newest([runs[place] for place in seen or places])
         replaced = [night for night in finding.nights if suite and night.suite == suite]
         earlier = (night for night in finding.nights if night not in replaced)
         counts = Night(time, len(places), len(seen), release, revision, server, suite)
@@ -137,6 +135,14 @@ To reproduce it:
 
     fencepost repro {finding.id}/repro.yaml --times 20
 """
+
+
+def _newest(runs: Sequence[RunFolder]) -> tuple[str, str, str]:
+    """Return the newest release, its revision, and the newest server: they decide whether an acceptance has ended."""
+    server = max((str(run.section("system").get("version", "")) for run in runs), key=accepted.version_key)
+    subjects = filter(None, (run.subject() for run in runs))
+    subject = max(subjects, key=lambda one: accepted.version_key(one.release), default=None)
+    return (server, "", server) if subject is None else (subject.release, subject.revision or "", server)
 
 
 def _could_show(entry: Entry, finding: Finding) -> bool:
@@ -197,20 +203,24 @@ def _add(result: Update, folder: Path, signature: Signature, entry: Entry, run: 
                 run=f"{run.path.parent.name}/{run.path.name}",
                 has_cause=told.has_cause,
             )
-            _keep(run, events, told, target)
+            _keep(run, entry.results or {}, events, told, target)
     result.known[finding.id] = replace(finding, scenarios=tuple(sorted({*finding.scenarios, entry.name})))
     return finding.id
 
 
-def _keep(run: RunFolder, events: Sequence[Event], told: story.Story, target: RunFolder) -> None:
+def _keep(
+    run: RunFolder, results: Mapping[str, Any], events: Sequence[Event], told: story.Story, target: RunFolder
+) -> None:
     """Replace a finding's example. It is written aside first, so that a full disk leaves the old one whole."""
     target.path.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as name:
         draft = RunFolder(Path(name))
-        for file in filter(Path.is_file, (run.repro, run.issue, run.versions, run.requirements, run.wire)):
+        for file in filter(Path.is_file, (run.repro, run.versions, run.requirements, run.wire)):
             shutil.copy(file, draft.path)
         if run.code.is_dir():
             shutil.copytree(run.code, draft.code)
+        if draft.repro.exists():  # the run's own text may be about its other violation
+            issue.write(draft, results, events, clock_error_of(run))
         write_text(draft.path / "picture.svg", picture.svg(told, alone=True))
         if events:
             excerpt.write(run, events, told, draft)

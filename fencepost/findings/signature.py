@@ -13,6 +13,19 @@ from typing import Any
 
 from fencepost.report import story
 
+#: Claims that one run violates usually have one cause. But a lock that is granted too often, and at another time
+#: cannot be acquired, has two bugs, and knowing the first must not hide the second.
+_EXCLUSION = frozenset({"alone", "mutual-exclusion", "permits", "read-write"})
+_LIVENESS = frozenset({"available", "ghosts", "progress", "recovery"})
+
+
+def separate_bugs(results: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return a run's `results.json` once for each of its bugs, in a form whose main violation is that bug."""
+    main = story.chosen(results)
+    claims = results.get("claims") or {}
+    stuck = {**results, "claims": {name: claim for name, claim in claims.items() if name in _LIVENESS}}
+    return [results, stuck] if main is not None and main[0] in _EXCLUSION and story.chosen(stuck) else [results]
+
 
 @dataclass(frozen=True, slots=True)
 class Signature:

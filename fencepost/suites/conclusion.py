@@ -32,8 +32,7 @@ class Found:
 
     @property
     def new(self) -> list[Finding]:
-        found = {finding.id: finding for finding in self.shown.values() if self.state(finding) is State.NEW}
-        return list(found.values())
+        return [finding for finding in self.known if self.state(finding) is State.NEW]
 
 
 def conclude(
@@ -50,16 +49,16 @@ def conclude(
     now = datetime.now(UTC)
     update = folder.update(findings, entries, now.strftime("%Y-%m-%dT%H:%M:%SZ"), journal, announce=announce)
     found = Found(
-        {place: update.known[one] for place, one in update.shown.items()},
+        {place: update.known[ids[0]] for place, ids in update.shown.items()},
         [update.known[one] for one in sorted(update.counted)],
         frozenset(accepted.of(update.known.values(), decided, now.date())),
         update.problem,
     )
     marked = list(entries)
-    for place, finding in found.shown.items():
-        state = found.state(finding)
-        if state is State.ACCEPTED or (only_new and state is not State.NEW):
-            marked[place] = replace(entries[place], known=finding.id)
+    for place, ids in update.shown.items():
+        states = (found.state(update.known[one]) for one in ids)
+        if all(state is State.ACCEPTED or (only_new and state is not State.NEW) for state in states):
+            marked[place] = replace(entries[place], known=", ".join(ids))
     return Summary(name, tuple(marked), tuple(sanity_checks.doubts(entries))), found
 
 

@@ -1,6 +1,7 @@
 """What a suite does with findings when storage, announcements or the suite itself fail."""
 
 import json
+import shutil
 from dataclasses import replace
 from datetime import date
 
@@ -11,7 +12,10 @@ from fencepost.findings.finding import Finding, Night, Size
 from fencepost.findings.signature import Signature
 from fencepost.report import story
 from fencepost.runs import runner
+from fencepost.runs.entry import Entry
+from fencepost.runs.outcome import Status
 from fencepost.scenario import ScenarioError
+from fencepost.suites.conclusion import conclude
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 
@@ -65,6 +69,43 @@ def test_a_shorter_example_does_not_replace_one_that_names_the_cause(tmp_path, m
         monkeypatch.setattr(story, "tell", lambda *given, changes=changes: replace(real(*given), **changes))
         fencepost("suite", "bad.yaml")
     assert [finding.headline for finding in folder.load(tmp_path / "store/findings")] == ["cause"]
+
+
+@pytest.fixture
+def violation(tmp_path):
+    """A run's entry, and its finding."""
+    [run] = json.loads(fencepost("suite", "bad.yaml", "--json").stdout)["runs"]
+    [finding] = folder.load(tmp_path / "store/findings")
+    return Entry(tmp_path / "bad.yaml", "bad", Status.VIOLATION, results=run["results"]), finding
+
+
+def night(tmp_path, entries, *decided, only_new=False):
+    listed = {one.signature: one for one in decided}
+    return conclude("night", entries, tmp_path / "store/findings", listed, "", only_new=only_new, announce=False)
+
+
+def test_a_known_overlap_does_not_hide_that_the_lock_also_gets_stuck(tmp_path, violation):
+    entry, overlap = violation
+    stuck = {"claim": "recovery", "verdict": "invalid", "message": "k1 is stuck", "data": {"kind": "stuck"}}
+    claims = {**entry.results["claims"], "recovery": {"verdict": "invalid", "findings": [stuck]}}
+    both = [replace(entry, results={**entry.results, "claims": claims})]
+    summary, found = night(tmp_path, both, only_new=True)
+    [new] = found.new
+    assert (summary.exit, new.signature.claim) == (1, "recovery")
+    assert "`recovery`" in (tmp_path / f"store/findings/{new.id}/issue.md").read_text()
+    assert night(tmp_path, both, only_new=True)[0].exit == 0
+    assert night(tmp_path, both, accepted.Accepted(overlap.id, "known"))[0].exit == 1
+
+
+def test_an_acceptance_ends_if_any_run_of_the_fixed_version_shows_the_bug(tmp_path, violation):
+    entry, finding = violation
+    later = shutil.copytree(entry.folder, tmp_path / "store/bad/later")
+    recorded = json.loads((later / "versions.json").read_text())
+    recorded["subject"]["version"] = "lockd 99.0"
+    (later / "versions.json").write_text(json.dumps(recorded))
+    newer = replace(entry, results={**entry.results, "run": {"folder": str(later)}})
+    until = accepted.Accepted(finding.id, "known", "99.0")
+    assert [night(tmp_path, runs, until)[0].exit for runs in ([entry], [entry, newer], [newer, entry])] == [0, 1, 1]
 
 
 def accepts(tmp_path, until, version):
