@@ -26,8 +26,13 @@ class AuditedRun:
 
     @staticmethod
     def of(entry: Entry, sha256: str, *, planted: bool) -> AuditedRun:
-        components = [] if entry.folder is None else RunFolder(entry.folder).components()
-        return AuditedRun(entry, planted and entry.planted, any(one.sha256 == sha256 for one in components))
+        if entry.folder is None:
+            return AuditedRun(entry, planted and entry.planted, False)
+        run = RunFolder(entry.folder)
+        tied = any(one.sha256 == sha256 for one in run.components())
+        # The subject is never installed into a planted run, so a violation in such a run is the subject's own.
+        installed = tied and bool(run.section("library").get("substitute"))
+        return AuditedRun(entry, planted and entry.planted and not installed, tied)
 
     @property
     def folder(self) -> str | None:
@@ -83,7 +88,7 @@ class Result:
         elif self.value == FAILED:
             outcome = "did not pass: the evidence is incomplete"
         elif self.open_bugs:
-            outcome = f"showed {counted(len(self.open_bugs), 'known open bug')} and no other violation"
+            outcome = f"showed {counted(len(self.open_bugs), 'known open bug')}"
         else:
             outcome = "passed"
         tied = sum(run.tied for run in self._real)

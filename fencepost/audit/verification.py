@@ -128,6 +128,9 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         derived = result.predicate()
         found.facts += [("planted", run.entry.name) for run in audited if run.planted]
         found.facts += [("open bug", name) for name in result.open_bugs]
+        found.facts += dict.fromkeys(
+            ("caveat", f"{run.entry.name}: {line}") for run in audited for line in run.entry.caveats
+        )
         found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
     predicate = document(folder / evidence.STATEMENT)["predicate"]
     found.problems += [

@@ -391,3 +391,10 @@ def test_tokens_without_gaps(fencepost: Fencepost, tmp_path: Path) -> None:
     assert verified.returncode == 1
     assert "is not linearizable" in verified.stdout
     assert "given: tokens that leave no gaps" in verified.stdout
+
+
+def test_times_that_were_saved_as_floats_are_still_nanoseconds(fencepost, tmp_path):
+    text = "".join(export(History.of(script.events("1 acquire a\n1 ok 1\n@ 0.5\n2 acquire a\n2 ok 2")), Target.JSONL))
+    floats, count = re.subn(r'"time": ?\d+', r"\g<0>.0", text)
+    (tmp_path / "h.jsonl").write_text(floats)
+    assert (count, fencepost("check", tmp_path / "h.jsonl", "--claims", "mutual-exclusion").returncode) == (4, 1)

@@ -1,10 +1,12 @@
 """A maintainer's three uses of an installed Fencepost, in their own repository."""
 
 import json
+import re
 import shutil
 import subprocess
 import sys
 
+import requests
 from uv import find_uv_bin
 
 from fencepost.ci import distribution
@@ -34,6 +36,16 @@ def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
     broken = f"latch 1.1 ({git(repository, 'rev-parse', 'v1.1')[:7]})"
     compared = fencepost(1, "diff", "1.0", "v1.1")
     assert all(text in compared for text in ("latch 1.0", broken, "got worse"))
+
+    serve = [tmp_path / "env/bin/fencepost", "serve", "--port", "0"]
+    with subprocess.Popen(serve, cwd=repository, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            address = re.search(r"http://[\d.:]+", server.stdout.readline())[0]
+            assert broken in requests.get(address).text
+            releases = requests.get(f"{address}/releases").text
+        finally:
+            server.terminate()
+    assert all(f"latch {version} (" in releases for version in ("1.0", "1.1", "1.2"))
 
     git(repository, "checkout", "-q", "v1.0")
     for version, code, result in [("1.1", 1, "FAILED"), ("1.2", 0, "PASSED")]:

@@ -8,14 +8,17 @@ from xml.etree import ElementTree
 
 import pytest
 
+import checker
 from fencepost import scenario as scenarios
-from fencepost.findings import folder
+from fencepost.findings import excerpt, folder
 from fencepost.findings.finding import State
+from fencepost.report import story
 from fencepost.run_folder import RunFolder
 from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
 from fencepost.scenario import adapters
 from fencepost.store import index
+from tests.checker import script
 from tests.fencepost.releases.repository import SCENARIO, git, make, wheel_of
 from tests.fencepost.started import finish, start
 from tests.fencepost.typed import fencepost
@@ -94,6 +97,21 @@ def test_a_findings_history_shows_the_same_violation(broken, finding):
     assert (finding / "history.jsonl").stat().st_size < (broken / "store/latest/history.jsonl").stat().st_size
 
 
+def test_an_excerpt_keeps_the_holder_whose_expiry_started_a_waiters_lease(broken, tmp_path):
+    events = script.events(
+        "0 acquire a\n0 ok\n1 acquire a\n@ 2.1\n1 ok\n@ 3\n2 acquire a\n2 ok\n@ 9\n3 acquire a\n3 ok"
+    )
+    told = story.tell(*story.chosen(checker.check(events, options=checker.Options(0.01)).to_dict()), events, 0.01)
+    excerpt.write(RunFolder(broken / "store/latest"), events, told, RunFolder(tmp_path))
+    kept = checker.read(tmp_path / "history.jsonl")
+    assert checker.check(kept, ["mutual-exclusion"]).violated
+    assert [one.process for one in kept.operations][:3] == [0, 1, 2]
+
+
+def test_committed_findings_run_as_a_suite(broken, finding, tmp_path):
+    assert "1 violation" in run(1, "suite", finding.parent, "--store", tmp_path / "store", cwd=broken)
+
+
 def test_the_index_and_the_report_name_the_library(broken):
     [listed] = index.runs(broken / "store")
     label = f"latch 1.1 ({git(broken, 'rev-parse', 'HEAD')[:7]})"
@@ -114,6 +132,11 @@ def test_an_open_bug_in_a_folder_is_not_a_plain_pass(broken, tmp_path):
     assert f'href="runs/{predicate["runs"][0]["folder"]}/report.html"' in (tmp_path / "audit.html").read_text()
     assert "open bug    open" in fencepost("audit", "verify", tmp_path).stdout
     assert fencepost("audit", "verify", tmp_path).returncode == 0
+    # Calling the bug planted does not hide it.
+    statement = tmp_path / "statement.json"
+    statement.write_text(statement.read_text().replace('"planted": false', '"planted": true'))
+    assert '"planted": true' in statement.read_text()
+    assert "open bug    open" in fencepost("audit", "verify", tmp_path).stdout
 
 
 @pytest.mark.slow
