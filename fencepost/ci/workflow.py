@@ -14,7 +14,7 @@ import jinja2
 import yaml
 
 from cluster import systems
-from cluster.subject import repository_of, source_files
+from cluster.subject import git, repository_of, source_files
 from fencepost import invocation
 from fencepost.ci import distribution
 from fencepost.exits import UserError
@@ -50,9 +50,15 @@ def write(provider: str | None, folder: Path) -> list[str]:
             (root / name).write_bytes(content)
     except OSError as problem:
         raise UserError(f"new ci: {problem.filename}: {problem.strerror}") from None
+    if ignored := [str(name) for name in files if _is_ignored(root, name)]:
+        notes.append(f"Git ignores {', '.join(ignored)}, which the job needs: use `git add --force`")
     command = invocation.command(["suite", os.path.relpath(root / SUITE)])
     written = ", ".join(os.path.relpath(root / name) for name in files)
     return [f"wrote {written}", *notes, "try the suite, then commit these files:", f"  {command}"]
+
+
+def _is_ignored(root: Path, name: Path) -> bool:
+    return bool(git(root, "ls-files", "--others", "--ignored", "--exclude-standard", "--", str(name)))
 
 
 def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:

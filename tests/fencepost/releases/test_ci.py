@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import ssl
 import subprocess
 import sys
 from pathlib import Path
@@ -9,8 +10,11 @@ from pathlib import Path
 import pytest
 import yaml
 
+from cluster.places.docker import build
+from cluster.venvs.installer import index_settings
 from fencepost.ci.workflow import SUITE, WORKFLOWS
-from tests.fencepost.releases.repository import make
+from tests.docker_engine import engine
+from tests.fencepost.releases.repository import git, make
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 from tests.needed import needs_program
@@ -48,10 +52,13 @@ def test_a_violation_fails_only_the_first_night(tmp_path, provider):
 def test_it_installs_the_server_and_this_fencepost_and_overwrites_nothing(tmp_path):
     assert "no scenarios" in fencepost("new", "ci", cwd=tmp_path).stderr
     make(tmp_path, "1.0")
-    assert fencepost("new", "ci", cwd=tmp_path / "chaos").returncode == 0
+    (tmp_path / ".gitignore").write_text("*.whl\n")
+    done = fencepost("new", "ci", cwd=tmp_path / "chaos")
+    assert (done.returncode, "Git ignores ci/fencepost-" in done.stdout) == (0, True)
     assert yaml.safe_load((tmp_path / SUITE).read_text())["scenarios"] == ["../chaos/load.yaml"]
     (server, install, _), _ = job(tmp_path, "github")
     assert "redis-server" in server
+    assert "apparmor_restrict_unprivileged_userns" in server
     assert (tmp_path / install.split()[-1]).is_file()
     assert fencepost("new", "ci", cwd=tmp_path).returncode == 254
     (tmp_path / ".gitlab-ci.yml").write_text("stages: [test]\n")
@@ -68,3 +75,49 @@ def test_the_github_workflow_passes_actionlint(tmp_path):
     )
     assert fencepost("new", "ci", cwd=repository).returncode == 0
     subprocess.run([tools / "bin/actionlint", "-shellcheck", tools / "bin/shellcheck"], cwd=repository, check=True)
+
+
+@pytest.mark.slow
+@pytest.mark.containers
+@needs_program("mmdebstrap")
+@pytest.mark.parametrize(("provider", "user"), [("github", "runner"), ("gitlab", "root")])
+def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
+    """The image has only what a runner provides. The steps install the rest from this machine's package sources."""
+    repository = make(tmp_path / "latch", "1.1")
+    assert fencepost("new", "ci", provider, cwd=repository).returncode == 0
+    git(repository, "add", "-A")
+    git(repository, "commit", "-qm", "Add the nightly job")
+    steps, cached = job(repository, provider)
+    *installing, suite = steps
+
+    variables = {"GITHUB_STEP_SUMMARY": "/tmp/summary.md", "SSL_CERT_FILE": "/ca.pem", "PIP_CERT": "/ca.pem"}
+    if index := index_settings().get("UV_INDEX_URL"):
+        variables["PIP_INDEX_URL"] = index
+    image = build.from_packages_only(engine(), print, ("python3", "python3-venv", "git", "sudo", "ca-certificates"))
+    mounts = [f"{repository}:/origin:ro", f"{ssl.get_default_verify_paths().cafile}:/ca.pem:ro"]
+    container = engine().containers.run(
+        image, "sleep 1200", detach=True, init=True, volumes=mounts, environment=variables
+    )
+
+    def shell(script, code=0, user=user, workdir="/job"):
+        done = container.exec_run(["bash", "-eo", "pipefail", "-c", script], user=user, workdir=workdir)
+        assert done.exit_code == code, f"{script}\n{done.output.decode()}"
+        return done.output.decode()
+
+    try:
+        shell(
+            "useradd -m runner; echo 'runner ALL=NOPASSWD: ALL' > /etc/sudoers.d/runner;"
+            f" cp -r /origin /tmp/origin; git clone -q /tmp/origin /job; chown -R {user} /job",
+            user="root",
+            workdir="/",
+        )
+        shell("command -v redis-server fencepost", 1)
+        for step in installing:
+            shell(step)
+        suite = suite.replace(" --for 10m ", " --for 20s ")
+        assert "  new  " in shell(suite, 1)
+        assert 'type="violation"' in shell("cat results.xml")
+        shell(f"tar cf /tmp/cache.tar {cached}; git clean -qfdx; tar xf /tmp/cache.tar")
+        assert "  ongoing  " in shell(suite)
+    finally:
+        container.remove(force=True)
