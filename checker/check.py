@@ -199,6 +199,7 @@ def check(
         warnings = (*history.warnings, *_exempted_overlaps(results))
         if options.plan is not None:
             warnings += (*incidents.skipped(history.events), *incidents.exceptions(history.operations))
+            warnings += incidents.hangs(history.operations)
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
     for operation in history.operations:
         outcomes[operation.outcome] += 1

@@ -1,4 +1,4 @@
-"""Summaries of what went wrong in a run without violating a claim: skipped faults and steps, and exceptions."""
+"""Summaries of what went wrong in a run without violating a claim: skipped faults and steps, exceptions, hangs."""
 
 from __future__ import annotations
 
@@ -15,6 +15,9 @@ RAISED = "raised "
 
 #: End of the reason for skipping a transfer whose goal is met. Scripts use such transfers to choose the leader.
 ALREADY_LEADS = "is already the leader"
+
+#: A call that is abandoned at the end of the workload was hanging if it had overrun its wait by this much.
+HUNG_MS = 4000
 
 #: How many kinds of exception a summary names, and how many characters of each.
 EXCEPTIONS_MAX = 5
@@ -49,6 +52,21 @@ def exceptions(operations: Iterable[Operation]) -> tuple[str, ...]:
     if others := sum(count for _, count in kinds[EXCEPTIONS_MAX:]):
         warnings.append(f"the library raised {others:,} more exception{'s' * (others > 1)} of other kinds")
     return tuple(warnings)
+
+
+def hangs(operations: Iterable[Operation]) -> tuple[str, ...]:
+    """Return a warning if calls never returned. The final phase cannot test their clients, which were replaced."""
+    count = sum(map(_hung, operations))
+    calls = f"{count:,} call{'s' * (count > 1)}"
+    return (f"{calls} never returned: recovery was tested only with a replacement client",) if count else ()
+
+
+def _hung(one: Operation) -> bool:
+    if one.completion is None or one.error is None:
+        return False
+    wait_ms = one.value.get("wait_ms", 0)
+    late = isinstance(wait_ms, int | float) and (one.completion.time - one.invoke.time) / 1e6 > wait_ms + HUNG_MS
+    return one.error.startswith("no answer within ") or (one.error == "abandoned" and late)
 
 
 def frequent_errors(unsuccessful: Iterable[Operation]) -> list[tuple[str, int]]:

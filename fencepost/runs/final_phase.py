@@ -2,7 +2,8 @@
 
 Clients take turns on each key, so a healthy lock is never contended and the phase takes a few round trips. A client
 that is not served retries until `checker.claims.reacquire` can tell a slow lock from a broken one, and the phase then
-ends. A client whose release raises takes its turn again, for the same reason.
+ends. A client whose release raises takes its turn again, for the same reason. A slow handover soon after a fault is
+repeated once that fault can no longer explain it.
 """
 
 from __future__ import annotations
@@ -46,11 +47,11 @@ def is_judged(scenario: Scenario) -> bool:
 
 
 def budget_s(scenario: Scenario) -> float:
-    """Return how long the rounds may take: one that has to outlast a grant, and one whose releases fail."""
+    """Return how long the rounds may take: one outlasts a grant, one is repeated, and one keeps failing."""
     spec = scenario.workload
     leases = [spec.lease_ms, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
     patience_s = _patience_s(adapters.promises(scenario) or Promises(), min(max(leases), kinds.OUTLASTED_MS_MAX))
-    return FAILURES_MIN * patience_s + FAILING_S + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
+    return (FAILURES_MIN + 2) * patience_s + FAILING_S + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
 
 
 class FinalPhase:
@@ -61,6 +62,9 @@ class FinalPhase:
         self._promises = adapters.promises(scenario) or Promises()
         self._record = record
         self._processes = processes
+        self._may_repeat = processes is not None and bool(scenario.nemesis)
+        #: Whether a key that had just been released was not granted in any of the immediate attempts.
+        self._slow = False
         self._invokes: dict[int, Event] = {}
         self._worked: set[str] = set()
         self._last_acquire: dict[str, Operation] = {}
@@ -112,13 +116,28 @@ class FinalPhase:
             await self._release_leftovers(clients)
             if not await self._round(clients, _deal(keys, threads, 0), released=False):
                 return
+        sample = keys[: max(1, PAIRS_MAX // len(threads))]
         for shift in range(1, len(threads)):
-            if not await self._round(clients, _deal(keys[: max(1, PAIRS_MAX // len(threads))], threads, shift)):
+            if not await self._round(clients, _deal(sample, threads, shift)):
+                return
+            if not await self._repeat_if_slow(clients, sample, threads, shift):
                 return
         clients.reconnect(threads[0])
         if self._processes is not None:
             await self._processes.discard(client_name(threads[0]))
-        await self._round(clients, dict.fromkeys(keys, threads[0]))
+        if await self._round(clients, dict.fromkeys(keys, threads[0])):
+            await self._repeat_if_slow(clients, sample, threads, 0)
+
+    async def _repeat_if_slow(
+        self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int], shift: int
+    ) -> bool:
+        """Repeat a slow handover when no grant of unknown outcome can be left. Return whether to go on."""
+        if not (self._slow and self._may_repeat) or self._spec.lease_ms > kinds.OUTLASTED_MS_MAX:
+            return True
+        self._may_repeat = False
+        await asyncio.sleep(_patience_s(self._promises, self._spec.lease_ms))
+        before, after = (_deal(keys, threads, one) for one in (shift - 1, shift))
+        return await self._round(clients, before) and await self._round(clients, after)
 
     async def _release_leftovers(self, clients: Interpreter) -> None:
         """Release, latest first, the grants that do not expire by themselves."""
@@ -152,6 +171,7 @@ class FinalPhase:
             pending = {key: thread for key, thread in pending.items() if key not in granted}
             if not pending:
                 return "release" in self._worked
+            self._slow |= released and not raised and attempt + 1 >= IMMEDIATE_ATTEMPTS
             if attempt >= FAILURES_MIN and time() - began > max(map(self._limit_s, pending)):
                 break
             await asyncio.sleep(PAUSE_S if attempt < IMMEDIATE_ATTEMPTS else LONG_PAUSE_S)

@@ -5,8 +5,11 @@ import shutil
 from pathlib import Path
 
 import pytest
+from msgspec import structs
 
 import checker
+from checker import incidents
+from tests.checker import script
 from tests.fencepost.typed import fencepost
 
 
@@ -82,6 +85,24 @@ def test_a_release_that_raises_once_is_tried_again():
     results, history = run(in_order(acquire(1, "a"), release(1, "a")), library="file_locks:ReloadsItsScript")
     assert results["verdict"] == "valid"
     assert [one.outcome for one in history.operations if one.f == "release"] == ["ok", *["info", "ok"] * 2, "ok"]
+
+
+@pytest.mark.slow
+def test_a_release_that_frees_nothing_is_found_right_after_a_fault():
+    steps = in_order(acquire(1, "a", 1000), release(1, "a"))
+    workload = {"kind": "mutex", "clients": 2, "keys": 1, "rate": "10/s", "lease": "1s", "hold": "10ms", "steps": steps}
+    fault = {"fault": "client-kill", "target": "all", "at": "1s", "for": "500ms"}
+    results, _ = run(steps, library="file_locks:OnlyExpires", workload=workload, nemesis=[fault])
+    assert results["claims"]["available"]["verdict"] == "invalid"
+
+
+@pytest.mark.parametrize(
+    ("error", "end_s", "warned"), [("abandoned", 9, True), ("no answer within 20 s", 20, True), ("abandoned", 1, False)]
+)
+def test_a_call_that_never_returns_is_a_caveat(error, end_s, warned):
+    *events, last = script.events(f"0 acquire a\n@ {end_s}\n0 info")
+    warnings = incidents.hangs(checker.History.of([*events, structs.replace(last, error=error)]).operations)
+    assert any("1 call never returned" in warning for warning in warnings) is warned
 
 
 def test_a_second_release_that_the_api_does_not_offer_is_not_made():
