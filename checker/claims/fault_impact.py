@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from checker.claims import affected_clients
@@ -42,6 +42,8 @@ MESSAGES_PER_CALL = 4
 NEGLIGIBLE_NS = NANOSECONDS // 20
 #: Linux's shortest and longest TCP retransmission timeouts.
 _RETRANSMIT_NS_MIN, _RETRANSMIT_NS_MAX = NANOSECONDS // 5, 120 * NANOSECONDS
+#: How long a majority that has just formed again may take to elect a leader.
+_ELECTION_NS = 2 * NANOSECONDS
 #: A series of lost packets that is less likely than this is not expected in a run.
 _UNLIKELY = 1e-4
 
@@ -85,7 +87,10 @@ class Impacts:
         named = {name for fault in faults for name in _servers(fault)} | {one.node for one in timeline.leaders}
         self.servers = max(timeline.nodes or 1, len(named))
         found = [one for one in map(self._impact, faults) if one.lag >= NEGLIGIBLE_NS or one.closes]
-        self.all = [one._replace(quorum=one.outage and self._reaches_quorum(one, found)) for one in found]
+        found = [one._replace(quorum=one.outage and self._reaches_quorum(one)) for one in found]
+        minor = [one for one in found if one.outage and not one.quorum]
+        joint = [part for one in minor for part in self._joint_losses(one, minor)]
+        self.all = sorted([*found, *joint], key=lambda one: one.start)
 
     def client(self, operation: Operation) -> int:
         """Return the number of the client that made the call."""
@@ -126,16 +131,26 @@ class Impacts:
         isolated = {node for node, others in apart.items() if self._no_majority_without(others)}
         return frozenset(isolated.union(*(apart.get(node, ()) for node in leaders if node not in isolated)))
 
-    def _reaches_quorum(self, one: Impact, impacts: Sequence[Impact]) -> bool:
+    def _reaches_quorum(self, one: Impact) -> bool:
         if not one.nodes or one.kind == "transfer" or one.nodes & self.leaders(one.start, one.end):
             return True
-        concurrent = [other for other in impacts if other.outage and other.start <= one.end and other.end >= one.start]
-        return any(
-            self._no_majority_without(
-                {node for other in concurrent if other.start <= at <= other.end for node in other.nodes}
-            )
-            for at in {max(one.start, other.start) for other in concurrent}
-        )
+        return self._no_majority_without(one.nodes)
+
+    def _joint_losses(self, one: Impact, outages: Sequence[Impact]) -> Iterator[Impact]:
+        """Yield the parts of a minority's outage in which it left no majority, with others at least as severe."""
+        others = [other for other in outages if other.lag >= one.lag and other.start <= one.end]
+        for start in sorted({max(one.start, other.start) for other in others}):
+            active = [other for other in others if other.start <= start <= other.end]
+            ends = [
+                last.end
+                for last in active
+                if self._no_majority_without(
+                    {node for other in active if other.end >= last.end for node in other.nodes}
+                )
+            ]
+            if ends:
+                end = min(one.end, max(ends) + _ELECTION_NS)
+                yield one._replace(start=start, heals=max(start, min(one.heals, end)), end=end, quorum=True)
 
     def _no_majority_without(self, nodes: Collection[str]) -> bool:
         return 2 * len(nodes) >= self.servers

@@ -66,6 +66,8 @@ OVERLAPS = {
     "minority not promised": ({}, 3, [LEADER, *fault("kill", "n3", 3, 9)], 8, "loss of a server"),
     "leader paused": (RENEWED, 3, [LEADER, *fault("pause", "n2", 3, 9)], 8, CUT_OFF),
     "quorum by two faults": (RENEWED, 5, [*fault("pause", "n3", 3, 9), *fault("kill", "n4 n5", 3, 9)], 8, CUT_OFF),
+    "quorum lost later": (RENEWED, 5, fault("pause", "n3", 3, 30) + fault("kill", "n4 n5", 20, 25), 8, "invalid"),
+    "all out later": (RENEWED, 3, fault("pause", "n3", 3, 30) + fault("kill", "n1 n2 n3", 20, 25), 8, "invalid"),
     "short restart": ({"lease": "renewed", "survives": ()}, 1, fault("kill", "n1", 3, 4), 7, "server restart"),
     "short restart, promised": (RENEWED, 1, fault("kill", "n1", 3, 4), 7, "invalid"),
     "restart before the grant": ({"survives": ()}, 1, fault("kill", "n1", 0.5, 1), 7, "invalid"),
