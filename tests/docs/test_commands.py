@@ -111,7 +111,7 @@ def runnable(page: Path) -> Iterator[str]:
     for block in blocks(page, "sh"):
         for line in filter(None, block.text.splitlines()):
             if not line.startswith("make "):
-                yield line if " explore " in line else re.sub(r"--for \w+", "--for 20s", line)
+                yield re.sub(r"--for \w+", "--for 20s", line)
 
 
 def marks(page: Path) -> list[pytest.MarkDecorator]:
