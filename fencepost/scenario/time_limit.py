@@ -7,7 +7,7 @@ not mistaken for the full scenario.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
@@ -36,6 +36,7 @@ def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
     unfit = set(_unfit(changed))
     notes += [f"without {_describe(fault)}" for place, fault in enumerate(faults) if place in unfit]
     changed = replace(changed, nemesis=tuple(fault for place, fault in enumerate(faults) if place not in unfit))
+    changed = _without_events_of({faults[place].id for place in unfit}, changed)
     most = attainable(changed)
     coverage = {
         name: min(_scaled(name, demand, share), most[name].most if name in most else demand)
@@ -44,6 +45,17 @@ def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
     if coverage != scenario.coverage:
         notes.append(f"coverage of {', '.join(f'{name} {demand}' for name, demand in coverage.items())}")
     return replace(changed, coverage=coverage, adjusted=tuple(notes))
+
+
+def _without_events_of(dropped: Collection[str | None], scenario: Scenario) -> Scenario:
+    """Stop steps and faults from waiting for the faults that were dropped, which count as finished."""
+
+    def kept(events: tuple[str, ...]) -> tuple[str, ...]:
+        return tuple(event for event in events if event.removesuffix(".healed") not in dropped)
+
+    steps = scenario.workload.steps and tuple(replace(one, after=kept(one.after)) for one in scenario.workload.steps)
+    faults = tuple(replace(one, after=kept(one.after), until=kept(one.until)) for one in scenario.nemesis)
+    return replace(scenario, workload=replace(scenario.workload, steps=steps), nemesis=faults)
 
 
 def _scaled(name: str, minimum: int, share: float) -> int:
