@@ -26,7 +26,7 @@ from fencepost.suites import latest_releases
 USES = ("etcd3:With", "etcd3gw:With", "postgresql-advisory:Pooled", "sherlock:WithoutExpiry")
 VARIANTS = tuple(name for name in adapters.MERGED.values() if name.partition(":")[2][0].isupper())  # not programs
 #: The node counts of systems that need several servers. All others get one, so that each fault reaches every client.
-NODES = {"redis-independent": 3, "redis-sentinel": 3, "postgresql-pgbouncer": 2, "kubernetes": 2}
+NODES = {"redis-independent": 3, "redis-sentinel": 3, "redis-cluster": 3, "postgresql-pgbouncer": 2, "kubernetes": 2}
 HEAD = "| adapter | release | runs with a violation | claims, and in how many runs |\n|---|---|---|---|\n"
 
 
