@@ -60,7 +60,7 @@ def test_a_killed_harness_leaves_nothing(tmp_path, seed):
     team.etcd_project(tmp_path)
     chance = random.Random(seed)
     stage = list(STAGES)[seed % len(STAGES)]
-    scenario = (tmp_path / "s.yaml").read_text().partition("nemesis:")[0].replace("30s", "3s")
+    scenario = (tmp_path / "s.yaml").read_text().partition("nemesis:")[0].replace("30s", "6s")
     faults = "[{fault: partition, shape: one, at: 0s, for: 2s}, {fault: pause, target: one, at: 500ms, for: 2s}]"
     (tmp_path / "s.yaml").write_text(f"{scenario}nemesis: {faults}")
     process = start("run", "s.yaml", cwd=tmp_path, long_budgets=True)
