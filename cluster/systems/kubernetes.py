@@ -49,7 +49,7 @@ class Kubernetes(Server):
     hello = Etcd.hello
 
     def client_nodes(self, nodes: Sequence[str]) -> Sequence[str]:
-        return nodes if self.access.tls else nodes[1:]
+        return nodes if self.access.tls else nodes[1:] or nodes
 
     def launch(self, node: NodeView) -> Launch:
         if node.id == STORAGE_NODE:

@@ -20,7 +20,7 @@ from cluster.plurals import counted
 from cluster.quantities import NS_PER_MS, format_duration, plain
 from cluster.registry import UnknownNameError
 from cluster.systems import versions
-from cluster.systems.base import System, TakesSnapshots, node_counts, promises_of
+from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
 from cluster.systems.server import Server, has_client
 from fencepost.scenario import adapters, deployments, fault_plan, ordering, usage_rules
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
@@ -125,6 +125,8 @@ def _existing(scenario: Scenario) -> Iterator[Complaint]:
 
 def _servers(scenario: Scenario, system: System) -> Iterator[Complaint]:
     _, least, most = node_counts(system)
+    if scenario.servers and client_nodes(system, scenario.node_names()):
+        least = 1  # running servers need not list the nodes that clients do not connect to
     if scenario.deployment is None and not least <= scenario.nodes <= (most or scenario.nodes):
         remedy = f"{least}" if least == most else f"at least {least}" if most is None else f"from {least} to {most}"
         yield Complaint("nodes", f"{counted(scenario.nodes, 'node')} of {scenario.system}", remedy, ("system",))

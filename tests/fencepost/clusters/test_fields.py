@@ -108,3 +108,7 @@ def test_an_image_may_wait_for_its_health_check_and_the_watchdog_waits_too(load)
     usual, patient = load("image: x"), load("image: x\nready_timeout: 10m")
     assert (budgets.ready_budget_s(usual), budgets.ready_budget_s(patient)) == (90, 600)
     assert budgets.budget_s(patient) - budgets.budget_s(usual) == 510
+
+
+def test_a_running_api_server_is_listed_without_its_etcd(load):
+    assert load("system: kubernetes\nservers: ['https://api.invalid']").nodes == 1
