@@ -55,7 +55,7 @@ GRAPH_OPERATIONS_MAX = 20_000
 
 
 class _Case(msgspec.Struct, frozen=True):
-    """The input of every claim: the recorded history, its settled copy, and what is derived from them."""
+    """The input of every claim: the recorded history, a copy with unknown outcomes resolved, and derived data."""
 
     history: History
     settled: Settled
@@ -236,7 +236,7 @@ def precedence_graph(history: History | Iterable[Event], options: Options | None
 
 
 def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
-    """Yield a warning if the lock kept its promises and its users still worked at the same time."""
+    """Yield a warning if two clients held a lock at once after a fault that the lock does not promise to survive."""
     for claim in ("mutual-exclusion", "permits", "read-write"):
         exempted = results[claim].exempted if claim in results else {}
         if count := sum(exempted.values()):
@@ -340,8 +340,7 @@ def check_file(
 
 
 def columns_suit(promises: Promises) -> bool:
-    """Return whether the column engine supports the lock: exclusive, with tokens and leases, and surviving all
-    faults."""
+    """Return whether the numpy engine supports the lock: exclusive, fenced, with fixed leases, surviving all faults."""
     return (
         not promises.several
         and promises.tokens != "none"

@@ -195,7 +195,10 @@ def _notice(process: int, event: Event) -> Operation:
 
 
 def _check_nameless(invokes: Sequence[Event], operations: Sequence[Operation]) -> None:
-    """Raise HistoryError for an operation without a token, unless its key has a grant without one."""
+    """Raise HistoryError if one of `invokes`, which name no token, should have named one.
+
+    It need not if its key has a grant without a token, or has no grant while another key has such a grant.
+    """
     granted = {True: set[str](), False: set[str]()}
     for operation in operations:
         if operation.f == "acquire" and operation.outcome == "ok":

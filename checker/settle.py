@@ -41,7 +41,7 @@ ROUNDING_NS = 1_000
 
 
 class Settled(msgspec.Struct, frozen=True):
-    """A history with its recorded events and its settled operations.
+    """A history whose events are as recorded, but whose unknown outcomes were resolved from the nodes' log.
 
     The counts cover the acquires and releases of unknown outcome: those that took effect, had none, or remain unknown.
     """

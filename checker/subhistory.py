@@ -130,14 +130,14 @@ def _reduced(
 
 
 def _with_helpers_of_each(operations: Sequence[Operation], kept: Sequence[Operation]) -> list[Operation]:
-    """Apply `_with_helpers` to each key. A grant of one key explains nothing on another."""
+    """Apply `_with_helpers` to each key separately, because a grant of one key explains nothing on another."""
     kept_of = _by_key(kept)
     found = [one for key, of_key in _by_key(operations).items() for one in _with_helpers(of_key, kept_of.get(key, ()))]
     return sorted(found, key=lambda one: one.index)
 
 
 def _with_helpers(operations: Sequence[Operation], kept: Sequence[Operation]) -> list[Operation]:
-    """Return `kept` and its helpers among `operations`, in invocation order."""
+    """Return `kept` plus the `operations` that could explain its results, such as its acquires, in invocation order."""
     indices = {one.index for one in kept}
     shown = {one.token for one in kept if one.outcome == "ok"}
     saw_held = [one for one in kept if one.f == "acquire" and one.outcome == "fail" and one.error == "held"]

@@ -124,8 +124,7 @@ class Timeline:
         return process % self.clients if self.clients else process
 
     def with_attempts(self) -> Timeline:
-        """Return the timeline for exemptions: it includes aborted faults that were undone, which may have had an
-        effect."""
+        """Return a timeline that includes the aborted faults that were undone, since they may have had an effect."""
         undone = [fault for fault in self.attempts if fault.end is not None]
         return replace(self, faults=tuple(sorted([*self.faults, *undone], key=lambda fault: fault.start)), attempts=())
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """Either `files` or `image` is set."""
+    """A user's containers under test: either Compose `files` or a single `image`."""
 
     #: Absolute paths of Compose files, later ones overriding earlier ones.
     files: tuple[str, ...] = ()

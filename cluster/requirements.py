@@ -11,7 +11,7 @@ ARCHIVES = (".whl", ".tar.gz", ".tgz", ".zip")
 
 
 def is_folder(package: str) -> bool:
-    """Return whether a located requirement is a local folder, sdist or wheel."""
+    """Return whether a requirement, as `located` returns it, is a local folder, sdist or wheel."""
     return os.path.isabs(package)
 
 

@@ -56,8 +56,10 @@ class FaultInjector(Protocol):
 
 @runtime_checkable
 class SupportsLateEvidence(Protocol):
-    """An injector whose evidence may be slow but is independent of other faults. If `patient`, they do not wait for its
-    steps."""
+    """An injector whose evidence of a fault's effect may be slow, but is independent of other faults.
+
+    If `patient` is set, other faults start and heal without waiting for this injector.
+    """
 
     patient: bool
 

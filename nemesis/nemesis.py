@@ -212,7 +212,7 @@ class Nemesis:
             await asyncio.sleep(HEAL_AGAIN_S)
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:
-        """Return the lock that serializes this injector's steps, or a no-op (rule 2)."""
+        """Return the lock that makes injections and healings run one at a time; a no-op for a `patient` injector."""
         return (
             contextlib.nullcontext() if isinstance(injector, SupportsLateEvidence) and injector.patient else self._step
         )

@@ -170,7 +170,7 @@ def validate(
     files: Collection[str] | None = None,
     roles: Collection[str] = ROLES,
 ) -> list[Problem]:
-    """Return all problems with `spec` for a cluster of `nodes` on a place with `capabilities`.
+    """Return all problems with `spec` for a cluster of `nodes` whose runtime has `capabilities`.
 
     `lacking` maps unusable capabilities to the system features that they need. `clients` is the client count, `ports`
     the system's port names and `files` a node's file names; each is None if unknown. `roles` lists the system's node

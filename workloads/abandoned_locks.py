@@ -25,7 +25,7 @@ MORE_MS = 2_000
 
 @dataclass(frozen=True, slots=True)
 class Leaves:
-    """A client that behaves like `inner`, but spends some turns acquiring a lock to abandon."""
+    """A client that behaves like `inner`, but sometimes acquires an extra key with a long lease and keeps it."""
 
     spec: WorkloadSpec
     inner: Behaviour

@@ -48,7 +48,7 @@ class Behaviour(Protocol):
 
 @runtime_checkable
 class Persistent(Behaviour, Protocol):
-    """A behaviour that continues its turn after an unknown outcome, with a new connection and process number."""
+    """A behaviour whose client continues after an unknown outcome, with a new connection and process number."""
 
     def persist(self, agenda: Agenda) -> Agenda:
         """Return the remaining steps after an `info` ended the first step of `agenda`."""
@@ -57,8 +57,8 @@ class Persistent(Behaviour, Protocol):
 def client(behaviour: Behaviour, seed: Seed) -> Generator:
     """Return a generator that runs the turns of `behaviour` on one thread.
 
-    A rate limit may delay the first step of a turn; the other steps are prompt. Unless the behaviour is `Persistent`,
-    an `info` ends the turn, because the process is retired and its successor has no state.
+    A rate limit may delay the first step of a turn; the other steps are not rate-limited. Unless the behaviour is
+    `Persistent`, an `info` ends the turn, because the process is retired and its successor has no state.
     """
     return _Client(behaviour, seed)
 

@@ -33,9 +33,9 @@ def time_limit(duration_ns: int, generator: Generator, grace_ns: int = 0) -> Gen
 def stagger(seed: Seed, rate: float, generator: Generator) -> Generator:
     """Limit the generator to `rate` ops per second on average, with intervals uniform between 0 and twice the mean.
 
-    A prompt op is not delayed, but postpones the ops after it. A slow client catches up by at most one mean interval.
-    Use one per client, inside `each_thread`: outside it, one client's delayed op would hide the prompt ops of the
-    others.
+    An op marked `prompt`, such as a release, is not delayed, but postpones the ops after it. A slow client catches up
+    by at most one mean interval. Use one per client, inside `each_thread`: outside it, one client's delayed op would
+    hide the prompt ops of the others.
     """
     return _Stagger(seed, NS_PER_S / rate, generator)
 

@@ -203,7 +203,7 @@ class Interpreter:
         return range(self._clients)
 
     def _lanes(self, clients: Collection[int]) -> list[int]:
-        """Return all threads of these clients; see `workloads.step_threads`."""
+        """Return the interpreter threads of these clients, including those for extra threads and forked children."""
         return [one for client in clients for one in range(client % self._clients, len(self._workers), self._clients)]
 
     def holding(self) -> Collection[int]:
@@ -338,8 +338,11 @@ class Interpreter:
         self._record_notices()
 
     def _record_notices(self) -> None:
-        """Record the loss notices. One that overtakes the completion of its acquire waits for that completion.
-        So does one during the question whether that lock is lost, whose completion it would look like."""
+        """Record the grants that a library reported as lost without being asked.
+
+        A report that overtakes the completion of its acquire waits for that completion. A report during an open `lost`
+        call on the same key waits too, because it would look like that call's completion.
+        """
         for thread, grants in self._grants.items():
             call = self._dispatcher.outstanding.get(thread)
             for grant in grants:

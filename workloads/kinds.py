@@ -97,9 +97,9 @@ OUTLASTED_MS_MAX = 600_000
 
 
 def longest_lease_ms(spec: WorkloadSpec) -> int:
-    """Return the longest lease that the final phase must wait for.
+    """Return the longest lease (ms) that the final phase must wait for; 0 if that wait would be too long.
 
-    Return 0 if that would take too long. A lock must then be free, unless the history shows a possible holder.
+    With 0, a lock must be free in the final phase, unless the history shows a possible holder.
     """
     longest_ms = _KINDS[spec.kind].leases * spec.lease_ms
     return longest_ms if longest_ms <= OUTLASTED_MS_MAX else 0

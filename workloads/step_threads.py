@@ -13,7 +13,10 @@ from workloads.spec import Step, WorkloadSpec
 
 
 def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
-    """Return the steps with `client` set to the interpreter's thread, and their usage added to `value`."""
+    """Return the steps with `client` set to the interpreter's thread.
+
+    How each step uses the lock (thread, forked child, lock instance and so on) is added to its `value`.
+    """
     lanes = {(0, 0): 0}
     acquired_by: dict[tuple[int, str | None], tuple[int, int]] = {}
     assigned = []
@@ -39,5 +42,5 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
 
 
 def count(spec: WorkloadSpec) -> int:
-    """Return the number of lanes that each client needs."""
+    """Return the interpreter threads per client: one, plus one for each extra thread or child in the steps."""
     return len({(0, 0), *((step.thread or 0, step.child) for step in spec.steps or ())})

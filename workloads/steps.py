@@ -116,7 +116,7 @@ class _Script(msgspec.Struct, frozen=True):
         return replace(self, signals={**self.signals, name: now})
 
     def _due(self, step: Step) -> bool | None:
-        """Return whether the step may start once its time has come; None if it never can."""
+        """Return whether the step's trigger has fired and its grant exists; None if the grant will never come."""
         if step.when is not None and step not in self.come:
             return False
         if step.grant is None or step.do == "acquire":

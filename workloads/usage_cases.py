@@ -20,7 +20,7 @@ SETTLE_NS = 700_000_000
 
 @dataclass(frozen=True, slots=True)
 class UsageCase:
-    """One scripted way of using a lock. If the lock has not `promised` it, a violation is reported but passes."""
+    """One scripted way of using a lock. If `promised` is False, a violation is reported but does not fail the test."""
 
     name: str
     title: str

@@ -20,7 +20,10 @@ from checker.verifier import Witness
 
 
 def of_columns(path: str | os.PathLike[str], *, one_order: bool) -> dict[str, Witness] | None:
-    """Return the witnesses of a linearizable history file; None if the column engine cannot produce them."""
+    """Return each key's hold intervals for a linearizable history file; None if the numpy engine cannot find them.
+
+    `one_order`: tokens increase across all keys.
+    """
     try:
         columns = read_columns(path)
     except UnsupportedHistoryError:
@@ -48,7 +51,7 @@ def _written(intervals: Sequence[column_sweep.Interval]) -> Witness:
 
 
 def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict[str, Witness]:
-    """Return the witnesses of linearizable keys, using the Python engine."""
+    """Return the hold intervals of each linearizable key. `one_order`: tokens increase across all keys."""
     if not one_order:
         return {key: _swept(Sweep(Facts.of(operations)), operations) for key, operations in keys.items()}
     verdict = together.decide(keys)
@@ -60,7 +63,7 @@ def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict
 
 
 def without_gaps(operations: Sequence[Operation]) -> Witness:
-    """Return the witness of a key with consecutive tokens, in which unobserved grants have known tokens too."""
+    """Return the hold intervals of a key with consecutive tokens, numbering the grants that no client observed."""
     facts = Facts.of(operations)
     found = _swept(dense_tokens.sweep_of(facts), operations)
     if facts.token_evidence:
@@ -79,7 +82,7 @@ def _swept(sweep: Sweep, operations: Sequence[Operation]) -> Witness:
 
 
 def witness(token_evidence: Sequence[TokenEvidence], operations: Sequence[Operation], ended: Reach) -> Witness:
-    """Convert the sweep's path to the end of the history, `ended`, into intervals."""
+    """Convert a linearization of one key to hold intervals. `ended` is the last step of `checker.lock.sweep`."""
     unknown = [one.invoke.index for one in operations if one.f == "acquire" and one.outcome == "info"]
     way: list[Reach] = []
     reach = ended.before
@@ -103,7 +106,7 @@ def witness(token_evidence: Sequence[TokenEvidence], operations: Sequence[Operat
 
 
 def lasting(key: str, operations: Sequence[Operation], times: Sequence[int], clock_error: float) -> Witness | None:
-    """Return a witness in which every lease is honoured and every moment is as late as possible; None if there is none.
+    """Return the key's latest possible hold intervals in which no grant ends before its lease; None if there are none.
 
     `times` has the time (ns) of every event of the history.
     """

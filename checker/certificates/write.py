@@ -50,7 +50,7 @@ class _Case:
 
     @cached_property
     def judged(self) -> History:
-        """The history with unknown outcomes settled where possible."""
+        """The history in which the nodes' log has resolved the operations of unknown outcome, where possible."""
         if not settles(self.options):
             return self.recorded
         assert self.options.evidence is not None

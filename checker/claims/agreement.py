@@ -62,7 +62,7 @@ def check(
 
 
 def _disagreements(evidence: Evidence, log: _Log, narrator: Narrator) -> Iterator[Finding]:
-    """Apply rules 1 and 2, and fill in `log`."""
+    """Yield a finding for each log entry that differs between nodes or was applied out of order. Fill in `log`."""
     for node, applied in evidence.applied.items():
         last: Applied | None = None
         for one in applied:
@@ -100,7 +100,7 @@ def _tokens(log: _Log, narrator: Narrator) -> Iterator[Finding]:
 
 
 def _broken(broken: Broken, log: _Log, narrator: Narrator) -> Finding:
-    """Return the finding for a violation of rule 4."""
+    """Return the finding for a log entry whose result contradicts the lock model."""
     entries = [log[one.index] for one in (broken.before, broken.entry) if one is not None]
     headline = f"key {broken.entry.key!r}, entry {broken.entry.index}: {broken.words}"
     data = {"kind": broken.kind, "index": broken.entry.index}
@@ -108,7 +108,7 @@ def _broken(broken: Broken, log: _Log, narrator: Narrator) -> Finding:
 
 
 def _untrue(history: History, narrator: Narrator, evidence: Evidence) -> Iterator[Finding]:
-    """Apply rule 5."""
+    """Yield a finding for each acquire or release whose reply to the client contradicts the committed log."""
     log = evidence.log
     granted = {(one.key, one.token) for one in log.entries.values() if one.token is not None}
     hidden = _hidden(log)

@@ -72,7 +72,7 @@ def _disturbed(grant: Operation, answer: Operation, exemptions: Exemptions) -> b
 
 
 def _first_answer(own: Sequence[Operation]) -> Operation | None:
-    """Return the first answer that told the client its hold was over; None after a release that may have worked."""
+    """Return the first reply that told the client its hold was over; None if a release may have ended it before."""
     for one in own:
         if one.f == "release":
             return one if one.outcome == "ok" or one.error == "not-held" else None
@@ -90,7 +90,7 @@ def _may_have_worked(release: Operation, answer: Operation) -> bool:
 def _untrue(
     hold: Hold, answer: Operation, holders: Holders, terms: Terms, narrator: Narrator
 ) -> tuple[str, list[tuple[Operation, str]]] | None:
-    """Return the headline and the cited operations if the answer is false, or else None."""
+    """Return a headline and the operations to cite if `answer` misreports whether `hold` was in force, else None."""
     assert answer.completion is not None
     grant = holders.grant(hold)
     who = f"key {grant.key!r}: {narrator.who(grant)}"

@@ -47,7 +47,7 @@ RELEASED_NS = NANOSECONDS // 4
 
 
 class Asked(NamedTuple):
-    """An acquire that waited or was refused, and the time (ns) from which it is judged."""
+    """An acquire that waited or was refused, and the time (ns) from which its wait counts against availability."""
 
     by: Operation
     since: int
@@ -115,7 +115,10 @@ def _asked_until(one: Operation) -> int:
 def _repeated(
     refusals: Sequence[Asked], held: Sequence[Span], isolated: Collection[int], exemptions: Exemptions
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
-    """Yield, as `_free` does, the first gap in which a free key was refused `REFUSALS_MIN` times."""
+    """Find the first period in which a free key was refused `REFUSALS_MIN` times.
+
+    Yield the last of these refusals, the start (ns) of the first, and the acquire of the previous holder, if any.
+    """
     gaps = list(_gaps(held, exemptions.promises.permits))
     starts = [start for start, _, _ in gaps]
     times: dict[int, list[int]] = {}
@@ -137,7 +140,10 @@ def _repeated(
 def _free(
     calls: Sequence[Asked], held: Sequence[Span], isolated: Collection[int], permits: int, timeline: Timeline
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
-    """Yield, for each gap in which clients failed to acquire, one of the calls, since when, and the last holder."""
+    """Find the periods in which the key was free but clients failed to acquire it.
+
+    For each, yield one such acquire, the time (ns) since clients had been trying, and the previous holder's acquire.
+    """
     gaps = list(_gaps(held, permits))
     starts = [start for start, _, _ in gaps]
     served = sorted(span.by.completion.time for span in held if span.by.outcome == "ok" and span.by.completion)
@@ -166,7 +172,7 @@ def _free(
 
 
 def _gaps(held: Sequence[Span], permits: int) -> Iterator[tuple[int, int, Operation | None]]:
-    """Yield the spans in which there was room for another holder, each with the last holder before it."""
+    """Yield the periods (ns) in which the lock had room for another holder, each with the previous holder's acquire."""
     ends: list[tuple[int, int, Operation | None]] = [(-SETTLE_NS, place - permits, None) for place in range(permits)]
     free, _, last = ends[0]
     for place, span in enumerate(held):

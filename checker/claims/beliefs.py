@@ -21,7 +21,7 @@ CLAIM = "beliefs"
 
 
 def check(history: History, narrator: Narrator) -> ClaimResult:
-    """Count the beliefs that began during another client's (`overlaps`) and the `seconds` with several believers."""
+    """Count how often (`overlaps`) and for how many `seconds` several clients believed that they held the same key."""
     grants = overlaps = most = shared_ns = 0
     first: tuple[Operation, Operation] | None = None
     for operations in history.by_key.values():
@@ -56,7 +56,7 @@ def check(history: History, narrator: Narrator) -> ClaimResult:
 
 
 def _boundaries(operations: Sequence[Operation]) -> list[tuple[int, bool, Operation]]:
-    """Return the times at which beliefs start (True) and end (False), sorted by time with ends first."""
+    """Return the times at which clients start (True) and stop (False) believing they hold the key; stops sort first."""
     boundaries: list[tuple[int, bool, Operation]] = []
     writes = uses(operations, ("write",))
     for hold in by_time(operations, Terms(endless=True)):

@@ -1,4 +1,4 @@
-"""The claim `coverage`: the run reached `checker.claims.coverage_floor` and its scenario's minimums.
+"""The claim `coverage`: the run exercised enough, by the default minimums (`coverage_floor`) and its scenario's.
 
 A fault counts only with evidence that it took effect. Expiries and ghosts come from the system's own counters, and are
 0 in a run that recorded none.

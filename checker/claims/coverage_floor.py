@@ -22,7 +22,7 @@ from checker.verdict import BELOW_FLOOR, COVERAGE, Finding, Verdict
 
 
 def applies(options: Options) -> bool:
-    """Return whether the check needs the floor's counts."""
+    """Return whether the options require the counts of grants, releases, contention and fault kinds."""
     return options.plan is not None or not FLOOR_KEYS.keys().isdisjoint(options.coverage)
 
 
@@ -52,7 +52,7 @@ def shortfalls(
     timeline: Timeline,
     options: Options,
 ) -> list[Finding]:
-    """Return a finding for each part of the floor that the run missed, the root cause first."""
+    """Return a finding for each default coverage minimum that the run missed, the root cause first."""
     plan = options.plan
     if plan is None:
         return []

@@ -53,7 +53,7 @@ DOUBTS = {
 
 
 class Threat(NamedTuple):
-    """A cause that can end a grant from `start` on and is over at `end` (ns). `sure`: no grant outlives it."""
+    """A fault or other cause that can end a grant between `start` and `end` (ns). `sure`: it ends every grant."""
 
     start: int
     end: int
@@ -63,7 +63,7 @@ class Threat(NamedTuple):
 
 
 def terms_of(promises: Promises, clock_error: float, timeline: Timeline, operations: Sequence[Operation]) -> Terms:
-    """Return how long the grants of a run last at least."""
+    """Return the rules for how long a run's grants must last, given the lock's promises and the run's faults."""
     return Exemptions(promises, clock_error, timeline, operations).terms
 
 
@@ -86,9 +86,10 @@ def broken_assumption(timeline: Timeline, start: int, end: int) -> Fault | None:
 
 
 class Exemptions:
-    """The exemptions of one history. `terms` allow for exemptions and doubts, `strict` for neither.
+    """Decides which grants of a history a fault may have ended without breaking the lock's promises.
 
-    `abandons`: the workload has holders that never release.
+    `terms` are the rules for a grant's duration that allow for such faults, including unproven causes such as CPU
+    starvation; `strict` allows for none. `abandons`: the workload has holders that never release.
     """
 
     def __init__(
@@ -116,7 +117,7 @@ class Exemptions:
         return Impacts(self.timeline, self._operations)
 
     def judge(self, check: Callable[[Terms], ClaimResult]) -> ClaimResult:
-        """Return the result of a claim, as `unknown` if it holds only because of a doubt."""
+        """Return the result of `check`, as `unknown` if it is valid only thanks to an unproven cause of a lost lock."""
         result = check(self.terms)
         if result.verdict is not Verdict.VALID:
             return result
@@ -131,11 +132,11 @@ class Exemptions:
         return result
 
     def reason(self, grant: Operation, by: int) -> str | None:
-        """Return the exemption under which the grant can have ended by that time (ns), if there is one."""
+        """Return why a fault may have ended the grant by the time `by` (ns); None if none can have."""
         return next((one.reason for one in self._of(grant) if one.doubt is None and one.start <= by), None)
 
     def expires_by(self, last: Operation, since: int, life_ns: int) -> int:
-        """Return when a grant is surely over that lives for `life_ns` from `since`. `last` is the last call about it.
+        """Return the time (ns) by which a lease of `life_ns` from `since` has surely expired. `last` is its last call.
 
         An unanswered request may still be on its way, and a restarted server or a new leader may restart all leases.
         """
@@ -173,7 +174,7 @@ class Exemptions:
         return Terms(self.strict.clock_error, self.strict.endless, ends, self.strict.nests_until)
 
     def _of(self, grant: Operation) -> list[Threat]:
-        """Return what can have ended this grant."""
+        """Return the faults and other causes that can have ended this grant."""
         if grant.index not in self._by_grant:
             client = self.impacts.client(grant), grant.node, grant.lease_ns
             if client not in self._by_client:
@@ -260,7 +261,10 @@ class Exemptions:
         return max(earliest, grant.invoke.time)
 
     def _bounded(self, threat: Threat, grant: Operation) -> Threat | None:
-        """Return the threat as far as it applies to this grant (rule 4), or None if the grant survived it."""
+        """Return the threat if it explains the grant's loss; None if the grant was seen alive too long afterwards.
+
+        A threat that may or may not explain a late loss is returned with its `doubt` set.
+        """
         life = lifetime_ns(self.promises, grant.lease_ns) if self._connected else grant.lease_ns or 0
         bound = self.expires_by(grant, max(threat.end, _completed(grant)), life) + SETTLE_NS
         key = self._keys[grant.key]
@@ -296,7 +300,7 @@ class _Key:
         return max((_completed(one) for one in own if one.f == "release" and one.outcome == "ok"), default=FOREVER)
 
     def seen_lost(self, grant: Operation) -> int:
-        """Return when another client was next granted the key, or the holder learned of its loss."""
+        """Return the time (ns) at which another client was next granted the key, or the holder learned of its loss."""
         own = self._uses.get(grant.index, ())
         signs = [one for one in own if one.error == "not-held" or (one.f == LOST and one.outcome == "ok")]
         following = bisect_right(self._grants, grant.end, key=lambda one: one.end)

@@ -49,7 +49,7 @@ _UNLIKELY = 1e-4
 
 
 class Impact(NamedTuple):
-    """One fault. All times are in nanoseconds."""
+    """The period, severity and reach of one fault. All times are in nanoseconds."""
 
     kind: str
     start: int
@@ -71,7 +71,7 @@ class Impact(NamedTuple):
 
     @property
     def delivered(self) -> int:
-        """Return the time by which the messages that it held up have arrived."""
+        """Return the time (ns) by which the messages that this fault delayed have arrived."""
         if self.kind in _PACKETS:
             return self.end + min(self.end - self.start, self.lag, _RETRANSMIT_NS_MAX)
         return self.end + (self.lag if self.kind == "delay" and self.lag < FOREVER else 0)
@@ -137,7 +137,7 @@ class Impacts:
         return self._no_majority_without(one.nodes)
 
     def _joint_losses(self, one: Impact, outages: Sequence[Impact]) -> Iterator[Impact]:
-        """Yield the parts of a minority's outage in which it left no majority, with others at least as severe."""
+        """Yield the periods in which the minority outage `one` and other, no less severe `outages` left no quorum."""
         others = [other for other in outages if other.lag >= one.lag and other.start <= one.end]
         for start in sorted({max(one.start, other.start) for other in others}):
             active = [other for other in others if other.start <= start <= other.end]

@@ -24,7 +24,7 @@ class Calm:
         self._ignored = ignored
 
     def held_up_ns(self, operation: Operation) -> int | None:
-        """Return how long its client was paused; None above `MOMENT_NS`, or if another fault disturbed the call."""
+        """Return how long (ns) the caller was paused; None above `MOMENT_NS`, or if another fault hit the call."""
         felt = self.during(operation)
         paused = sum(one.end - one.start for one in felt)
         return paused if paused <= MOMENT_NS and all(one.kind == "client-pause" for one in felt) else None
@@ -35,14 +35,14 @@ class Calm:
         return max(operation.invoke.time, first)
 
     def since(self, operation: Operation) -> int | None:
-        """Return the time (ns) from which the call is judged; None if a fault did more than hold up its client."""
+        """Return the time (ns) from which the call was undisturbed; None if a fault did more than delay its client."""
         felt = self.during(operation)
         if any(one.clients is None or one.kind not in HOLD_UPS for one in felt):
             return None
         return max([operation.invoke.time, *(one.end + SETTLE_NS for one in felt)])
 
     def away(self, operation: Operation) -> bool:
-        """Return whether the call ended before the healing of a fault had begun."""
+        """Return whether the call ended while a fault that affects it was still in force, before its healing began."""
         return any(one.heals > _end(operation) for one in self.during(operation))
 
     def during(self, operation: Operation, since: int | None = None) -> list[Impact]:

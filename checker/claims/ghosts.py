@@ -120,7 +120,7 @@ def _disruptions(history: History, timeline: Timeline) -> list[_Disruption]:
 
 
 def _forgotten(operation: Operation, disruptions: Sequence[_Disruption]) -> bool:
-    """Return whether the acquire's node may have gone down before it could clean up after the call."""
+    """Return whether the acquire's node may have gone down before it could release a grant that no client received."""
     assert operation.completion is not None
     quiet_from: float = operation.completion.time
     for start, end, down in disruptions:

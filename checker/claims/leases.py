@@ -101,7 +101,10 @@ def _undecided(key: str, together: Undecided) -> Finding:
 
 
 def _together(history: History, refused: Refused, timed: Timed, narrator: Narrator, *, exempt: bool) -> Finding:
-    """Return the finding for a grant that ended before its lease, where no single operation shows this."""
+    """Return the finding for a grant that ended before its lease, where only several operations together show it.
+
+    `exempt`: a fault exceeded the declared clock error, so the verdict is `unknown`.
+    """
     assert isinstance(refused.reason, Refusal)
     given = {operation.invoke.index: operation for operation in history.by_key[refused.key]}
     cited = linearizable.cited(refused.reason)
@@ -125,7 +128,7 @@ def _together(history: History, refused: Refused, timed: Timed, narrator: Narrat
 
 
 def _moves(operations: Sequence[Operation]) -> tuple[dict[int, list[Operation]], dict[int, list[Operation]]]:
-    """Return the releases and renewals of each token, and the inspects that saw it, in invocation order."""
+    """Return two maps by token, in invocation order: its releases and renewals, and the inspects that saw it."""
     moves: dict[int, list[Operation]] = {}
     seen: dict[int, list[Operation]] = {}
     for operation in operations:

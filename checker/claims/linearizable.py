@@ -127,7 +127,7 @@ def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Fin
 
 
 class _Step(msgspec.Struct, frozen=True):
-    """One operation of an explanation.
+    """One operation of an explanation, with the bound that it puts on when a grant began or ended.
 
     `says` is the kind of bound: "not-after", "must-leave", "lasts" or "not-before". `gap` is the bound's position in
     the history, and `moments` are the tokens that it constrains.
@@ -219,7 +219,7 @@ def _describe_unknown(refusal: Refusal, steps: list[_Step]) -> str:
 
 
 def _candidate(refusal: Refusal) -> Reach | None:
-    """Choose the path to explain: of those that arrive too early, the one with the fewest unknown acquires."""
+    """Choose the failed linearization to explain: of those that end too early, the one with fewest unknown acquires."""
     early = (reach for reach in refusal.candidates if reach.latest < refusal.not_before.gap)
     return next(early, refusal.candidates[0] if refusal.candidates else None)
 
@@ -254,7 +254,7 @@ def _steps(refusal: Refusal) -> list[_Step]:
 
 
 def _upper(refusal: Refusal, reach: Reach, before: int) -> list[_Step]:
-    """Return the steps that force the moment before gap `before`, latest first."""
+    """Return the chain of operations, latest first, that forces `reach` to lie before history position `before`."""
     steps: list[_Step] = []
     token_evidence, limits = refusal.token_evidence, refusal.limits
     then = ""

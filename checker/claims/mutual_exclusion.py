@@ -55,7 +55,7 @@ def with_exemptions(
     decide: Callable[[Terms], ClaimResult],
     overlaps: Callable[[Sequence[Operation], Terms], list[Clash] | Undecided],
 ) -> ClaimResult:
-    """Return the result of `decide`, with the `overlaps` that a fault exempts counted by reason."""
+    """Return the result of `decide`, plus a count, by reason, of the `overlaps` that are exempt because of a fault."""
     result = exemptions.judge(decide)
     if exemptions.terms == exemptions.strict:
         return result
@@ -99,7 +99,7 @@ class Tally:
         found: list[Clash] | Undecided,
         whole: Callable[[int], Operation] | None = None,
     ) -> None:
-        """Record the overlaps of a key. If `operations` are only outlines, `whole` returns the full one at an index."""
+        """Record the overlaps `found` on a key. If `operations` lack details, `whole(index)` returns a full one."""
         if isinstance(found, Undecided):
             self._undecided += 1
             headline = (
@@ -134,7 +134,7 @@ class Tally:
 
 
 class _Cited(NamedTuple):
-    """The operations of a key, possibly as outlines, and a function that returns the full operation at an index."""
+    """The operations of a key, possibly without their details, and a function that returns the full one at an index."""
 
     outlines: Sequence[Operation]
     at: Callable[[int], Operation]

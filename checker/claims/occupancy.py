@@ -27,7 +27,7 @@ GRACE_NS = NANOSECONDS
 
 
 class Span(NamedTuple):
-    """The time (ns) in which the acquire `by` may have held its key. `kept`: its client never let go of it."""
+    """The period (ns) in which the acquire `by` may have held its key. `kept`: its client never released the key."""
 
     start: int
     end: int

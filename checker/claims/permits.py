@@ -28,7 +28,7 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions) -> Claim
 def judge(
     claim: str, history: History, narrator: Narrator, exemptions: Exemptions, policy: SharingPolicy
 ) -> ClaimResult:
-    """Decide whether there was room for all grants of each key."""
+    """Return the result of `claim`: whether no key had more simultaneous holders than `policy` allows."""
 
     def overlaps(operations: Sequence[Operation], terms: Terms) -> list[Clash] | Undecided:
         return in_any_order(by_time(operations, terms), policy)

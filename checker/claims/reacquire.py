@@ -41,7 +41,7 @@ _OF_PROCESS = ("no answer within ", "the process ended", "raised ")
 
 
 def patience_ns(promises: Promises, lease_ns: int) -> int:
-    """Return how long a client must keep asking after healing to show that a key is stuck."""
+    """Return for how many ns a client must keep trying to acquire after healing to show that a key is stuck."""
     life = 0 if promises.lease == "never" else lifetime_ns(promises, lease_ns)
     return SETTLE_NS + life + GRACE_NS + FREE_NS + NANOSECONDS
 
@@ -55,7 +55,7 @@ def add(
     options: Options,
     keys: Iterable[str],
 ) -> ClaimResult:
-    """Return `result` with the findings of both rules on `keys`, at most one finding for each key."""
+    """Return `result` plus at most one finding per key: calls kept failing, or the key stayed stuck after healing."""
     worked = {one.f for one in history.operations if one.outcome == "ok"}
     if "acquire" not in worked:
         return result
@@ -77,7 +77,10 @@ def add(
 
 
 def unserved_keys(history: History, final: int | None, *, only_granted: bool) -> Iterator[str]:
-    """Yield the keys with an unsuccessful acquire after the position `final`; `only_granted`: and a successful one."""
+    """Yield the keys with an unsuccessful acquire after history position `final`.
+
+    With `only_granted`, yield only those that also had a successful one after it.
+    """
     for key, operations in history.by_key.items():
         served = {
             one.outcome == "ok" for one in operations if final is not None and one.index > final and one.f == "acquire"
@@ -100,7 +103,7 @@ class _Key:
         self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]
 
     def failing(self, worked: set[str]) -> Iterator[Finding]:
-        """Apply rule 1, to each client and to all of them together."""
+        """Yield findings for calls that kept failing without a fault, for each client and for all clients together."""
         for calls in (self._acquires, self._releases() if "release" in worked else []):
             for series in (calls, *self._by_client(calls)):
                 streak: list[Operation] = []
@@ -113,7 +116,7 @@ class _Key:
                 yield from self._streak(streak, ended=False)
 
     def _releases(self) -> list[Operation]:
-        """Return the first release of each grant, if it worked or the grant had to be in force."""
+        """Return each grant's first release, if it succeeded or came while the grant had to be in force."""
         if not any(one.f == "release" and _failed(one) for one in self._operations):
             return []
         terms = self._exemptions.terms
@@ -160,14 +163,17 @@ class _Key:
         return kept
 
     def _retested(self, failure: Operation) -> bool:
-        """Return whether a final phase followed, in which the same call worked."""
+        """Return whether `failure` preceded the final phase, and the same function succeeded in that phase."""
         final = self._exemptions.timeline.final
         if final is None or failure.index > final:
             return False
         return any(one.index > final and one.f == failure.f and one.outcome == "ok" for one in self._operations)
 
     def unrecovered(self, exempted: Counter[str]) -> Iterator[Finding]:
-        """Apply rule 2, and count the keys that a client may rightly still hold."""
+        """Yield a finding for each client that could not acquire the key in the final phase.
+
+        Cases in which another client may rightly still hold the key are counted in `exempted` instead.
+        """
         final = self._exemptions.timeline.final
         for calls in self._by_client([one for one in self._acquires if final is not None and one.index > final]):
             granted = max((one.index for one in calls if one.outcome == "ok"), default=-1)
@@ -203,7 +209,7 @@ class _Key:
                 )
 
     def _last_holder(self, spans: Sequence[Span]) -> Span | None:
-        """Return the span at whose end there is room for another holder."""
+        """Return the hold whose end leaves room for another holder; None if there are fewer holds than permits."""
         permits = self._exemptions.promises.permits
         return sorted(spans, key=lambda span: span.end)[-permits] if len(spans) >= permits else None
 

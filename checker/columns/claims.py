@@ -158,9 +158,10 @@ def check_fencing(columns: Columns, narrator: Narrator, *, tokens_span_keys: boo
     is_grant = (columns.f == ACQUIRE) & (columns.outcome == OK)
 
     def odd(columns: Columns, rows: Ints) -> tuple[Ints, Ints, Mask, Ints, Ints]:
-        """Return the grant rows, the indexes of the violating ones, and three arrays over the grants.
+        """Return the grant rows, the indexes of those that violate fencing, and three arrays with one value per grant.
 
-        These are: whether its token is a duplicate, the first grant of that token, and the largest earlier grant.
+        The arrays have: whether its token is a duplicate, the first grant of that token, and the earlier grant with the
+        largest token.
         """
         grants = rows[is_grant[rows]]
         token = columns.token[grants]

@@ -1,4 +1,4 @@
-"""Checks one token order across keys on columns, by the greatest moments of `checker.lock.linked_moments`.
+"""Checks that tokens increase across all keys: a numpy fast path for `checker.lock.linked_moments`.
 
 The upper bound of every grant is capped by those of all larger tokens, in one vectorised step. Each key is then swept.
 If its grants turn out earlier than their bounds, the bounds are capped again and the affected keys are swept again. If
@@ -25,7 +25,10 @@ ROUNDS_MAX = 100
 
 
 class Locks:
-    """All keys of a history. During a search, each key's bounds are temporarily replaced by the joint ones."""
+    """All keys of a history, checked for one token order.
+
+    During a search, each key's bounds on its grants are temporarily tightened by those of the other keys.
+    """
 
     def __init__(self, locks: Sequence[Lock]) -> None:
         self._locks = locks
@@ -38,7 +41,7 @@ class Locks:
         self._lowest = [lock.lowest for lock in locks]
 
     def fit(self) -> bool:
-        """Return whether a solution was found. False is inconclusive."""
+        """Return whether a linearization with one token order across all keys was found. False is inconclusive."""
         return self._found(lambda _: True) is not None
 
     def witness(self) -> list[list[column_sweep.Interval]] | None:
@@ -83,8 +86,10 @@ class Locks:
         return None
 
     def impossible(self) -> list[Operation]:
-        """Return a few operations whose bounds alone conflict, if any: the ones that
-        `checker.lock.linked_moments` finds first."""
+        """Return a few operations that rule out one token order across keys without a search; empty if none do.
+
+        They are the ones that `checker.lock.linked_moments` finds first.
+        """
         if not self.unique:
             return self._granted_twice()
         limits = self._joined([lock.limits[0:-1:2] for lock in self._locks])
@@ -101,7 +106,7 @@ class Locks:
         return found + _with_owners(lock, number, lock.limit_row(2 * number))
 
     def _granted_twice(self) -> list[Operation]:
-        """Return the first proofs of a token that two keys show."""
+        """Return the first operations that show the same token on two keys; empty if there are none."""
         tokens = self._joined([lock.tokens for lock in self._locks])
         twice = np.flatnonzero(tokens[1:] == tokens[:-1])
         if not len(twice):
@@ -135,7 +140,7 @@ class Locks:
 
 
 def _with_owners(lock: Lock, number: int, row: int) -> list[Operation]:
-    """Return the operation in `row`, with the proofs and acquires of its token and of the token at index `number`."""
+    """Return the operation in `row`, with the acquires and first sightings of its token and the `number`-th token."""
     numbers = {number, int(np.searchsorted(lock.tokens, lock.columns.token[lock.rows[row]]))}
     rows = {row, *(int(lock.first_shown[one]) for one in numbers), *(int(lock.grant[one]) for one in numbers)}
     return lock.operations(sorted({*rows, *lock.unknown[: len(numbers)].tolist()} - {NO_ROW}))

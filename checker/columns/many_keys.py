@@ -31,8 +31,10 @@ LARGEST = 1 << 60
 
 
 def suspects(columns: Columns, clear: Callable[[Columns, Ints], bool]) -> Iterator[tuple[str, Ints]]:
-    """Yield the keys, with their rows, for which `clear` may not hold. `clear` receives batches of keys as if they were
-    one."""
+    """Yield the keys, with their rows, that need a separate check because the batch test `clear` did not pass them.
+
+    `clear` receives a batch of keys as if they were one key.
+    """
     count = len(columns.keys)
     order = stable_order(columns.key)
     bounds = np.searchsorted(columns.key[order], np.arange(count + 1)).tolist()

@@ -49,7 +49,7 @@ def read_columns(path: str | os.PathLike[str], jobs: int = 1) -> Columns:
 
 @dataclass(slots=True)
 class _Part:
-    """The content of one part of a file. `first` is the index that its first event states."""
+    """The content of one part of a history file. `first` is the `index` field of its first event."""
 
     first: int = 0
     count: int = 0

@@ -1,4 +1,4 @@
-"""The sweep of `checker.lock.sweep`, vectorised: it computes the same ranges for many moments at a time.
+"""The linearizability check of `checker.lock.sweep`, vectorised. A *moment* is the start or the end of a grant.
 
 Nearly every moment can lie at its upper bound, because no observation forces it earlier. Whether it can, given that its
 predecessor does, depends on nothing else, so one vectorised lookup in the suffix minima answers this for all moments.
@@ -74,7 +74,10 @@ class Interval(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """`moment` cannot be placed, or two rows are a `duplicate` grant or release. See `explained`."""
+    """Why a key is not linearizable. `explained` adds the operations.
+
+    Either `moment`, the start or end of a grant, fits nowhere, or two rows are a `duplicate` grant or release.
+    """
 
     lock: Lock
     moment: int
@@ -84,7 +87,7 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class Fits:
-    """A solution. `last` is the path to the final moment, which `intervals` follows backwards."""
+    """A linearization of one key. `last` is its final step, from which `intervals` follows it backwards."""
 
     lock: Lock
     last: Step
@@ -121,7 +124,7 @@ class _Observations:
 
 
 class Lock:
-    """One key: its tokens, its moments (enter t1, exit t1, enter t2, ...) and their bounds."""
+    """One key: its tokens, and the bounds on its moments (the starts and ends of its grants, in token order)."""
 
     def __init__(self, columns: Columns, rows: Ints) -> None:
         """`rows` are the key's rows, in invocation order."""
@@ -175,7 +178,7 @@ class Lock:
         return _Observations(rows, self.index[rows], self.end[rows])
 
     def events(self) -> Ints:
-        """Return the moments that need the step-by-step sweep, in order."""
+        """Return the indexes of the grant starts and ends that the vectorised pass cannot place, in order."""
         limits, count = self.limits, self.count
         entered = np.concatenate(([START], limits[:-1]))
         leave = np.empty(2 * count + 1, np.int64)
@@ -226,7 +229,7 @@ _NONE: Ints = np.empty(0, np.int64)
 
 
 def _of_each(count: int, number: Ints, order: Ints, mask: npt.NDArray[np.bool_]) -> Ints:
-    """Return, for each token, the first of its proofs that `mask` selects, or NO_ROW."""
+    """Return, for each token, the row of the first operation that shows it and that `mask` selects, or NO_ROW."""
     found = np.full(count, NO_ROW, np.int64)
     picked = mask[order]
     found[number[picked][::-1]] = order[picked][::-1]
@@ -256,7 +259,10 @@ def decide(lock: Lock) -> Fits | Refused:
 
 
 def fits_at_once(columns: Columns, rows: Ints) -> bool:
-    """Return True if the rows are linearizable with every moment at its upper bound. False is inconclusive."""
+    """Return True if the rows are linearizable with each grant starting and ending at its upper bound.
+
+    False is inconclusive.
+    """
     lock = Lock(columns, rows)
     return lock.duplicate is None and not len(lock.events())
 

@@ -47,8 +47,7 @@ def cycle_of(
 
 
 def missing(reason: Shortage, keys: Mapping[str, Sequence[Operation]]) -> list[Edge]:
-    """Return the cycle for consecutive tokens, when too few acquires can have received the tokens that were never
-    shown."""
+    """Return the cycle for consecutive tokens, when too few acquires can have received those that no client saw."""
     shown = reason.shown_by
     token = shown.token or 0
     granted = Node("enter", token)
@@ -82,7 +81,7 @@ def _moment(refusal: Refusal) -> Node:
 def _windows(
     joint: Refused, keys: Mapping[str, Sequence[Operation]], cited: Sequence[Operation], tokens: Sequence[int]
 ) -> list[Window]:
-    """Return a window for each key involved; empty if they have too many tokens."""
+    """Return the cited operations of each key involved, with their context; empty if they span too many tokens."""
     named = {*tokens, *(operation.token for operation in cited if operation.token is not None)}
     facts = {key: Facts.of(operations) for key, operations in keys.items()}
     shown = {key: [evidence.token for evidence in of_key.token_evidence] for key, of_key in facts.items()}
@@ -108,7 +107,10 @@ class _Paths:
         self._keys = keys
 
     def between(self, moment: Node, upper: Operation, lower: Operation) -> list[Edge]:
-        """Return the cycle for a moment whose upper bound, `upper`, ended before its lower bound, `lower`, began."""
+        """Return the cycle for a grant start or end that must lie before `upper` ends and after `lower` starts.
+
+        That is impossible, because the operation `upper` ended before `lower` began.
+        """
         low, high = _bounded(lower, last=True), _bounded(upper, last=False)
         end, begin = Node("end", upper.index), Node("invoke", lower.index)
         done = f"[{upper.index}] released {high.of}" if high.what == "exit" else f"[{upper.index}] showed {high.of}"
@@ -122,7 +124,7 @@ class _Paths:
         ]
 
     def counted(self, refusal: Refusal) -> list[Edge]:
-        """Return the counted cycle through the moment that cannot be placed."""
+        """Return the cycle for a contradiction that holds however the acquires of unknown outcome are assigned."""
         moment = _moment(refusal)
         whichever = graph.in_whichever_way(len(refusal.unknown.invokes), f" of key {self._key!r}")
         if moment == NEVER:

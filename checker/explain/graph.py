@@ -228,7 +228,10 @@ def _bound(operation: Operation, add: Add) -> None:
 
 
 def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
-    """Add forced exits until none is left, and return whether any was added. The last free interval exits at NEVER."""
+    """Add an edge wherever an observation forces a lock state to end. Return whether any was added.
+
+    This repeats until no edge is new. The last free interval ends at NEVER.
+    """
     moments = _moments(window)
     intervals: list[tuple[Node | None, Node]] = list(pairwise(moments))
     if window.starts:
@@ -261,8 +264,7 @@ def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
 
 
 def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
-    """Bound each grant from above, because its lease must have run out by its exit. Return whether a bound was
-    added."""
+    """Add edges that start each grant at least one lease before its end. Return whether any was added."""
     timed = window.timed
     if timed is None:
         return False
@@ -391,7 +393,7 @@ def _counted(refusal: Refusal) -> list[Edge]:
 
 
 def in_whichever_way(count: int, of_key: str = "") -> str:
-    """Return the phrase that qualifies a counted edge, given `count` acquires of unknown outcome."""
+    """Return a phrase saying that an edge holds whatever became of `count` acquires of unknown outcome."""
     if count > 1:
         return f"however the {count} acquires of unknown outcome{of_key} are assigned"
     return f"whatever became of the acquire of unknown outcome{of_key}" if count else "given the earlier operations"

@@ -17,13 +17,13 @@ from checker.events import HistoryError
 
 
 class Keyword(str):
-    """`:name`, without the colon."""
+    """An EDN keyword such as `:name`, stored without the colon."""
 
     __slots__ = ()
 
 
 class Symbol(str):
-    """A bare name."""
+    """An EDN symbol: a name without a colon or quotes."""
 
     __slots__ = ()
 

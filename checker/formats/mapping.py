@@ -102,7 +102,7 @@ def numbered(records: Sequence[Record]) -> tuple[list[Record], list[str]]:
 
 
 def own_events(records: Sequence[Record]) -> list[Event] | None:
-    """Return the events of a history that is in our format but for how its numbers are written; otherwise None."""
+    """Return the records as events if they are in Fencepost's format except for number notation; otherwise None."""
     if not all("index" in one.fields and (one.process is None or (one.key and one.f in OPERATIONS)) for one in records):
         return None
     if any(isinstance(one.value, Mapping) and not one.value.keys().isdisjoint(TOKEN_FIELDS[1:]) for one in records):

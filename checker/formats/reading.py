@@ -124,7 +124,10 @@ def _of_log(text: str) -> Iterator[tuple[int, Any]]:
 
 
 def _parts(rest: str) -> tuple[Any, Any, str | None]:
-    """Return the function, the value and the error, which is not EDN. Pasted logs have spaces for tabs."""
+    """Split the rest of a Jepsen log line into function, value and error.
+
+    The error is plain text, not EDN. Pasted logs have spaces for tabs.
+    """
     f, tab, after = rest.partition("\t")
     text, _, error = after.partition("\t")
     if tab:

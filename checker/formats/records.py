@@ -120,7 +120,10 @@ def process_of(value: Any, type: str, line: int) -> int | str | None:
 
 
 def is_client(record: Record, waiting: Container[int | str]) -> bool:
-    """Return whether a client made the record. A named process that reports without invoking is a nemesis."""
+    """Return whether a client made the record. `waiting` has the processes with an open invocation.
+
+    A named process that reports `info` without having invoked anything is a nemesis.
+    """
     return record.process is not None and (
         isinstance(record.process, int) or record.type != "info" or record.process in waiting
     )

@@ -1,4 +1,4 @@
-"""Detects two simultaneous holders online, by comparing each proof of a grant with the earlier grants.
+"""Detects two simultaneous holders online, by comparing each operation that shows a token with the earlier grants.
 
 It compares two operations at a time and counts each lease from the invoke of its acquire, so it finds a subset of what
 `checker.claims.mutual_exclusion` finds.
@@ -90,7 +90,7 @@ class Leases:
             of_token[operation.index] = change._replace(gives_up=True)
 
     def violated(self, proof: Operation, time: int) -> bool:
-        """Return whether `proof`, completed at `time` (ns), shows a token while a smaller one must be in force."""
+        """Return whether `proof`, a call completed at `time` (ns), shows a token while a smaller one must hold."""
         assert proof.token is not None
         if proof.f == "acquire" and self._shown.before(proof.index) >= proof.token:
             self._in_order = False  # tokens no longer give the order of the grants

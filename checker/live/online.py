@@ -135,7 +135,10 @@ class Monitor:
 
 @dataclass(slots=True)
 class Lock:
-    """The incremental sweep of one key. `floor` is the last settled token, and `front` has the paths to its exit."""
+    """The incremental linearizability check of one key.
+
+    `floor` is the last token that no future operation can affect, and `front` has the linearizations up to its end.
+    """
 
     front: Front | None = None
     floor: int | None = None
@@ -167,7 +170,7 @@ class Lock:
         return self.news < max(NEWS_MIN, len(self.kept) // 4) or self.sweep()
 
     def sweep(self) -> bool:
-        """Check the retained operations and settle what can be. Return whether the key is still linearizable."""
+        """Return whether the key is still linearizable, and forget the operations that can no longer matter."""
         self.news = 0
         kept = sorted(self.kept, key=_index)
         if self.floor is not None and any(

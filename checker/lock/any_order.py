@@ -66,8 +66,7 @@ class _Search:
         return clashes
 
     def _with_early(self, ways: Ways, waiting: Sequence[int], shown: Moment) -> Ways:
-        """Return all ways to schedule some of the `waiting` grants before the next one, which is observed at
-        `shown`."""
+        """Extend the schedules `ways` with every subset of the `waiting` grants that can end before `shown`."""
         reached: Ways = {}
         left = [(came, way) for came, several in ways.items() for way in several]
         while left:
@@ -84,7 +83,7 @@ class _Search:
         return reached
 
     def _then(self, place: int, before: Ways) -> Ways:
-        """Return the ways in which the grant at index `place` comes next, or has already come early."""
+        """Extend the schedules `before` with the grant at index `place`, unless they already include it."""
         ways: Ways = {}
         for came, several in before.items():
             for way in several:
@@ -97,7 +96,10 @@ class _Search:
 
 
 def _add(ways: Ways, came: frozenset[int], way: Places) -> bool:
-    """Add the way unless a known one dominates it, and drop those that it dominates. Return whether it was added."""
+    """Add the schedule `way` unless a known one frees every slot no later. Return whether it was added.
+
+    Known schedules that it dominates in the same sense are dropped.
+    """
     known = ways.setdefault(came, [])
     if any(no_later(one, way) for one in known):
         return False

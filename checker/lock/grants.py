@@ -28,10 +28,11 @@ def _never(_: Operation) -> Moment:
 
 
 class Terms(msgspec.Struct, frozen=True):
-    """How long an unreleased grant lasts: its lease, within `clock_error`, or forever if the lock is `endless`.
+    """The rules for how long an unreleased grant must last.
 
-    `ends` returns the first moment at which a fault may have ended a grant. A grant that is never released outlasts an
-    acquire nested in it only before the position `nests_until`; later its client is taken to have abandoned it.
+    It lasts for its lease, within `clock_error`, or forever if the lock is `endless`. `ends` returns the first moment
+    at which a fault may have ended a grant. A grant that is never released outlasts an acquire nested in it only before
+    the position `nests_until`; later its client is taken to have abandoned it.
     """
 
     clock_error: float = 0.0
@@ -151,7 +152,7 @@ def _names(token: int | None, value: dict[str, Any] | None) -> list[tuple[str, A
 def _holds(
     operations: Sequence[Operation], used: Callable[[Operation], Sequence[Operation]], terms: Terms
 ) -> dict[int, Hold]:
-    """Return the hold of each granted acquire, by its place among the operations."""
+    """Return the hold of each successful acquire, by its index in `operations`. `used` returns a grant's calls."""
     holds: dict[int, Hold] = {}
     latest: dict[tuple[object, ...], int] = {}
     for place, grant in enumerate(operations):
@@ -175,7 +176,7 @@ def _holds(
 
 
 def _nested(outer: Operation, inner: Operation, own: Sequence[Operation]) -> bool:
-    """Return whether the outer grant goes on. A service that issues a new token has replaced it."""
+    """Return whether the `outer` grant continues under `inner`. A service that issues a new token has replaced it."""
     replaced = _bare_token(inner) and inner.token != outer.token
     return not replaced and inner.settled is None and not any(_reports_loss(one) or one.error == ENDED for one in own)
 

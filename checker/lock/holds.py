@@ -28,7 +28,7 @@ NEVER: Moment = (1 << 62, 0)
 
 
 class Hold(NamedTuple):
-    """One grant. It was requested at `asked`, first observed at `shown`, and `given_up` by its client at that moment.
+    """One grant: requested at `asked`, first observed at `shown`, and no longer relied on from `given_up`.
 
     `leases` has each lease that may have been the last, as (earliest start, length in ns); none starts before the
     grant. Without leases, only `given_up` ends the hold. `grant` and `proof` are the caller's indexes of the acquire
@@ -53,7 +53,7 @@ class Hold(NamedTuple):
 
 
 class Clash(NamedTuple):
-    """An overlap: `second` was shown while `first` was in force.
+    """An overlap of two grants: `second` was observed while `first` was in force.
 
     `first` began no earlier than `begun` and lasted at least `until`. `waited_for` are the predecessors that delayed
     its start, latest first. `beside` are the other holders of a semaphore at that time.

@@ -40,7 +40,7 @@ class Observations:
         self._exits = exits
 
     def leave(self, entered: int) -> Exit:
-        """Return the latest exit from the state if it is entered in gap `entered`."""
+        """Return the last position at which the lock state can end, if it began after the event at `entered`."""
         first = bisect_right(self._invokes, entered)
         return self._exits[first] if first < len(self._exits) else NEVER_LEFT
 

@@ -1,4 +1,4 @@
-"""Expresses leases as constraints on a key's moments: an unreleased grant does not end before its lease can expire.
+"""Expresses leases as constraints on a linearization: an unreleased grant does not end before its lease can expire.
 
 Gaps are too coarse for this, because two moments in one gap may be seconds apart. So the events are renumbered: the
 key's k-th event, at time T, gets the number T + k. Each gap between these numbers stands for one nanosecond of one
@@ -31,7 +31,7 @@ NEVER_BEFORE = -2
 
 
 class Lease(NamedTuple):
-    """The constraint between a grant's enter and its exit.
+    """The minimum duration of one grant.
 
     `ends` has each lease that may have been the last, as (earliest start position, length in ns); none starts before
     the grant. From the position `released` on, the grant may have been released.
@@ -43,7 +43,7 @@ class Lease(NamedTuple):
 
 
 class Clock(NamedTuple):
-    """Converts between the history `positions` of a key's events and their time-based `numbers`."""
+    """Converts between the history `positions` of a key's events and their `numbers`: time (ns) plus event rank."""
 
     positions: Sequence[int]
     numbers: Sequence[int]
@@ -52,7 +52,7 @@ class Clock(NamedTuple):
         return moment - (bisect_right(self.numbers, moment) - 1)
 
     def last_at(self, time: int) -> int:
-        """Return the last moment at `time`."""
+        """Return the largest number that stands for `time` (ns)."""
         low, high = 0, len(self.numbers)
         while low < high:
             middle = (low + high) // 2
@@ -63,7 +63,7 @@ class Clock(NamedTuple):
         return time + low - 1
 
     def start(self, time: int) -> int:
-        """Return a number after all moments before `time`, and before all events from `time` on."""
+        """Return a number that sorts after everything before `time` (ns), and before all events from `time` on."""
         return self.last_at(time - 1) + 1
 
     def placed(self, moment: int, times: Sequence[int]) -> tuple[int, int]:

@@ -1,4 +1,4 @@
-"""Decides linearizability under constraints that link moments: one token order across keys, or lease lengths.
+"""Decides linearizability under constraints that link grants: one token order across keys, or lease lengths.
 
 Two promises go beyond what `checker.lock.sweep` decides for a single key:
 
@@ -265,7 +265,7 @@ class _Search:
         return [self._way(place) for place in range(len(self._keys))]
 
     def _way(self, place: int) -> list[int]:
-        """Return a key's moments on the path that its sweep found."""
+        """Return the positions at which each grant starts and ends in the linearization of the key at `place`."""
         key = self._keys[place]
         moments = [0] * (2 * len(key.facts.token_evidence) + 1)
         reach: Reach | None = key.sweep.ended

@@ -40,7 +40,7 @@ def clashes(
 
 
 def succession(operations: Sequence[Operation], terms: Terms, *, ordered: bool = True) -> precedence.Succession:
-    """Return the key's part of the precedence graph: the holds whose order is known."""
+    """Return the key's operations and those of its holds whose order is known, as input for the precedence graph."""
     holds, by_tokens = _holds(operations, terms, ordered)
     return operations, holds if by_tokens else precedence.reply_order(holds)
 

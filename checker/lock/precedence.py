@@ -84,7 +84,7 @@ def token_violations(grants: Sequence[Operation]) -> Iterator[tuple[Operation, O
 
 
 def overlaps(operations: Sequence[Operation], holds: Sequence[Hold]) -> list[Clash]:
-    """Return the definite overlaps in a succession: each overtaken hold with the nearest grant that closes a cycle."""
+    """Return the definite overlaps among ordered `holds`: each with the nearest later grant that closes a cycle."""
     import networkx as nx
 
     graph = build(successions=[(operations, holds)])
@@ -180,7 +180,7 @@ def _cyclic_nodes(graph: nx.DiGraph[str]) -> set[str]:
 
 
 def _restricted(graph: nx.DiGraph[str], nodes: set[str], *rules: str) -> nx.DiGraph[str]:
-    """Return the subgraph of the edges among `nodes` that follow one of the rules."""
+    """Return the subgraph of the edges among `nodes` that are justified by one of `rules`."""
     import networkx as nx
 
     return nx.DiGraph(

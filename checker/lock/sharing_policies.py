@@ -14,7 +14,7 @@ from checker.lock.holds import START, Clash, Hold, Moment
 
 
 class Slot(NamedTuple):
-    """A slot that `holder` occupies from `since` until `free`."""
+    """Room for one holder in a lock. `holder` occupies it from `since` until `free`."""
 
     free: Moment = START
     holder: Hold | None = None
@@ -35,10 +35,13 @@ class SharingPolicy(Protocol):
     def empty(self) -> Places: ...
 
     def enter(self, places: Places, hold: Hold) -> Iterator[tuple[Moment, Places]]:
-        """Yield (end of the hold, new state) for each non-dominated way to admit the grant before it is shown."""
+        """Yield (end of the hold, new slots) for each way to admit the grant by the time that it was observed.
+
+        Ways that free no slot earlier than another way are left out.
+        """
 
     def force(self, places: Places, hold: Hold) -> tuple[Clash, Places]:
-        """Return the overlap for a grant that cannot be admitted, and the state as if it had been."""
+        """Return the overlap for a grant that no slot has room for, and the slots as if it had been admitted."""
 
 
 class Permits:

@@ -95,7 +95,7 @@ START = -1
 
 
 class Bound(NamedTuple):
-    """A bound on a moment, and its source: an operation, or another moment that must follow it (see `Later`)."""
+    """A limit on the position of a grant's start or end, and its source: an operation, or a `Later` start or end."""
 
     gap: int
     by: Operation | Later | None
@@ -133,7 +133,7 @@ class Reach(NamedTuple):
 
 
 class Front(NamedTuple):
-    """All paths to a moment, and the lower bound on every later moment."""
+    """The partial linearizations up to one start or end of a grant, and the lower bound on all later ones."""
 
     reaches: tuple[Reach, ...]
     not_before: Bound

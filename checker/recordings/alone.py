@@ -35,7 +35,7 @@ class Pair(NamedTuple):
 
     @property
     def overlap_ns(self) -> int:
-        """The smallest shift of one clock that would separate the two."""
+        """The overlap in ns: the smallest shift of one clock that would separate the two periods of work."""
         return min(self.first.end - self.second.start, self.second.end - self.first.start)
 
     @property

@@ -46,7 +46,7 @@ class Writer:
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """A host's clock. Adding `to_wall` nanoseconds gives wall-clock time; that offset varied by `unsure`."""
+    """A host's clock. Adding `to_wall` ns gives wall-clock time; that offset varied by `unsure` ns."""
 
     host: str
     to_wall: int = 0

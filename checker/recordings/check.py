@@ -77,7 +77,7 @@ def _alone(joined: Joined, recording: Recording, assumptions: Assumptions) -> Cl
 
 
 def _exclusion(joined: Joined, recording: Recording, assumptions: Assumptions) -> ClaimResult:
-    """Check the grants with a known lease among the clients of each host. `alone` compares different hosts."""
+    """Judge `mutual-exclusion` per host, for the grants with a known lease. The claim `alone` compares hosts."""
     if assumptions.complete:
         joined = join(recording, abandoned=False)
     judged = [one for one in joined.history.operations if not _granted(one) or one.lease_ns is not None]

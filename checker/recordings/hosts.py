@@ -86,7 +86,11 @@ def _first_free(keys: Sequence[tuple[Sequence[Work], Sequence[Work]]], direction
 
 
 def _meeting(own: Sequence[Work], others: Sequence[Work], shift: int, direction: int) -> tuple[int | None, int]:
-    """Return the nearest offset that separates the first overlapping pair, and the number of holds compared."""
+    """Find the first overlap between `own`, moved earlier by `shift` ns, and `others`.
+
+    Return the nearest shift in `direction` that separates that pair (None if nothing overlaps), and the number of holds
+    compared.
+    """
     at = other_at = 0
     while at < len(own) and other_at < len(others):
         one, other = own[at], others[other_at]

@@ -41,8 +41,10 @@ class Work(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Joined:
-    """`history` starts at time 0, which is `origin` nanoseconds after 1970. `writers` maps its processes to writers.
-    `work` is by key, in order of start."""
+    """A merged recording. `history` starts at time 0, which is `origin` nanoseconds after 1970.
+
+    `writers` maps its processes to the recorded programs. `work` has the periods of work by key, in order of start.
+    """
 
     history: History
     origin: int

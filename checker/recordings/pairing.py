@@ -224,7 +224,7 @@ _HANDLERS = {step.__name__: step for step in (_Key.acquire, _Key.release, _Key.r
 
 
 def paired(uses: Iterable[Use], to_wall: Callable[[int], int]) -> tuple[list[Call], tuple[str, ...]]:
-    """Return the acquires and releases, each release naming its grant, and what could not be followed."""
+    """Return the acquires and releases, each release naming its grant, and warnings about calls that were ambiguous."""
     doubts: dict[str, None] = {}
     keys: dict[str, _Key] = {}
     steps = (step for use in uses for step in _steps(use))

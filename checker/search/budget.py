@@ -111,7 +111,7 @@ class _State:
                 self.findings.append(of_contradiction(self.names[number], calls, fits))
 
     def try_at_once(self, model: Model) -> None:
-        """Search the open keys in turns for up to `AT_ONCE_S`, to decide the easy ones."""
+        """Decide the easy keys by searching round-robin in this process for up to `AT_ONCE_S` seconds."""
         end = time.monotonic() + AT_ONCE_S
         numbers = list(self.open)
         for report in in_turns([self.keys[number] for number in numbers], model):

@@ -80,7 +80,7 @@ BLANK: tuple[Hashable, ...] = (None, 0, "", False)
 
 
 class Unread(Enum):
-    """The state of a register whose initial value is still unknown: one of `BLANK`, or anything."""
+    """The state of a register before its initial value is known. UNREAD: one of `BLANK`. ANYTHING: any value."""
 
     UNREAD = "unread"
     ANYTHING = "anything"

@@ -31,7 +31,7 @@ class Demands:
     needed: frozenset[Hashable]
 
     def left(self, state: Hashable, after: Hashable) -> Iterable[Hashable]:
-        """Return the needed states that are lost when `state` changes to `after`."""
+        """Return the states that some call needs and that are lost when `state` changes to `after`."""
         gone = BLANK if state is Unread.UNREAD else (state,)
         return [one for one in gone if one in self.needed and one != after]
 

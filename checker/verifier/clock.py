@@ -20,7 +20,7 @@ NEVER_BEFORE = -2
 
 
 class Clock:
-    """Converts between history positions, time-based numbers and times."""
+    """Converts between history positions, times (ns) and numbers. An event's number is its time plus its position."""
 
     def __init__(self, events: Sequence[Event]) -> None:
         self._times = [event.time for event in events]
@@ -36,7 +36,7 @@ class Clock:
         return moment - (bisect_right(self._numbers, moment) - 1)
 
     def last(self, time: int) -> int:
-        """Return the last moment at `time`."""
+        """Return the largest number that stands for `time` (ns)."""
         return time + bisect_right(self._times, time) - 1
 
     def numbered(self, operations: Sequence[Operation]) -> list[Operation]:

@@ -52,7 +52,7 @@ class Step(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, froze
 
 
 class Reach(NamedTuple):
-    """The gaps in which a moment can lie.
+    """The history positions (gaps between events) at which a grant can start or end.
 
     `latest` maps each number of unknown acquires used to the latest gap; it is empty if the moment cannot be placed.
     The lower bound is the later of `earliest` and the invoke of the last unknown acquire used.
@@ -207,7 +207,7 @@ class Key:
         return (token, what == "exit") if what in ("enter", "exit") and token in self._tokens else None
 
     def _effect(self, step: Step) -> bool:
-        """Check an edge between one end of an operation and a moment that the operation bounds."""
+        """Return whether the operation at one end of the edge really bounds the grant start or end at the other."""
         before = step.before[0] == "invoke"
         operation = self._operation(step.before, "invoke") if before else self._operation(step.after, "end")
         what, token = step.after if before else step.before

@@ -28,7 +28,7 @@ UNPROVABLE = "it cannot be proved for histories with nested acquires or client t
 
 
 class Held(NamedTuple):
-    """One grant, in the numbers of `Clock`. `lease` is None if no lease was promised."""
+    """One grant, with its times as `Clock` numbers. `lease` is None if no lease was promised."""
 
     token: int | None
     asked: int

@@ -87,7 +87,7 @@ def _lost(history: History, recorded: Sequence[Operation], clock_error: float, p
 def _trusted(
     operations: Sequence[Operation], kept: Mapping[int, Sequence[Lease]], broken: Sequence[tuple[int, int]]
 ) -> Iterator[int]:
-    """Yield the tokens whose clocks kept the declared error from their grant until the next token was shown."""
+    """Yield the tokens in `kept` for which no `broken` clock period lay between their grant and the next token."""
     shown: dict[int, int] = {}
     for one in operations:
         if shows(one) and one.token is not None:

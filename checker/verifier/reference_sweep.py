@@ -64,9 +64,9 @@ class Lock:
             self.earliest["exit", token] = max((o.index for o in own if o.f != "acquire"), default=BEFORE_ALL)
 
     def reaches(self, latest: Gaps, earliest: Gaps) -> Iterator[Reach]:
-        """Yield, for the start and the end of each grant in turn, the latest history positions within these bounds.
+        """Yield the possible history positions of the start and the end of each grant in turn, within these bounds.
 
-        The last one is the end of the final free interval, or the first moment that cannot be placed.
+        The last item is the end of the final free interval, or the first start or end that cannot be placed.
         """
         ways = {0: BEFORE_ALL}
         for place, token in enumerate(self.tokens):
@@ -127,7 +127,7 @@ class Lock:
         return found
 
     def _numbered_before(self, first: int, limit: int) -> dict[int, int]:
-        """Return the latest gaps for the first observed grant, if unobserved ones have the preceding tokens."""
+        """Map each count of unobserved grants before token `first` to the latest position of that token's grant."""
         found: dict[int, int] = {}
         for count in range(len(self.unknown) + 1):
             gap = BEFORE_ALL

@@ -55,7 +55,7 @@ class Promises(NamedTuple):
 
 
 class Ledger:
-    """Interns `Promises` values as numbers, and checks each transition between them."""
+    """Numbers each distinct value of the history variables (`Promises`), and checks the invariants on each change."""
 
     def __init__(self, key: str) -> None:
         self._key = key
@@ -165,7 +165,7 @@ class Ledger:
         return self.number(promises._replace(over=promises.over | {token}))
 
     def released(self, number: int, token: int) -> None:
-        """Check a release that was reported as successful."""
+        """Raise InvariantError if the acknowledged release of `token` had no effect in ledger state `number`."""
         holders = self.holders(number)
         if holders[-1] == token or token not in holders:
             raise InvariantError(

@@ -56,9 +56,9 @@ Event = tuple[str, int, int]
 class Bounds:
     """The limits of an exploration.
 
-    `in_flight` limits the messages on one link. `timeouts` to `patience` are totals per trace: election timeouts,
-    crashes, lost messages, heartbeats, client requests, lease expiries, client disconnections and wait timeouts. With
-    `wait`, acquires queue. With `slow_disks`, completing a write is a separate event.
+    `in_flight` limits the messages on one link. These are totals per trace: `timeouts` (of elections), `crashes`,
+    `losses` (of messages), `beats` (heartbeats), `requests`, `leases` (expiries), `gone` (client disconnections) and
+    `patience` (wait timeouts). With `wait`, acquires queue. With `slow_disks`, completing a write is a separate event.
     """
 
     nodes: int = 3

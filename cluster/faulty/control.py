@@ -60,7 +60,7 @@ class Order(NamedTuple):
 
 
 class Report(NamedTuple):
-    """The effect of order `serial`: the affected calls, the unsynced bytes, and whether a call is blocked."""
+    """The effect of disk fault `serial`: the affected calls, the unsynced bytes, and whether a call is blocked."""
 
     serial: int = 0
     hits: int = 0

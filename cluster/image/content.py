@@ -80,8 +80,7 @@ class Content:
 
 
 def read(also: Iterable[str] = (), without: Collection[str] = ()) -> Content:
-    """Collect the current content, adding the libraries in `also` and omitting those in `without`. Raises
-    PlaceError."""
+    """Collect the image's inputs, adding the libraries in `also` and omitting those in `without`. Raises PlaceError."""
     package = Path(__file__).parents[1]
     sources = {
         f"{package.name}/{path.relative_to(package).as_posix()}": path.read_bytes()

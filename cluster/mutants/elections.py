@@ -53,7 +53,7 @@ class CountsVotesTwice(Core):
 
 
 class CountsLateVotes(Core):
-    """A vote that was given in an earlier term counts in this one."""
+    """Counts a vote from an earlier term in the current election."""
 
     class raft_type(Raft):
         def _on_vote_reply(self, sender: str, reply: VoteReply) -> None:
@@ -87,7 +87,7 @@ class DeafLeaderStays(Core):
 
 
 class NoPreVote(Core):
-    """A node raises its term without asking first whether it could win."""
+    """Skips Raft's pre-vote, so it raises its term without asking whether it could win."""
 
     class raft_type(Raft):
         def _campaign(self, *, pre: bool, transfer: bool = False) -> None:

@@ -76,7 +76,7 @@ class DeadWaiterBlocks(Core):
 
 
 class LastWaiterFirst(Core):
-    """The queue is a stack."""
+    """Serves waiters last in, first out."""
 
     class handler_type(RequestHandler):
         def _serve_queue(self, now: int, key: str) -> None:
@@ -107,7 +107,7 @@ class GrantAfterTimeout(Core):
 
 
 class ForwardedTwice(Core):
-    """Serves a duplicate as a new request."""
+    """Serves a duplicate of a forwarded request as a new request."""
 
     class handler_type(RequestHandler):
         def request(self, now: int, session: Session, request: LockRequest) -> None:

@@ -60,7 +60,7 @@ class CutsBehindAppends(Core):
 
 
 class MergesSnapshots(Core):
-    """A snapshot is added to the state that the node has, instead of replacing it."""
+    """Merges a snapshot's locks into the node's table instead of replacing the table."""
 
     def _restore(self, now: int) -> None:
         held = dict(self.table.held)

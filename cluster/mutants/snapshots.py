@@ -33,7 +33,7 @@ class OwnersNotInSnapshot(Core):
 
 
 class AnySnapshot(Assembly):
-    """Accepts the next chunk from any snapshot."""
+    """Appends a chunk to a partial snapshot without checking that it belongs to that snapshot."""
 
     def continues(self, leader: str, chunk: SnapshotChunk) -> bool:
         self._size = chunk.size

@@ -33,7 +33,7 @@ class CounterNotInSnapshot(Core):
 
 
 class CounterFromHeldLocks(Core):
-    """After a snapshot the counter is the largest token that is held."""
+    """Resets the token counter to the largest held token when it restores a snapshot."""
 
     def _restore(self, now: int) -> None:
         before = self.applied

@@ -31,13 +31,13 @@ class Began(msgspec.Struct, frozen=True, gc=False):
 
 
 class Leads(msgspec.Struct, frozen=True, gc=False):
-    """The node was elected in this term."""
+    """A line that records the node's election as leader of the term `leads`."""
 
     leads: int
 
 
 class Proposal(msgspec.Struct, frozen=True, gc=False):
-    """The request with this tag is the entry at index `proposed` of `term`, if that is committed."""
+    """A line that links the client request `tag` to the Raft entry at index `proposed` of `term`, if that commits."""
 
     proposed: int
     term: int

@@ -114,7 +114,7 @@ class ControlledClock:
         self._set(ClockState(now, reading + step_ns, rate))
 
     def right(self) -> None:
-        """Restore the normal rate and end any freeze."""
+        """Restore the normal rate, and end the freeze that follows a backward step."""
         now = self._real()
         self._set(ClockState(now, max(self._high_ns, self.setting.at(now)), 1.0))
 

@@ -337,7 +337,7 @@ class Core:
         return Applied(entry.index, entry.term, command, result)
 
     def _enter_term(self, term: int, now: int) -> None:
-        """Settle the requests of terms before `term`: no more of their entries will be applied."""
+        """Resolve the client requests of terms before `term`, since no more of their entries will be applied."""
         self._term_applied = term
         self.sessions.settle(term, self.table, self.owners, now)
         self.sessions.plan(now)
@@ -359,7 +359,10 @@ class Core:
     # ---- leadership
 
     def _follow_role(self) -> None:
-        """Create or drop the request handler to match the Raft role, and give up on a replaced leader."""
+        """Create or drop the request handler to match the Raft role.
+
+        In a new term, also finish the earlier requests whose outcome the log will not identify.
+        """
         term, leads = self.raft.term, self.raft.role is LEADER
         if self.handler is not None and (not leads or self._handler_term != term):
             self._route(self.handler.resign())

@@ -19,7 +19,7 @@ from cluster.node.storage import Storage
 
 
 class Written(NamedTuple):
-    """A batch (or none, when only order matters) and the messages that had to wait for it."""
+    """A batch of writes (None if only the order matters), and the messages to send once it is durable."""
 
     batch: Batch | None
     sends: list[tuple[str, PeerMessage]]

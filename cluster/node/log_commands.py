@@ -14,7 +14,7 @@ class Grant(Message, frozen=True):
 
 
 class Release(Message, frozen=True):
-    """Release a key. The leader proposes it only when the projected holder is the requester."""
+    """Release a key. The leader proposes it only if its log, including uncommitted entries, shows the right holder."""
 
     key: str
 
@@ -37,7 +37,7 @@ class Configure(Message, frozen=True):
 
 
 class Confirm(Message, frozen=True):
-    """The clients of these grants have acknowledged them. Changes no lock; see `sessions`, rule 4."""
+    """Record that the clients have acknowledged these grants, so that the next leader knows. Changes no lock."""
 
     tokens: tuple[int, ...]
 
@@ -66,7 +66,7 @@ class Expired(Message, frozen=True):
 
 
 class NothingDone(Message, frozen=True, tag="Noop"):
-    """The result `Noop` of the specification."""
+    """The result of a command that changed nothing. The specification and the encoding call it `Noop`."""
 
 
 Result = Granted | GrantRejected | Released | NotFound | Expired | NothingDone

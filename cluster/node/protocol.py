@@ -125,7 +125,7 @@ class Done(Message, frozen=True):
 
 
 class Holder(Message, frozen=True):
-    """The token that holds the key, or None. `local`: from this node's own table, which may be behind."""
+    """The reply to `Inspect`: the token that holds the key, or None. `local`: from this node's possibly stale table."""
 
     id: int
     token: int | None
@@ -192,7 +192,7 @@ class Forward(Message, frozen=True):
 
 
 class Gone(Message, frozen=True):
-    """The session's connection has ended."""
+    """Tells the leader that the client of `session` has disconnected."""
 
     session: Session
 

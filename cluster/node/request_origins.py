@@ -29,7 +29,7 @@ class Origin(Message, frozen=True):
 
 
 class Owned(NamedTuple):
-    """A held lock and its origin. `open` means that the grant awaits a `Confirm`."""
+    """A held lock and the request that acquired it. `open` means that the grant awaits a `Confirm` entry."""
 
     key: str
     origin: Origin

@@ -99,7 +99,10 @@ class Unacknowledged:
 
 @dataclass(slots=True)
 class Read:
-    """A read that waits until `index` is applied and `round` is confirmed. `answer` then builds the reply."""
+    """A read that waits until `index` is applied and a majority has confirmed the leader in heartbeat `round`.
+
+    `answer` then builds the reply.
+    """
 
     caller: Caller
     index: int
@@ -283,7 +286,7 @@ class RequestHandler:
                 self._answer(change.caller, Done(change.caller.id))
 
     def propose_confirmations(self) -> None:
-        """Propose one `Confirm` for all grants acknowledged since the last call (rule 6)."""
+        """Propose one `Confirm` entry for all grants that clients have acknowledged since the last call."""
         unproposed, self._unproposed = self._unproposed, []
         if tokens := tuple(token for token in unproposed if token in self._confirming):
             self._propose(Confirm(tokens))
@@ -336,7 +339,7 @@ class RequestHandler:
     # ---- requests
 
     def holder(self, key: str) -> int | None:
-        """Return the token of the projected holder of `key`, on which decisions are based (rule 1)."""
+        """Return the token that will hold `key` once the whole log, including uncommitted entries, is applied."""
         return self.projected.holder(key)
 
     def _acquire(self, now: int, caller: Caller, request: Acquire) -> None:
@@ -362,7 +365,7 @@ class RequestHandler:
         return self.holder(key) == token
 
     def _refuse(self, caller: Caller, error: str) -> None:
-        """Refuse because of the lock's projected state, which depends on the whole log (rule 2)."""
+        """Refuse with `error`, as a linearizable read of the whole log, on which the refusal depends."""
         self._read(caller, self.raft.log.last_index, lambda: Refused(caller.id, error))
 
     def _cancel(self, caller: Caller) -> None:
@@ -442,7 +445,7 @@ class RequestHandler:
             self._serve_queue(now, due.key)
 
     def _serve_queue(self, now: int, key: str) -> None:
-        """Grant the key to its first waiter if it is free in the projection."""
+        """Grant the key to its first waiter if it will be free once the whole log is applied."""
         queue = self._queues.get(key)
         if queue and self.holder(key) is None:
             waiter = queue.pop(next(iter(queue)))

@@ -183,7 +183,7 @@ class Sessions:
                     waits.result = Granted(token)
 
     def settle(self, term: int, table: LockTable, owners: Owners, now: int) -> None:
-        """Resolve the requests of earlier terms, now that an entry of `term` has been applied (rule 1)."""
+        """Resolve the requests of earlier terms, none of which can commit now that an entry of `term` is applied."""
         for client, id, asked in self._asked(before=term):
             match asked.result:
                 case None if asked.unsure:
@@ -206,7 +206,7 @@ class Sessions:
                     self._finish(client, Refused(id, "not-held"))
 
     def acknowledge(self, client: Client, ack: Ack, table: LockTable) -> bool:
-        """Confirm an earlier leader's grant (rule 3). Return False if the current leader must do it."""
+        """Handle a client's `Ack` of an earlier leader's grant. Return False if the current leader must handle it."""
         asked = client.asked[ack.id]
         if asked.deadline is None:
             return False

@@ -64,7 +64,7 @@ class Base(Message, frozen=True):
 
 
 class Mark(Message, frozen=True):
-    """Everything before this record was fsynced before it was written."""
+    """A record which states that everything before it was fsynced before it was written."""
 
 
 Record = Identity | HardState | Snapshot | Base | Entry | Mark

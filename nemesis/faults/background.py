@@ -29,5 +29,5 @@ class Background:
 
 
 async def rest(span_ms: tuple[int, int], draws: random.Random) -> None:
-    """Sleep for a time drawn from the span."""
+    """Sleep for a random time within `span_ms`, given as (low, high) in milliseconds."""
     await asyncio.sleep(draws.uniform(*span_ms) / 1000)

@@ -99,7 +99,7 @@ class ClientFaults:
         self._clients.freeze(threads)
 
     def _take(self, fault: Fault) -> str:
-        """Freeze the targets and describe which of them held a lock."""
+        """Freeze the fault's target clients, and return a phrase that says which of them held a lock."""
         threads = self._frozen[fault.id] = [client_number(name) for name in fault.targets]
         self._freeze(threads)
         holders = [client_name(thread) for thread in threads if thread in self._clients.holding()]

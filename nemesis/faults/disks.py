@@ -112,7 +112,7 @@ class Disks(ProcessFaults):
         return (await disks.disk_report(node)).unsynced_bytes
 
     async def _dirty(self, node: str, begun: asyncio.Event) -> bool:
-        """Wait for unsynced data, only briefly once the kills have `begun`. Return whether there is any."""
+        """Wait until the node has unsynced data, and return whether it does. Wait only briefly once `begun` is set."""
         clock = asyncio.get_running_loop().time
         deadline, alone_since = clock() + WRITE_BUDGET_S, None
         while not (await _capable(self._place).disk_report(node)).unsynced_bytes:

@@ -152,7 +152,7 @@ class Restores(ProcessFaults):
         return _age_ms(planned) * 1_000_000
 
     async def foresee(self, planned: Planned) -> None:
-        """Copy every node's data, because the targets are chosen later."""
+        """Copy every node's data for a later rollback, because the targets are not chosen yet."""
         try:
             self._copies[planned.id] = {node: await self._copy(node) for node in self._nodes}
         except PlaceError as problem:

@@ -15,7 +15,7 @@ from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, 
 
 @dataclass(frozen=True, slots=True)
 class Aim:
-    """The selected links, the target nodes that they are `around`, and the shape's name for messages."""
+    """The links that a fault affects, the target nodes that its shape is built `around`, and the shape's name."""
 
     around: tuple[str, ...]
     links: frozenset[Link]

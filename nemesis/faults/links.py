@@ -148,7 +148,7 @@ class ShapedLinks:
         return {link: effect(count) for link, count in zip(links, counts, strict=True)}
 
     async def _grown(self, before: dict[Link, int], effect: Callable[[LinkCounts], int]) -> dict[Link, int]:
-        """Wait for the counter to grow on any link, and return the increases. Raises Skipped on timeout."""
+        """Wait until `effect` exceeds `before` on any link, and return the increases. Raises Skipped on timeout."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + TRAFFIC_BUDGET_S
         while True:

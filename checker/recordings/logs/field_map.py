@@ -88,7 +88,10 @@ class Wildcard:
 
 @dataclass(frozen=True, slots=True)
 class Meaning:
-    """`events` has the rules that the field `event` is matched against. `docs/guides/logs.md` describes every field."""
+    """A field map: which fields of a log line give its time, event, lock and process.
+
+    `events` has the rules that the field `event` is matched against. `docs/guides/logs.md` describes every field.
+    """
 
     time: str
     event: str

@@ -208,7 +208,10 @@ def _has_lapsed(hold: _Hold, line: Line) -> bool:
 
 
 def _heartbeats(lines: Sequence[Line]) -> list[Rule]:
-    """Return the `granted` rules that holders only ever repeat, such as "still leading": they show work."""
+    """Return the `granted` rules that match only repeated lines of a holder, such as "still leading".
+
+    Such lines show that the holder is working, not that it got a new grant.
+    """
     previous: dict[tuple[str, str, str], Rule] = {}
     repeated: dict[Rule, None] = {}
     opening = set()

@@ -163,7 +163,10 @@ class _Matcher:
         return ""
 
     def doubts(self) -> Iterator[str]:
-        """Report rules without a match. An unused alternative matters only where it could hide a holder."""
+        """Yield a warning for each rule that matched no line.
+
+        If another rule for the same event matched, it warns only where the unused one could hide a holder.
+        """
         seen = {rule.event for rule in self.rules if rule.matched} - {GRANTED, HOLDS}
         for rule in self.rules:
             if not rule.matched and rule.event not in seen and rule.event not in self._meaning.optional:

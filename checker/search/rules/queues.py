@@ -74,7 +74,7 @@ def _stayed(enqueue: Call, dequeues: dict[Any, Call]) -> bool:
 
 
 def _overtaken(stays: Sequence[_Stay], enqueues: dict[Any, Call], dequeues: dict[Any, Call]) -> Contradiction | None:
-    """Apply rule 2: compare each dequeue with the last to leave of the values that were enqueued before its own."""
+    """Return a contradiction if a value was enqueued strictly before another but dequeued after it, or never."""
     last: _Stay | None = None
     place = 0
     for value, dequeue in sorted(dequeues.items(), key=lambda item: enqueues[item[0]].start):
@@ -88,7 +88,7 @@ def _overtaken(stays: Sequence[_Stay], enqueues: dict[Any, Call], dequeues: dict
 
 
 def _never_empty(stays: Sequence[_Stay], empty: Sequence[Call]) -> Contradiction | None:
-    """Apply rule 3: find an empty dequeue that is entirely covered by overlapping stays."""
+    """Return a contradiction if a dequeue found the queue empty although it held a value throughout that call."""
     place, since, until = 0, OPEN, -1
     covering: list[_Stay] = []
     for call in sorted(empty, key=_start):

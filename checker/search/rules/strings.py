@@ -30,8 +30,10 @@ SHOWN_MAX = 40
 
 @dataclass(slots=True)
 class _Growth:
-    """The reads of one reign, which starts at the put `root` or with the history, and the pieces of the longest
-    read."""
+    """The reads of a string between two puts, and the written `pieces` that make up the longest read.
+
+    `root` is the put that they start from; None at the start of the history.
+    """
 
     root: Call | None
     reads: list[Call] = field(default_factory=list)
@@ -69,7 +71,7 @@ def _subsets(pieces: Sequence[str]) -> Iterator[frozenset[str]]:
 
 
 def _all_of(refused: Sequence[Contradiction], among: Sequence[Call] = ()) -> Contradiction:
-    """Combine the contradictions of all assignments of writers: the first one's reason, with the calls of all."""
+    """Merge the contradictions found for each choice of writers: the first one's reason, with the calls of all."""
     if len(refused) == 1:
         return refused[0]
     calls = [call for one in refused for call in one.calls]
@@ -93,7 +95,7 @@ class _Texts:
         return self._read(reads) or self._judge_all()
 
     def _read(self, reads: Sequence[Call]) -> Contradiction | None:
-        """Group the reads into reigns, and split their strings into pieces."""
+        """Group the reads by the put that they grew from, and split them into pieces. Return any contradiction."""
         by_root: dict[str, _Growth] = {}
         for call in reads:
             text = call.result or ""
@@ -153,7 +155,10 @@ class _Texts:
         return None
 
     def _judge_all(self) -> bool | Contradiction | None:
-        """Decide whether the reigns fit under some assignment of writers to repeated pieces; None if undecided."""
+        """Return True if the reads fit some choice of writers for repeated pieces; else a contradiction.
+
+        Return None if this cannot be decided.
+        """
         known: dict[Place, Call] = {}
         unseen: list[Call] = []
         doubtful: list[str] = []

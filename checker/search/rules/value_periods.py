@@ -32,10 +32,11 @@ START = -1
 
 @dataclass(slots=True)
 class Reign:
-    """One reign. `blocks` are its calls in order; the calls within a block are unordered.
+    """The period from one overwriting write to the next.
 
-    `initial`: it began with the history. `witness` is a read that shows that the writes belong to this reign, if they
-    do not show it themselves. `unseen`: it is a single write that no read shows.
+    `blocks` are its calls in order; the calls within a block are unordered. `initial`: it began with the history.
+    `witness` is a read that shows that the writes belong to this period, if they do not show it themselves. `unseen`:
+    it is a single write that no read shows.
     """
 
     name: str
@@ -45,13 +46,13 @@ class Reign:
     unseen: bool = False
 
     def shown(self, *calls: Call | None) -> list[Call | None]:
-        """Return the calls to cite, with the witness if any of them is a write."""
+        """Return the calls for a finding to cite, adding the read `witness` if any of them is a write."""
         return [*calls, self.witness] if any(call and call.result is None for call in calls) else [*calls]
 
 
 @dataclass(slots=True)
 class _Span:
-    """The interval between a reign's earliest end and latest start. `fills`: the reign occupies all of it."""
+    """The interval between the earliest end and latest start of a `Reign`'s calls. `fills`: it occupies all of it."""
 
     reign: Reign
     low: int
@@ -60,7 +61,7 @@ class _Span:
 
 
 def judge(reigns: Sequence[Reign]) -> bool | Contradiction:
-    """Return True if the reigns can follow one another, or else the contradiction."""
+    """Return True if the periods between overwriting writes can follow one another, or else the contradiction."""
     spans = []
     for reign in reigns:
         wrong = _disorder(reign)
@@ -102,7 +103,7 @@ def _disorder(reign: Reign) -> Contradiction | None:
 
 
 def _overlap(one: Reign, other: Reign) -> Contradiction:
-    """Explain the overlap of two reigns with the fewest calls, preferring reads."""
+    """Return the contradiction for two values' periods that overlap, citing the fewest calls and preferring reads."""
     if other.initial:
         one, other = other, one
     ones, others = ([call for block in reign.blocks for call in block] for reign in (one, other))
