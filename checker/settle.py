@@ -134,7 +134,7 @@ class _Settler:
 
 
 def _ends(history: History, log: CommittedLog) -> dict[int, int]:
-    """Map the effective entry of each successful operation to the position of that operation's completion."""
+    """Map the log index of each successful grant or release to the history position of its completion."""
     ends: dict[int, int] = {}
     for operation in history.operations:
         if operation.outcome == "ok":

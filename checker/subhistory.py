@@ -110,7 +110,7 @@ def _reduced(
     refused: Callable[[Sequence[Operation]], bool],
     complete: Callable[[Sequence[Operation], Sequence[Operation]], list[Operation]],
 ) -> list[Operation]:
-    """Remove ever smaller blocks of operations, as long as the rest still fails."""
+    """Return `kept` with ever smaller blocks of operations removed, as long as the rest is not linearizable."""
     effort = 0
     size = max(1, len(kept) // 2)
     while True:

@@ -43,7 +43,7 @@ class FaultInjector(Protocol):
     kind: str
 
     async def prepare(self, planned: Planned) -> Fault:
-        """Resolve the targets. Raises Skipped."""
+        """Choose the targets of the planned fault, without changing anything. Raises Skipped."""
 
     async def apply(self, fault: Fault) -> str:
         """Inject the fault and return the evidence. Raises Skipped if there is none; `undo` is called either way."""

@@ -54,7 +54,7 @@ class GuardedResource:
         return self._hold(seed, left, grant)
 
     def _hold(self, seed: Seed, work: Agenda, grant: dict[str, Any]) -> Agenda:
-        """Return `work` under the grant, with the hold time split before and after the writes."""
+        """Return the steps `work` with the grant's identifiers, and the hold time split before and after the writes."""
         hold_ms = seed.split("hold").between(*self.spec.hold_ms)
         before_ms = seed.split("before").between(0, hold_ms)
         after_ms = hold_ms - before_ms

@@ -145,8 +145,7 @@ def build(
 
 
 def _pair(threads: Sequence[int], one: Callable[[int], Generator], root: Seed) -> tuple[Sequence[int], Generator]:
-    """Return a group of two threads, in which the second repeats the first one's releases. A lone thread has no
-    hedge."""
+    """Return `threads` and a generator in which the second repeats the first one's releases, if there is a second."""
     first = threads[0]
     if len(threads) == 1:
         return threads, one(first)

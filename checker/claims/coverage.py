@@ -78,7 +78,7 @@ MINIMUM_KEYS: Mapping[str, str] = {**COVERAGE_KEYS, **FLOOR_KEYS}
 
 
 def measure(history: History, timeline: Timeline) -> dict[str, int]:
-    """Return a count for each of `COVERAGE_KEYS`."""
+    """Return the run's count of each quantity in `COVERAGE_KEYS`, for which a scenario can set a minimum."""
     completed = [operation for operation in history.operations if operation.outcome != "info"]
     nodes = len({operation.node for operation in completed if operation.node is not None})
     return measured(len(completed), nodes, timeline)

@@ -250,7 +250,7 @@ class Exemptions:
         return bool(one.nodes & self.impacts.leaders(one.start, one.end))
 
     def _granted_from(self, grant: Operation) -> int:
-        """Return the earliest time of the grant: shortly before its reply, unless something held the reply up."""
+        """Return the earliest time (ns) of the grant: shortly before its reply, unless a fault delayed the reply."""
         earliest = _completed(grant) - SETTLE_NS
         if earliest > grant.invoke.time:
             felt = self.impacts.felt_by(grant)
@@ -308,7 +308,10 @@ class _Key:
         return min(map(_completed, signs), default=FOREVER)
 
     def seen_alive(self, grant: Operation, start: int, end: int) -> Iterator[Operation]:
-        """Yield the renewals, and the refusals that no other acquire explains, between two times."""
+        """Yield the calls between two times (ns) that show the grant still in force.
+
+        These are its successful renewals, and other clients' refusals that no other acquire explains.
+        """
         for one in self._uses.get(grant.index, ()):
             if one.f == "renew" and one.outcome == "ok" and start < one.invoke.time and _completed(one) < end:
                 yield one

@@ -167,7 +167,10 @@ def _received_no_token(operation: Operation) -> bool:
 
 
 def _culprit(operations: Sequence[Operation], final: int) -> tuple[Operation, str] | None:
-    """Return the likely cause of a stuck lock and its role: the last failed release or acquire of unknown outcome."""
+    """Return the likely cause of a stuck lock, with a phrase that describes it; None if there is no candidate.
+
+    It is the last unsuccessful release, or acquire of unknown outcome, before the position `final`.
+    """
     returned = {one.token for one in operations if one.f == "release" and one.outcome == "ok"}
     for one in reversed(operations):
         if one.index > final:

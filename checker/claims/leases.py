@@ -167,7 +167,7 @@ def _starts(operations: Sequence[Operation]) -> dict[int, tuple[int, Operation |
 
 
 def _successors(operations: Sequence[Operation]) -> dict[int, list[Operation]]:
-    """Map each token to the first operation to show a later token. It may have been invoked before the grant."""
+    """Map each token to the first operation to show a later token, which may have begun before this grant."""
     first: dict[int, Operation] = {}
     for operation in operations:
         if operation.outcome != "ok" or operation.token is None or operation.f not in PROOFS:

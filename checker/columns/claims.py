@@ -133,7 +133,7 @@ def _decide_linearizable(columns: Columns, narrator: Narrator, tokens_span_keys:
 def _refused(
     locks: Mapping[str, column_sweep.Lock], narrator: Narrator, keys: Sequence[str]
 ) -> tuple[int, list[Finding]]:
-    """Return how many of the keys are not linearizable, and the first findings."""
+    """Return how many of the keys are not linearizable, and up to `FINDINGS_MAX` findings about them."""
     refused = 0
     findings: list[Finding] = []
     for key in keys:

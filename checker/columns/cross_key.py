@@ -49,7 +49,10 @@ class Locks:
         return self._found(lambda verdicts: [column_sweep.intervals(verdict) for verdict in verdicts])
 
     def _found(self, made: Callable[[list[Fits]], T]) -> T | None:
-        """Search for a solution, and return `made(solution)`, computed while the joint bounds are still in place."""
+        """Search for a linearization of all keys, and return `made(linearization)`; None if none was found.
+
+        `made` runs while each key's bounds are still tightened by those of the other keys.
+        """
         if not self.unique:
             return None
         try:
@@ -120,7 +123,7 @@ class Locks:
         return found
 
     def _at(self, place: int) -> tuple[Lock, int]:
-        """Return the key of the token at this index of the joint order, and the token's index within that key."""
+        """Return the key of the `place`-th smallest token of all keys, and that token's index within its key."""
         whole = int(self._order[place])
         key = int(np.searchsorted(self._bounds, whole, side="right")) - 1
         return self._locks[key], whole - int(self._bounds[key])
@@ -147,7 +150,7 @@ def _with_owners(lock: Lock, number: int, row: int) -> list[Operation]:
 
 
 def _limits(limits: Ints, enters: Ints) -> Ints:
-    """Return a key's upper bounds with its grants capped at `enters`, and each exit capped at the next grant."""
+    """Return a key's upper bounds with each grant's start capped at `enters`, and its end at the next start."""
     cut = limits.copy()
     cut[0:-1:2] = np.minimum(cut[0:-1:2], enters)
     cut[1:-1:2] = np.minimum(cut[1:-1:2], np.append(cut[2:-1:2], OPEN) if len(enters) else cut[1:-1:2])

@@ -61,7 +61,7 @@ class Step(NamedTuple):
 
 
 class Interval(NamedTuple):
-    """The key was held from gap `enter` to gap `exit`, under `token` (None if unobserved).
+    """The key was held under `token` (None if unobserved), from just after event `enter` to just after `exit`.
 
     `acquire` is the invoke position of the acquire that was granted.
     """
@@ -109,7 +109,7 @@ class _Observations:
         return np.append(self._gaps, OPEN)[first]
 
     def leave(self, entered: int) -> tuple[int, int]:
-        """Return the last gap at which to exit, and an index from which `row` finds the observation that forces it."""
+        """Return the last position at which a lock state that began at `entered` can end, and an index for `row`."""
         if self._listed is None:
             self._listed = self._invokes.tolist(), self._gaps.tolist()
         invokes, gaps = self._listed
@@ -117,7 +117,7 @@ class _Observations:
         return (gaps[first], first) if first < len(gaps) else (OPEN, NO_ROW)
 
     def row(self, place: int) -> int:
-        """Return the row of the observation that sets the suffix minimum at index `place`."""
+        """Return the row of the observation that forces the end of the state, given the index from `leave`."""
         gap = self._gaps[place]
         last = int(np.searchsorted(self._gaps, gap, side="right")) - 1
         return int(self._rows[last])
@@ -207,8 +207,10 @@ class Lock:
         return self.columns.operations(self.rows[list(places)])
 
     def limit_row(self, moment: int) -> int:
-        """Return the row that sets a moment's upper bound: its own, or that of the first later moment with the same
-        bound."""
+        """Return the row of the operation that bounds a grant's start or end from above, or NO_ROW.
+
+        The bound is that of `moment` itself, or of the first later start or end with the same bound.
+        """
         limit = self.limits[moment]
         if limit == OPEN:
             return NO_ROW
@@ -217,7 +219,7 @@ class Lock:
         return int(self.release[token] if at % 2 else self.first_shown[token])
 
     def lower_row(self, moment: int) -> int:
-        """Return the row that sets a moment's lower bound, or NO_ROW."""
+        """Return the row of the operation that bounds a grant's start or end from below, or NO_ROW."""
         lowest = int(self.lowest[moment]) if self.count else START
         if lowest == START:
             return NO_ROW
@@ -379,7 +381,7 @@ def _keep(candidates: list[Step], reach: Step) -> bool:
 
 
 def moments(fits: Fits) -> Ints:
-    """Return the latest gaps of the solution's moments: enter t1, exit t1, enter t2, ..."""
+    """Return the latest history positions in a linearization: start of grant 1, its end, start of grant 2, ..."""
     lock, final = fits.lock, 2 * fits.lock.count
     latest: Ints = lock.limits[:-1].copy()
     step: Step | None = fits.last
@@ -391,7 +393,7 @@ def moments(fits: Fits) -> Ints:
 
 
 def intervals(fits: Fits) -> list[Interval]:
-    """Return the solution's hold intervals, with each moment as late as its successor allows."""
+    """Return a linearization's hold intervals, with each start and end as late as the next one allows."""
     lock, final = fits.lock, 2 * fits.lock.count
     latest = lock.limits[:-1].copy()
     owner = np.where(lock.grant >= 0, lock.grant, NO_ROW)
@@ -425,7 +427,7 @@ def intervals(fits: Fits) -> list[Interval]:
 
 
 def explained(refused: Refused) -> Duplicate | Refusal:
-    """Convert a refusal to the form of `checker.lock.sweep`, keeping only the tokens along the failed paths."""
+    """Convert a violation to the form of `checker.lock.sweep`, keeping only the tokens that explain it."""
     lock = refused.lock
     if refused.duplicate is not None:
         one, other = lock.operations(refused.duplicate)

@@ -100,7 +100,7 @@ def _windows(
 
 
 class _Paths:
-    """Builds paths between moments along the token order. `key` is the key that was refused."""
+    """Builds graph paths between the starts and ends of grants, in token order. `key` is the key that failed."""
 
     def __init__(self, key: str, keys: Mapping[str, Sequence[Operation]]) -> None:
         self._key = key
@@ -157,7 +157,7 @@ class _Paths:
         ]
 
     def _path(self, start: Node, of_start: str, goal: Node, of_goal: str) -> list[Edge]:
-        """Return the edges from a moment of key `of_start` to a later moment of key `of_goal`."""
+        """Return the edges from a grant's start or end on key `of_start` to a later one on key `of_goal`."""
         if start == goal:
             return []
         if of_start == of_goal:
@@ -174,8 +174,10 @@ class _Paths:
 
 
 def _bounded(operation: Operation, *, last: bool) -> Node:
-    """Return the moment that an operation bounds: the last that it bounds from below if `last`, else the first from
-    above."""
+    """Return the grant start or end that an operation bounds.
+
+    With `last`, it is the last one that the operation bounds from below; otherwise the first that it bounds from above.
+    """
     assert operation.token is not None
     leaves = operation.f != "acquire" if last else operation.f == "release"
     return Node("exit" if leaves else "enter", operation.token)

@@ -120,7 +120,7 @@ class Window(msgspec.Struct, frozen=True):
 
 
 def window_of(refusal: Refusal, operations: Sequence[Operation], timed: Timed | None = None) -> Window:
-    """Return the window around the operations that a refusal cites."""
+    """Return the `operations` that explain a violation, with the tokens and unknown acquires around them."""
     tokens = [evidence.token for evidence in refusal.token_evidence]
     named = [operation.token for operation in operations if operation.token is not None]
     first, last = bisect_left(tokens, min(named, default=0)), bisect_right(tokens, max(named, default=0))
@@ -192,7 +192,7 @@ def _moments(window: Window) -> list[Node]:
 
 
 def _own(window: Window, add: Add) -> None:
-    """Add an edge for each token that was shown before any acquire can have been granted it."""
+    """Add an edge for each token that a client saw before any acquire that can have received it was invoked."""
     known = [operation for operation in window.operations if operation.outcome != "info"]
     owned = {o.token for o in known if o.f == "acquire" and o.outcome == "ok"}
     for operation in known:
@@ -210,7 +210,7 @@ def shows(operation: Operation) -> bool:
 
 
 def _bound(operation: Operation, add: Add) -> None:
-    """Add the bounds that an operation puts on the moments of the token that it shows."""
+    """Add the edges that order an operation against the start and the end of the grant that it shows."""
     token, index = operation.token, operation.invoke.index
     if not shows(operation) or token is None:
         return
@@ -296,9 +296,9 @@ def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
 
 
 def _refutes(operation: Operation) -> Callable[[Node | None], bool] | None:
-    """Return a test for the intervals that cannot contain the operation; None if it contradicts no state.
+    """Return a test for the lock states that contradict the operation's result; None if no state does.
 
-    The test takes the moment that enters the interval, or None for the first, free one.
+    The test takes the node at which the state begins, or None for the initial, free state.
     """
     if operation.outcome == "ok":
         if operation.f == "inspect" and operation.token is None:
@@ -357,7 +357,7 @@ def cycle_of(reason: Duplicate | Refusal, operations: Sequence[Operation], timed
 
 
 def _counted(refusal: Refusal) -> list[Edge]:
-    """Return the cycle through the moment that cannot be placed, however the unknown acquires are assigned."""
+    """Return the cycle for a grant start or end that fits nowhere, however the unknown acquires are assigned."""
     token_evidence, number = refusal.token_evidence, refusal.moment // 2
     whichever = in_whichever_way(len(refusal.unknown.invokes))
     if number == len(token_evidence):

@@ -16,7 +16,7 @@ from checker.operations import Operation, operation_of
 
 
 class Growing:
-    """The running maximum of completed operations' tokens. It tells whether a larger one preceded an operation."""
+    """The running maximum of completed operations' tokens, to detect a token that is smaller than an earlier one."""
 
     __slots__ = ("_ends", "_largest", "seen")
 

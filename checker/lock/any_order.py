@@ -34,8 +34,7 @@ def in_any_order(holds: Sequence[Hold], policy: SharingPolicy = ALONE) -> list[C
 
 
 class _Search:
-    """One search. `holds` are in reply order, and `early` indexes those that may have been granted out of that
-    order."""
+    """A search for a valid order of grants. `holds` are in reply order; those indexed by `early` may come sooner."""
 
     def __init__(self, holds: Sequence[Hold], policy: SharingPolicy, early: Sequence[int]) -> None:
         self._holds = holds

@@ -75,7 +75,7 @@ class _Dense(Sweep):
         return candidates
 
     def _before_all(self, reach: Reach, count: int, candidates: list[Reach]) -> None:
-        """Add to `candidates` the entry of the first shown grant after `count` unobserved ones."""
+        """Add to `candidates` the start of the first observed grant, if `count` unobserved grants precede it."""
         limit = self.limits[0].gap
         for token in range(self.token_evidence[0].token - count, self.token_evidence[0].token):
             unobserved = self._numbered(reach, token, 0, limit)
@@ -97,8 +97,10 @@ class _Dense(Sweep):
             entry = self._numbered(entry, token, moment, OPEN)
 
     def _numbered(self, reach: Reach, token: int, moment: int, limit: int) -> Reach | None:
-        """Enter and exit an unobserved grant of `token` as late as possible; None if no unknown acquire can have
-        received it."""
+        """Extend `reach` by the latest possible grant of `token` that no client observed.
+
+        Return None if no acquire of unknown outcome can have received that token.
+        """
         if reach.used + 1 >= len(self._unknown):
             return None
         taken = advance(reach, moment, self._saw_held.leave(reach.latest), limit)

@@ -12,7 +12,7 @@ from checker.operations import OPEN, Operation
 
 
 class Exit(NamedTuple):
-    """The last gap at which an interval may be exited, and the observation that a later exit would contradict."""
+    """The last history position at which a lock state can end, and the observation that forces it to end."""
 
     gap: int
     by: Operation | None

@@ -67,8 +67,10 @@ class Clock(NamedTuple):
         return self.last_at(time - 1) + 1
 
     def placed(self, moment: int, times: Sequence[int]) -> tuple[int, int]:
-        """Return the last gap of the whole history in which the moment can lie, and its time. `times` covers all
-        events."""
+        """Convert the time-based number `moment` to its last possible history position and its time (ns).
+
+        `times` has the time of every event of the history.
+        """
         time, place = self.time(moment), bisect_right(self.numbers, moment)
         following = self.positions[place] if place < len(self.positions) else OPEN
         return min(bisect_right(times, time), following) - 1, time
@@ -97,7 +99,7 @@ class Timed(msgspec.Struct, frozen=True):
         return cls(numbered, clock, _leases(numbered, clock_error, trusted))
 
     def latest_enter(self, token: int, left: int) -> int:
-        """Return the last moment at which the token's grant can begin if it has ended by the moment `left`."""
+        """Return the latest start of the token's grant that lets its lease end by `left`; both are `Clock` numbers."""
         lease = self.leases.get(token)
         if lease is None or left >= lease.released or left >= OPEN:
             return OPEN

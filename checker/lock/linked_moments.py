@@ -70,7 +70,7 @@ class Shortage(msgspec.Struct, frozen=True):
 
 
 class Split(msgspec.Struct, frozen=True):
-    """A case split on a moment of `key`, given as ("enter" or "exit", token).
+    """A case split on `moment`, the start or end of a grant of `key`, given as ("enter" or "exit", token).
 
     In the case `until` the moment is no later than `gap`, and in the case `later` it is after it. Each is None if that
     case is impossible, or else splits again.
@@ -110,7 +110,11 @@ class Refused(msgspec.Struct, frozen=True):
 
 
 class Fits(msgspec.Struct, frozen=True):
-    """A solution, found after `cases` cases: each key's moments, enter and exit alternating, and the path to them."""
+    """A linearization of all keys, found after trying `cases` cases.
+
+    For each key, `moments` has the positions of its grants' starts and ends, alternating, and `ways` has the last step
+    of its sweep.
+    """
 
     moments: Mapping[str, Sequence[int]]
     ways: Mapping[str, Reach]
@@ -147,7 +151,7 @@ def decide_timed(key: str, timed: Timed) -> Refused | Fits | Undecided:
 
 
 class _Key:
-    """One key's facts and leases, and its latest sweep."""
+    """One key's indexed operations and leases, and its most recent linearizability check."""
 
     def __init__(self, name: str, facts: Facts, timed: Timed | None = None) -> None:
         self.name = name
@@ -245,7 +249,7 @@ class _Search:
     def _cut(
         self, upper: dict[tuple[int, int], Bound], floors: Sequence[Sequence[Bound]], ways: list[list[int]]
     ) -> list[list[int]]:
-        """Look for a solution in which no moment is later than on the chosen paths; empty if there is none.
+        """Return a solution in which no grant starts or ends later than in `ways`; empty if none was found.
 
         This usually succeeds, and then avoids a case split.
         """
@@ -276,8 +280,10 @@ class _Search:
         return moments
 
     def _broken(self, ways: Sequence[Sequence[int]]) -> tuple[int, int] | None:
-        """Return (key index, moment) of a moment that is too early for one that must precede it; None if there is
-        none."""
+        """Return (key index, index) of a grant start or end that is too early for the token order or a lease.
+
+        Return None if the linearizations `ways` have none.
+        """
         least: tuple[int, tuple[int, int]] | None = None
         for place, number in reversed(self._order):
             key = self._keys[place]
@@ -291,7 +297,7 @@ class _Search:
         return None
 
     def _tighten(self, upper: dict[tuple[int, int], Bound], floors: Sequence[Sequence[Bound]]) -> Refused | None:
-        """Sweep until no bound changes, recording the new bounds in `upper`. Return the refusal, if any."""
+        """Recheck the keys until no bound changes, recording new bounds in `upper`. Return the violation, if any."""
         limits = self._limits(upper)
         crossed = self._crossed(limits, floors)
         if crossed is not None:
@@ -313,7 +319,7 @@ class _Search:
             limits = self._limits(upper)
 
     def _crossed(self, limits: Sequence[Sequence[Bound]], floors: Sequence[Sequence[Bound]]) -> Refused | None:
-        """Return a refusal for a grant whose bounds cross before any sweep, if there is one."""
+        """Return the violation for a grant whose latest start precedes its earliest start, if there is one."""
         for place, number in self._order:
             limit, floor = limits[place][2 * number], floors[place][2 * number]
             if limit.gap < floor.gap:
@@ -325,7 +331,7 @@ class _Search:
         return None
 
     def _lowered(self, place: int, found: dict[tuple[int, int], Bound]) -> None:
-        """Record in `found` the upper bounds that follow from the latest possible moments of one key."""
+        """Record in `found` the upper bounds that follow from the latest grant starts and ends of one key."""
         key = self._keys[place]
         sweep = key.sweep
         for moment, (top, limit) in enumerate(zip(sweep.tops, sweep.limits, strict=False)):
@@ -341,7 +347,7 @@ class _Search:
                 found[place, 2 * number] = Bound(gap, Later(sweep, top, key.timed.leases[evidence.token].grant))
 
     def _limits(self, found: Mapping[tuple[int, int], Bound]) -> list[list[Bound]]:
-        """Return each moment's tightest upper bound, among its own and those of the moments that must follow it."""
+        """Return the tightest upper bound on each grant's start and end, including those of all that must follow."""
         limits = [[NO_LIMIT] * (2 * len(key.facts.token_evidence) + 1) for key in self._keys]
         of_key = [NO_LIMIT] * len(self._keys)
         of_all = NO_LIMIT
@@ -361,7 +367,7 @@ class _Search:
         return limits
 
     def _floors(self, case: _Case) -> list[list[Bound]]:
-        """Return each moment's tightest lower bound, among its own and those of the moments that must precede it."""
+        """Return the tightest lower bound on each grant's start and end, including those of all that must precede."""
         floors = [[NOT_BEFORE_START] * (2 * len(key.facts.token_evidence)) for key in self._keys]
         of_key = [NOT_BEFORE_START] * len(self._keys)
         of_all = NOT_BEFORE_START
@@ -382,7 +388,7 @@ class _Search:
 
 
 def _first_lower(limits: Sequence[Bound], sweep: Sweep) -> int | None:
-    """Return the first moment that exceeds its limit or has not been swept yet; None if there is none."""
+    """Return the index of the first grant start or end that exceeds its limit or is unchecked; None if none is."""
     for moment, (limit, top) in enumerate(zip(limits, sweep.tops, strict=False)):
         if limit.gap < top.latest:
             return moment

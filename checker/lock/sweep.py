@@ -106,7 +106,7 @@ NO_LIMIT = Bound(OPEN, None)
 
 
 class Later(NamedTuple):
-    """A moment that bounds an earlier one from above. `reach` is its latest position, as found by `sweep`.
+    """A grant start or end that bounds an earlier one from above. `reach` is its latest position in `sweep`.
 
     `lease` is the grant whose lease separates the two moments; None if they are grants of different keys.
     """
@@ -117,7 +117,7 @@ class Later(NamedTuple):
 
 
 class Reach(NamedTuple):
-    """One path of the sweep to a moment: the `latest` gap at which the moment can lie, and the step `before` it.
+    """A partial linearization up to a grant's start or end: its `latest` position, and the step `before` it.
 
     `used` counts the unknown acquires on the path. `moment` is the index in enter t1, exit t1, enter t2, ...; the two
     moments of an `unobserved` grant share the index of the moment that they precede. `forced_by` is the observation
@@ -147,7 +147,7 @@ class UnknownAcquires(msgspec.Struct, frozen=True):
 
 
 class Refusal(msgspec.Struct, frozen=True):
-    """A moment that cannot be placed in any gap.
+    """Why a key is not linearizable: a grant's start or end fits at no position of the history.
 
     `moment` is an index as in `Reach`. It is past the last token if the final free interval must be exited although no
     grant follows. `not_before` is its lower bound, and `candidates` are the paths to it, all too early.
@@ -173,10 +173,10 @@ def decide(operations: Sequence[Operation]) -> Duplicate | Refusal | None:
 
 
 class Sweep:
-    """One pass over a key.
+    """The linearizability check of one key, in a single pass over its grants in token order.
 
-    `fronts` has the paths to each token's exit, in token order. `tops` has the latest path to each moment. `ended` is
-    the path to the end of the history, if there is one.
+    `fronts` has the partial linearizations up to each grant's end, and `tops` the latest one for each start and end.
+    `ended` is the linearization of the whole history, if there is one.
     """
 
     def __init__(
@@ -238,7 +238,7 @@ class Sweep:
         return self.refusal(moment, candidates, self._not_before)
 
     def _possible(self, candidates: list[Reach]) -> list[Reach]:
-        """Return the candidates whose range is not empty."""
+        """Return the candidates whose latest position is not before their earliest possible one."""
         lowest, unknown = self._not_before.gap, self._unknown
         return [reach for reach in candidates if lowest <= reach.latest and unknown[reach.used] <= reach.latest]
 
@@ -267,8 +267,10 @@ class Sweep:
         return candidates
 
     def _stay_free(self, reaches: list[Reach], moment: int) -> list[Reach]:
-        """Extend the paths into a free interval to its end at `moment`, inserting unobserved grants where they delay
-        it."""
+        """Extend the partial linearizations `reaches` through a period in which the lock is free, up to `moment`.
+
+        Grants that no client observed are inserted where they let that period end later.
+        """
         limit = self.limits[moment].gap
         candidates: list[Reach] = []
         next_entry: Reach | None = None
@@ -289,14 +291,17 @@ class Sweep:
         return candidates
 
     def _unobserved(self, entry: Reach, end: Reach, moment: int, limit: int) -> Reach | None:
-        """Enter an unobserved grant at the last possible end of the free interval, and exit it as late as possible."""
+        """Insert a grant that no client observed, from the `end` of a free period until as late as possible.
+
+        Return None if no acquire of unknown outcome can have received it.
+        """
         if self._unknown[entry.used + 1] > end.latest:
             return None
         taken = Reach(entry.used + 1, end.latest, moment, True, end.forced_by, entry)
         return advance(taken, moment, self._saw_free.leave(taken.latest), limit, unobserved=True)
 
     def _raise(self, operation: Operation) -> None:
-        """Raise the lower bound of all further moments to the invoke of `operation`."""
+        """Require all further grant starts and ends to follow the invoke of `operation`."""
         if operation.index > self._not_before.gap:
             self._not_before = Bound(operation.index, operation)
 
@@ -308,7 +313,7 @@ class Sweep:
 
 
 def _limits(token_evidence: Sequence[TokenEvidence]) -> list[Bound]:
-    """Return each moment's tightest upper bound, among its own and those of all later moments."""
+    """Return the tightest upper bound on each grant's start and end, including those of all later ones."""
     limit = NO_LIMIT
     limits = [limit]
     for evidence in reversed(token_evidence):
@@ -327,7 +332,7 @@ def advance(reach: Reach, moment: int, leave: Exit, limit: int, *, unobserved: b
 
 
 def keep(candidates: list[Reach], reach: Reach) -> bool:
-    """Append `reach`, unless a path with fewer unknown acquires is at least as late. Return whether it was appended."""
+    """Append `reach` unless a candidate with fewer unknown acquires is at least as late; return whether it was."""
     if candidates and candidates[-1].latest >= reach.latest:
         return False
     candidates.append(reach)

@@ -44,7 +44,7 @@ class Pair(NamedTuple):
 
 
 def pairs(done: Sequence[Work], recording: Recording, apart_ns: int | None) -> Iterator[Pair]:
-    """Yield the most certain overlap of each grant that was made while other clients were working."""
+    """For each grant made while other clients worked under the lock, yield the overlap that is most certain."""
     active: list[Work] = []
     for one in done:
         active = [other for other in active if other.end > one.start]
@@ -59,7 +59,7 @@ def pairs(done: Sequence[Work], recording: Recording, apart_ns: int | None) -> I
 
 
 def _unreleased(done: Sequence[Work], recording: Recording, apart_ns: int | None, error: float) -> Iterator[Pair]:
-    """Yield each unreleased grant with a neighbour that it would overlap if it lasted until its possible end."""
+    """Yield each unreleased grant with an adjacent one that it would overlap if it lasted as long as it may have."""
     for earlier, later in pairwise(done):
         for first, second in ((earlier, later), (later, earlier)):
             if first.possible_end is None:
@@ -139,7 +139,7 @@ def _finding(key: str, pair: Pair, joined: Joined, narrator: Narrator, clock_err
 
 
 def _cause(pair: Pair, clock_error: float) -> str:
-    """Describe the first grant, blaming the lock or its holder where the times allow."""
+    """Describe the pair's first grant, blaming the overlap on the lock or its holder where the times allow."""
     lease_ns, asked = pair.first.grant.lease_ns, pair.first.grant.invoke.time
     if lease_ns is None:
         return "acquired the lock and had not released it"

@@ -202,8 +202,10 @@ class Search:
                     self._best_known = self._known + (call.end < OPEN)
 
     def _stranded(self, number: int, state: Hashable, after: Hashable) -> int | None:
-        """Return a call that needs the state that call `number` would leave, and ends before any call can restore
-        it."""
+        """Return the index of a call that needs `state` and ends before any call can restore it, if one is found.
+
+        Call `number` is about to change `state` to `after`.
+        """
         if self._demands is None:
             return None
         needs, makes, head = self._demands.needs, self._demands.makes, 2 * self._count

@@ -69,7 +69,7 @@ class Lease:
         self._last = [(begins, int(length * (1 - clock_error))) for begins, length in last if length is not None]
 
     def granted_by(self, left: int) -> int:
-        """Return the last moment at which the grant can have begun if it ended at the moment `left`."""
+        """Return the latest start of the grant that lets its lease end by `left`; both are `Clock` numbers."""
         if left >= self._free_from or left >= OPEN:
             return OPEN
         now = self._clock.time(left)

@@ -200,7 +200,7 @@ class Key:
         return before is not None and after is not None and before < after
 
     def _place(self, moment: Point) -> tuple[float, bool] | None:
-        """Return the sort key of one of this key's moments; None if it is not one."""
+        """Return the sort key of a start or end of one of this key's grants; None for any other node."""
         what, token = moment
         if moment == NEVER:
             return math.inf, False

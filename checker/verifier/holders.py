@@ -37,7 +37,7 @@ class Held(NamedTuple):
     lease: Lease | None
 
     def granted_by(self, left: int) -> int:
-        """Return the last moment at which the grant can have begun, if its successor began at the moment `left`."""
+        """Return the latest start of this grant if the next one started at `left`; both are `Clock` numbers."""
         latest = min(left, self.shown - 1)
         if self.lease is None or left >= self.given_up:
             return latest

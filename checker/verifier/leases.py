@@ -48,7 +48,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
 
 
 def _last(name: str, held: Witness, history: History, kept: Mapping[int, Sequence[Lease]]) -> None:
-    """Raise Rejected unless the witness's moments have valid, ordered times that honour every lease."""
+    """Raise Rejected unless the hold intervals `held` have valid, ordered times that honour every lease."""
     if not len(held.token) == len(held.entered_ns) == len(held.left_ns):
         raise Rejected(f"key {name!r}: the witness lacks a time for the start or end of a grant")
     events, last = history.events, len(history.events) - 1

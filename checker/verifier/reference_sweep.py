@@ -29,7 +29,7 @@ BEFORE_ALL = -1
 
 
 class Lock:
-    """The constraints of one key. `latest` and `earliest` are each moment's own bounds.
+    """The constraints of one key. `latest` and `earliest` bound each grant's start and end by its own operations.
 
     `dense`: tokens are consecutive. `leases` are the leases to honour, by token.
     """
@@ -103,7 +103,7 @@ class Lock:
         return found
 
     def _leave(self, gap: int, token: int | None = None) -> int:
-        """Return the last gap at which a token that was granted in `gap` can end."""
+        """Return the last history position at which a grant can end if it started at the position `gap`."""
         refused = self._refused.get(token)
         return min(self._saw_free.by(gap), OPEN if refused is None else refused.by(gap))
 
@@ -112,7 +112,11 @@ class Lock:
         return used < len(self.unknown) and self.unknown[used] <= end
 
     def _free(self, ways: Mapping[int, int], limit: int) -> dict[int, int]:
-        """Return the ends of a free interval, given its entries. Any number of unobserved grants may interrupt it."""
+        """Return the latest ends of a period in which the lock is free, given its starts in `ways`.
+
+        Both map the number of unknown acquires used to a history position. Any number of unobserved grants may
+        interrupt the period.
+        """
         found: dict[int, int] = {}
         entries = dict(ways)
         furthest = -2
@@ -189,7 +193,7 @@ def count(
     latest: Bounds = NO_BOUNDS,
     earliest: Bounds = NO_BOUNDS,
 ) -> dict[str, list[Reach]]:
-    """Return each key's reaches with every moment as late as possible, stopping at the first key that has no solution.
+    """Return the latest positions of each key's grant starts and ends, stopping at the first key that has none.
 
     `one_order`: tokens increase across all keys. `latest` and `earliest` are additional bounds.
     """
@@ -218,7 +222,7 @@ def count(
 def _lower(
     order: Sequence[tuple[int, str]], tops: Mapping[str, Gaps], locks: Mapping[str, Lock], *, one_order: bool
 ) -> None:
-    """Propagate the upper bounds backwards, so that no moment is later than one that must follow it."""
+    """Propagate upper bounds backwards, so that no grant starts or ends later than one that must follow it."""
     of_key: dict[str, int] = {}
     of_all = OPEN
     for token, name in reversed(order):
@@ -232,7 +236,7 @@ def _lower(
 
 
 def _raise(order: Sequence[tuple[int, str]], floors: Mapping[str, Gaps], *, one_order: bool) -> None:
-    """Propagate the lower bounds forwards, so that no moment is earlier than one that must precede it."""
+    """Propagate lower bounds forwards, so that no grant starts or ends earlier than one that must precede it."""
     of_key: dict[str, int] = {}
     of_all = BEFORE_ALL
     for token, name in order:

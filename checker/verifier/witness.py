@@ -63,9 +63,9 @@ def _granted(operations: Sequence[Operation], witness: Witness) -> None:
 
 
 def _seen(operation: Operation, first: int, last: int, place: int | None, witness: Witness) -> bool:
-    """Return whether the operation's result is possible in the states from `first` to `last`.
+    """Return whether the operation's result is possible in the lock states numbered `first` to `last`.
 
-    `place` is the index of its token's interval.
+    Even states are free and odd ones held. `place` is the index of the hold interval of the operation's token.
     """
     held = None if place is None else 2 * place + 1
     if shows(operation):

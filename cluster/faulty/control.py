@@ -47,8 +47,10 @@ class Order(NamedTuple):
     slow_ms: int = 0
 
     def draws(self, node: str) -> random.Random:
-        """Return the random stream for this node and order. It is reproducible, because the nemesis draws `slow_ms`
-        from the run's seed."""
+        """Return the random generator for this node and disk fault.
+
+        It is reproducible, because the nemesis draws `slow_ms` from the run's seed.
+        """
         return random.Random(f"{node}/{self.serial}/{self.slow_ms}")
 
     def sync_left_s(self, began: float, unsynced: int) -> float:

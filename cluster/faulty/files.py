@@ -73,7 +73,7 @@ class FaultyFiles(Files):
         super().close(file)
 
     def _delay_sync(self, order: Order) -> Order:
-        """Delay a sync for as long as the current order requires. Return the order in effect afterwards."""
+        """Delay a sync for as long as the requested disk fault demands. Return the request in effect afterwards."""
         began = time.monotonic()
         while (left_s := order.sync_left_s(began, self._unsynced_bytes())) > 0:
             time.sleep(min(WAIT_POLL_S, left_s))
@@ -84,7 +84,7 @@ class FaultyFiles(Files):
         return order
 
     def _await_order(self) -> Order:
-        """Block while the disk is stalled, then return the current order."""
+        """Block while the disk is stalled, then return the currently requested disk fault."""
         order = self._control.order()
         while order.mode is DiskMode.STALL:
             self._hit(order, waiting=True)

@@ -197,7 +197,7 @@ class FaultyFolder:
             raise _error(errno.ENOSPC)
 
     def _await_order(self) -> Order:
-        """Block while the disk is stalled, then return the current order."""
+        """Block while the disk is stalled, then return the currently requested disk fault."""
         order = self._control.order()
         if order.mode is not DiskMode.STALL:
             if order.mode not in FORGETFUL and self._unsynced.total:
@@ -214,7 +214,7 @@ class FaultyFolder:
         return now
 
     def _delay_sync(self, order: Order) -> Order:
-        """Delay a sync for as long as the current order requires. Return the order in effect afterwards."""
+        """Delay a sync for as long as the requested disk fault demands. Return the request in effect afterwards."""
         caller, began = self._caller(), time.monotonic()
         while (left_s := order.sync_left_s(began, self._unsynced.total)) > 0:
             _raise_if_killed(caller)

@@ -75,7 +75,7 @@ class OnlyOfOwnGrants(Core):
 
 
 class FollowerRemoves(Core):
-    """A follower drops a lock from its own table as soon as its own countdown is over."""
+    """Drops an expired lock from a follower's table, without waiting for the leader's `Expire` entry."""
 
     def tick(self, now: int) -> None:
         super().tick(now)

@@ -43,7 +43,7 @@ class NoGhostCleanUp(Core):
 
 
 class CleansUpAnyHolder(Core):
-    """Releases a ghost grant's key without checking its current holder."""
+    """Releases the key of an unacknowledged grant without checking who holds it now."""
 
     class handler_type(RequestHandler):
         def _clean_up(self, key: str, token: int, now: int) -> None:

@@ -270,7 +270,7 @@ class Core:
         return deadline if own is None or deadline < own else own
 
     def status(self) -> Mapping[str, Any]:
-        """Return this node's local view, which may be stale."""
+        """Return this node's Raft state, lock counts and counters. They are local, and may be stale."""
         return {
             "id": self.id,
             "incarnation": self.incarnation,

@@ -46,7 +46,7 @@ class VoteReply(Message, frozen=True):
 
 
 class Append(Message, frozen=True):
-    """AppendEntries, heartbeats included. `round` is the leader's newest read round."""
+    """Raft's AppendEntries, heartbeats included. `round` numbers the leader's latest leadership check for reads."""
 
     term: int
     prev_index: int
@@ -57,8 +57,11 @@ class Append(Message, frozen=True):
 
 
 class AppendReply(Message, frozen=True):
-    """`ok`: the log agrees with the leader's up to `index`. Otherwise the append after `rejected` was refused, and the
-    leader may try again after `index`."""
+    """The reply to `Append`.
+
+    With `ok`, the log agrees with the leader's up to `index`. Otherwise the append after `rejected` was refused, and
+    the leader may try again after `index`.
+    """
 
     term: int
     ok: bool

@@ -225,11 +225,14 @@ class Raft:
         return self._transfer is not None
 
     def next_round(self) -> int:
-        """Return the next read round. Its confirmation proves that this node was the leader after this call."""
+        """Return the number of the next heartbeat round for reads.
+
+        Once a majority has answered it, this node is proved to have been the leader after this call.
+        """
         return self.round + 1
 
     def begin_round(self) -> None:
-        """Start and broadcast the next read round, unless one is still in flight."""
+        """Start and broadcast the next heartbeat round for reads, unless one is still in flight."""
         if self.confirmed_round() == self.round:
             self.round += 1
             self._broadcast()

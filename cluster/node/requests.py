@@ -164,7 +164,7 @@ class RequestHandler:
     def take_over(
         cls, raft: Raft, table: LockTable, leases: Leases, counters: dict[str, int], owners: Owners, applied: int
     ) -> RequestHandler:
-        """Create the handler for a new term: project the unapplied entries and requeue expired leases."""
+        """Create the handler for a new term: apply pending entries to a copy of `table`, and requeue expiries."""
         handler = cls(raft, table, leases, counters, owners)
         handler._applied = applied
         handler.projected = table.copy()
@@ -479,7 +479,7 @@ class RequestHandler:
         self._answer(caller, GrantedTo(caller.id, token))
 
     def _take_over_grants(self, now: int) -> None:
-        """Adopt the unconfirmed grants that an earlier leader made to its own clients (rule 6)."""
+        """Announce again the unconfirmed grants that an earlier leader made to its own clients."""
         for token, owned in list(self.owners.open()):
             if self.holder(owned.key) == token:
                 self._announce(now, Caller(owned.origin.session, owned.origin.id), owned.key, token)

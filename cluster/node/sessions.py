@@ -218,7 +218,7 @@ class Sessions:
     # ---- time
 
     def tick(self, now: int, table: LockTable) -> bool:
-        """Process timeouts. Return whether it is time to ask the leader to release disowned grants."""
+        """Process timeouts. Return whether to ask the leader now to release grants that no client will receive."""
         if self.deadline is None or now < self.deadline:
             return False
         for client, id, asked in self._asked():
@@ -234,7 +234,7 @@ class Sessions:
         return ask
 
     def plan(self, now: int) -> None:
-        """Schedule the release of disowned grants. Call this after anything that may have disowned one."""
+        """Schedule the release of grants that no client will receive. Call this after anything that may leave one."""
         if self.disowned and self._disown_at is None:
             self._disown_at = now + DISOWN_EVERY
             self._wake_at(self._disown_at)

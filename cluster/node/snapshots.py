@@ -47,7 +47,7 @@ def unpack_owners(data: bytes) -> Owners:
 
 
 class Assembly:
-    """The chunks of one snapshot from one leader, so far."""
+    """The chunks of one snapshot that have arrived so far from one leader."""
 
     def __init__(self, leader: str, term: int, index: int, size: int) -> None:
         self._source = (leader, term, index, size)

@@ -57,7 +57,7 @@ class Identity(Message, frozen=True):
 
 
 class Base(Message, frozen=True):
-    """The log begins after this index."""
+    """A record which states that the log begins after `index`."""
 
     index: int
     term: int

@@ -12,7 +12,7 @@ from cluster.systems.base import MAIN_PORT
 
 
 class Cuts:
-    """A place's cuts by fault id, shared by all injectors."""
+    """The cut links of a cluster by fault id, shared by all injectors."""
 
     def __init__(self, place: Place) -> None:
         self._place = place

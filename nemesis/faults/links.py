@@ -40,7 +40,7 @@ def _capable(place: Place) -> ShapesLinks:
 
 
 class Shapings:
-    """The active link shapings by fault id, shared by all injectors."""
+    """The active link degradations, such as delay or loss, by fault id. Shared by all injectors."""
 
     def __init__(self, place: Place) -> None:
         self._place = place

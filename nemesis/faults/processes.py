@@ -29,7 +29,7 @@ SILENCE_TIMEOUT_S = 0.3
 
 
 class Holds:
-    """Tracks which fault holds each node's process. Shared by all injectors."""
+    """Tracks which fault last acted on each node's process, and so must heal it. Shared by all injectors."""
 
     def __init__(self) -> None:
         self._holders: dict[str, str] = {}
@@ -49,8 +49,10 @@ class Holds:
 
 
 class ProcessFaults(ABC):
-    """The base class of process faults. It targets nodes whose state is in `_changes`, and heals those that the fault
-    still holds."""
+    """The base class of process faults.
+
+    It targets nodes whose state is in `_changes`, and heals those that no later fault has taken over.
+    """
 
     kind: str
     _changes: frozenset[ProcessState]
@@ -97,7 +99,7 @@ class ProcessFaults(ABC):
         return ", ".join(summaries)
 
     async def _drive_to_state(self, fault: Fault, step: Callable[[str], Awaitable[None]], state: ProcessState) -> None:
-        """Hold all targets and apply `step` to each. Raises Skipped unless all then have `state`."""
+        """Claim all targets for the fault and apply `step` to each. Raises Skipped unless all then have `state`."""
         for node in fault.targets:
             self._holds.take(node, fault)
         await all_of(map(step, fault.targets))

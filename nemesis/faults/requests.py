@@ -34,7 +34,7 @@ class _ProxyFaults(ClientFaults):
 
 
 class MessageFaults(_ProxyFaults):
-    """Drops or holds one message. `prepare` waits for it, so the fault starts in the history when it is caught."""
+    """Drops or delays one request or reply. `prepare` waits for it, so the fault starts when it is intercepted."""
 
     def __init__(self, kind: str, clients: Freezer, proxies: Mapping[str, WireProxy], signals: Signals) -> None:
         super().__init__(clients, proxies)

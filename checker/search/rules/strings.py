@@ -89,7 +89,10 @@ class _Texts:
         self._places: dict[str, list[Place]] = {}
 
     def decide(self, reads: Sequence[Call]) -> bool | Contradiction | None:
-        """Decide the reads, taking the first pieces in `grown_from_empty` as appends to the empty string."""
+        """Return True if the reads are linearizable, a contradiction if they are not, or None if undecided.
+
+        The first pieces in `grown_from_empty` are taken as appends to the empty string.
+        """
         if any(len(_puts(calls)) > 1 for calls in self._writers.values()):
             return None
         return self._read(reads) or self._judge_all()
