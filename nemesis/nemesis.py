@@ -344,7 +344,7 @@ class Nemesis:
         self._record(NEMESIS, "info", kind, value={"fault": id, "action": action, **more})
 
     def _resolve(self, done: _Done) -> FaultSpec:
-        """Return a spec with the actual times in whole milliseconds, clamped to the time limit since steps run late."""
+        """Return the fault's spec with its actual times in whole ms, clamped to the time limit: it may run late."""
         lasted_ns = max(_whole_ms(done.end_ns - done.start_ns), FOR_NS_MIN)
         at_ns = min(_whole_ms(done.start_ns - self._started_ns), self._time_limit_ns - FOR_NS_MIN)
         lasted_ns = min(lasted_ns, self._time_limit_ns - at_ns)

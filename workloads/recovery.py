@@ -56,7 +56,7 @@ def turns(steps: Sequence[tuple[int, Step]]) -> Generator:
 
 @dataclass(frozen=True, slots=True)
 class _Final:
-    """A client that makes the call `first` on one key, once, and releases the lock if that call was granted it."""
+    """A client that makes the call `first` on one key, with bounded retries, and releases any lock that it gets."""
 
     key: str
     first: Step

@@ -211,7 +211,7 @@ class Exemptions:
         )
 
     def _contact_losses(self, grant: Operation) -> Iterator[Threat]:
-        """Yield what can have kept this client from keeping its lease or session alive."""
+        """Yield the causes that can have kept the grant's client from renewing its lease or session."""
         promises = self.promises
         session = promises.lease == "session"
         assumed = session and promises.session_timeout_s is None

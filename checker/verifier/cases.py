@@ -49,8 +49,7 @@ class Cases:
         self._refute(split.later, latest, {**earliest, moment: max(earliest.get(moment, BEFORE_ALL), gap + 1)})
 
     def _short(self, found: Mapping[str, list[Reach]]) -> bool:
-        """Return whether some grant implies more unobserved smaller tokens than unknown acquires had been invoked by
-        then."""
+        """Return whether consecutive tokens need more unobserved grants than the unknown acquires can explain."""
         asked = sorted(invoke for lock in self._locks.values() for invoke in lock.unknown)
         granted = sorted(
             (reach.moment[1], max(reach.latest.values()), reach.moment[1] in self._locks[name].owned)

@@ -174,8 +174,10 @@ class Ledger:
             )
 
     def read(self, number: int, since: int, answer: str, holder: int | None) -> None:
-        """Check the reply to a read that started when `since` entries were applied. `answer` is "holder", "held", or
-        "not" (token `holder` does not hold the key)."""
+        """Raise InvariantError unless a read's reply was true at some time after `since` entries were applied.
+
+        `answer` is "holder", "held", or "not" (token `holder` does not hold the key).
+        """
         possible = self.holders(number)[since:]
         true = {
             "holder": holder in possible,
