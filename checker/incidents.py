@@ -56,12 +56,13 @@ def exceptions(operations: Iterable[Operation]) -> tuple[str, ...]:
 
 def hangs(operations: Iterable[Operation]) -> tuple[str, ...]:
     """Return a warning if calls never returned. The final phase cannot test their clients, which were replaced."""
-    count = sum(map(_hung, operations))
+    count = sum(map(is_hung, operations))
     calls = f"{count:,} call{'s' * (count > 1)}"
     return (f"{calls} never returned: recovery was tested only with a replacement client",) if count else ()
 
 
-def _hung(one: Operation) -> bool:
+def is_hung(one: Operation) -> bool:
+    """Return whether the call outlasted its limit and the testbed stopped waiting for it."""
     if one.completion is None or one.error is None:
         return False
     wait_ms = one.value.get("wait_ms", 0)

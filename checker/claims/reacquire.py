@@ -3,6 +3,8 @@
 1. Calls must not keep failing on a healthy service for longer than the recovery bound. Some libraries refuse by
    raising, so an acquire counts only while no known grant can be in force, and a release only while its grant is.
 2. In the final phase, each client that asks for a key must get it once every earlier grant must be over.
+3. A call must not hang on a healthy service. Its client is replaced before the recovery bound is over, so the result
+   is `unknown`: only the replacement was seen to work.
 
 A history that ends with failures, too early to tell, is `unknown`. An acquire or release that never worked at all is
 more likely a mistake in the adapter, and is left to the coverage floor.
@@ -19,9 +21,10 @@ from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
 from checker.claims.fault_impact import FOREVER, nanoseconds
 from checker.claims.fault_windows import Calm
 from checker.claims.holders import Holders
-from checker.claims.occupancy import GRACE_NS, Span, possible, refused
+from checker.claims.occupancy import GRACE_NS, Span, possible, refused, wait_end
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
+from checker.incidents import is_hung
 from checker.operations import CANCELLED, STEPPED_DOWN
 from checker.options import Options
 from checker.promises import Promises
@@ -55,7 +58,7 @@ def add(
     options: Options,
     keys: Iterable[str],
 ) -> ClaimResult:
-    """Return `result` plus at most one finding per key: calls kept failing, or the key stayed stuck after healing."""
+    """Return `result` plus at most one finding per key: calls kept failing or hung, or the key stayed stuck."""
     worked = {one.f for one in history.operations if one.outcome == "ok"}
     if "acquire" not in worked:
         return result
@@ -65,7 +68,7 @@ def add(
     for name in keys:
         if name not in reported:
             key = _Key(claim, history.by_key[name], narrator, exemptions, options)
-            found = [*key.failing(worked), *key.unrecovered(exempted)]
+            found = [*key.failing(worked), *key.unrecovered(exempted), *key.hung()]
             findings += sorted(found, key=_violations_first)[:1]
     if "release" not in worked and any(
         (one.error or "").startswith("raised ") for one in history.operations if one.f == "release"
@@ -207,6 +210,20 @@ class _Key:
                 yield self._finding(
                     Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles
                 )
+
+    def hung(self) -> Iterator[Finding]:
+        """Yield a finding for each call that hung while no fault or other holder can explain it."""
+        for call in filter(is_hung, self._operations):
+            spans = [span for span in self._spans if span.start <= _end(call) and not is_hung(span.by)]
+            holder = self._last_holder(spans) if call.f == "acquire" else None
+            healed = [one.delivered + SETTLE_NS for one in self._calm.during(call)]
+            since = max(wait_end(call), 0 if holder is None else holder.end, *healed)
+            if _end(call) - since - self._exemptions.timeline.busy_ns(since, _end(call)) >= FREE_NS:
+                headline = (
+                    f"{call.f} hung {_period(call, call)}, and for the last {(_end(call) - since) / NANOSECONDS:.1f} s"
+                    " no fault or holder explains it; its client was replaced"
+                )
+                yield self._finding(Verdict.UNKNOWN, "hung", headline, [(call, "never returned")])
 
     def _last_holder(self, spans: Sequence[Span]) -> Span | None:
         """Return the hold whose end leaves room for another holder; None if there are fewer holds than permits."""

@@ -35,6 +35,8 @@ PAIRS_MAX = 500
 #: A key that was just released is asked for without waiting, this often, to expose a release that frees nothing.
 IMMEDIATE_ATTEMPTS = 7
 RETRY_WAIT_MS = 1000
+#: A shorter lease would expire before those attempts can show that its release did nothing.
+LEASE_MS_MIN = 1000
 #: The pause between attempts: at first, and after `IMMEDIATE_ATTEMPTS`.
 PAUSE_S, LONG_PAUSE_S = 0.1, 0.5
 #: The checker's bound starts a moment after healing.
@@ -49,7 +51,7 @@ def is_judged(scenario: Scenario) -> bool:
 def budget_s(scenario: Scenario) -> float:
     """Return how long the rounds may take: one outlasts a grant, one is repeated, and one keeps failing."""
     spec = scenario.workload
-    leases = [spec.lease_ms, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
+    leases = [spec.lease_ms, LEASE_MS_MIN, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
     patience_s = _patience_s(adapters.promises(scenario) or Promises(), min(max(leases), kinds.OUTLASTED_MS_MAX))
     return (FAILURES_MIN + 2) * patience_s + FAILING_S + (FAILURES_MIN + 1) * spec.timeout_ms / 1000
 
@@ -62,6 +64,8 @@ class FinalPhase:
         self._promises = adapters.promises(scenario) or Promises()
         self._record = record
         self._processes = processes
+        fixed = processes is not None and self._promises.lease == "ends"
+        self._lease_ms = max(self._spec.lease_ms, LEASE_MS_MIN if fixed else 0)
         self._may_repeat = processes is not None and bool(scenario.nemesis)
         #: Whether a key that had just been released was not granted in any of the immediate attempts.
         self._slow = False
@@ -135,7 +139,7 @@ class FinalPhase:
         if not (self._slow and self._may_repeat) or self._spec.lease_ms > kinds.OUTLASTED_MS_MAX:
             return True
         self._may_repeat = False
-        await asyncio.sleep(_patience_s(self._promises, self._spec.lease_ms))
+        await asyncio.sleep(_patience_s(self._promises, self._lease_ms))
         before, after = (_deal(keys, threads, one) for one in (shift - 1, shift))
         return await self._round(clients, before) and await self._round(clients, after)
 
@@ -182,7 +186,7 @@ class FinalPhase:
         if not released and attempt == 0 and key in self._orphans:
             # A library that ignores the limit must not be killed while it rightly waits for an expiry.
             wait_ms = self._orphans[key] + PATIENCE_MS
-        return Step("acquire", key, {"lease_ms": self._spec.lease_ms, "wait_ms": wait_ms})
+        return Step("acquire", key, {"lease_ms": self._lease_ms, "wait_ms": wait_ms})
 
     def _limit_s(self, key: str) -> float:
         patience_s = _patience_s(self._promises if key in self._orphans else Promises(), self._orphans.get(key, 0))

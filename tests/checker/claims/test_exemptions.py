@@ -178,6 +178,10 @@ LIVENESS = {
     "one client never recovers": ({}, attempts((10, 40, 70), RAISED) + acquire(50, 1) + release(51, 1), "invalid"),
     "recovers in time": ({}, RESTART + attempts((5, 6, 7), RAISED) + acquire(9, 14), "valid"),
     "ends while raising": ({}, RESTART + attempts((5, 6, 7), RAISED), "unrecovered"),
+    "hangs after a restart": ({}, RESTART + acquire(1.5, 2, "info abandoned", took=7), "hung"),
+    "hangs during a pause": ({}, fault("pause", "n1", 1, 8) + acquire(1.5, 2, "info abandoned", took=7), "valid"),
+    "hangs behind a holder": (SESSION, acquire(1, 1) + acquire(1.5, 2, "info abandoned", took=7), "valid"),
+    "release hangs": ({}, [*acquire(1, 1), (2, "1 release a"), (9, "1 info no answer within 7 s")], "hung"),
     "refuses by raising": (SESSION, acquire(3, 1) + attempts((10, 40, 70), RAISED), "valid"),
     "errors do not add up": (
         {},
@@ -237,6 +241,7 @@ def test_recovery_needs_more_than_ready_servers(answer, expected):
 def test_replacing_a_process_is_no_failure_of_its_library(restart_s, verdict):
     unsent = [line for share in (0, 0.5, 1) for line in acquire(80 + share * restart_s, 5, "fail not-connected")]
     lines = acquire(1, 1) + release(2, 1) + acquire(3, 1, "info no answer within 8 s", took=8) + unsent
+    lines += fault("pause", "n1", 3, 12)
     assert outcome(check("available", lines + acquire(150, 5))) == verdict
 
 

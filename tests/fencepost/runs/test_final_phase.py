@@ -39,9 +39,17 @@ def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
 
 
-def run(steps, **fields):
+def run(steps, lease="4s", **fields):
     """Return the results and the history."""
-    workload = {"kind": "mutex", "clients": 2, "keys": 1, "rate": "10/s", "lease": "4s", "hold": "10ms", "steps": steps}
+    workload = {
+        "kind": "mutex",
+        "clients": 2,
+        "keys": 1,
+        "rate": "10/s",
+        "lease": lease,
+        "hold": "10ms",
+        "steps": steps,
+    }
     Path("case.yaml").write_text(json.dumps({"time_limit": "32s", "workload": workload, **fields}))
     fencepost("run", "case.yaml")
     results = next(Path("store").glob("*/*/results.json"))
@@ -103,6 +111,12 @@ def test_a_call_that_never_returns_is_a_caveat(error, end_s, warned):
     *events, last = script.events(f"0 acquire a\n@ {end_s}\n0 info")
     warnings = incidents.hangs(checker.History.of([*events, structs.replace(last, error=error)]).operations)
     assert any("1 call never returned" in warning for warning in warnings) is warned
+
+
+def test_a_short_lease_does_not_hide_a_release_that_frees_nothing():
+    steps = [acquire(1, "a", lease_ms=200), release(1, "a")]
+    results, _ = run(in_order(*steps), lease="200ms", library="file_locks:OnlyExpires")
+    assert results["claims"]["available"]["verdict"] == "invalid"
 
 
 def test_a_second_release_that_the_api_does_not_offer_is_not_made():
