@@ -15,7 +15,6 @@ import msgspec
 from checker import incidents
 from checker.claims import (
     agreement,
-    answers,
     available,
     beliefs,
     coverage,
@@ -33,6 +32,7 @@ from checker.claims import (
     reacquire,
     read_write,
     recovery,
+    release_answers,
     resource,
     timely,
 )
@@ -132,7 +132,9 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     "beliefs": lambda case: beliefs.check(case.history, case.narrator),
     "available": lambda case: available.check(case.history, case.narrator, case.exemptions, case.options),
     "told": lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator)),
-    "answers": lambda case: case.exemptions.judge(partial(answers.check, case.history, case.narrator, case.exemptions)),
+    "answers": lambda case: case.exemptions.judge(
+        partial(release_answers.check, case.history, case.narrator, case.exemptions)
+    ),
     "timely": lambda case: timely.check(case.history, case.narrator, case.exemptions),
     "protects": lambda case: protects.check(
         case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive

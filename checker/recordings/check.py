@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from checker.check import check as check_history
-from checker.claims import answers, available, mutual_exclusion
+from checker.claims import available, mutual_exclusion, release_answers
 from checker.explain.narrator import FINDINGS_MAX, Narrator
 from checker.history import Event, History, Operation
 from checker.lock.grants import Terms
@@ -19,7 +19,7 @@ from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 
 #: These need every client: a refusal may be due to a holder that was not recorded.
-COMPLETE = (available.CLAIM, answers.CLAIM)
+COMPLETE = (available.CLAIM, release_answers.CLAIM)
 CLAIMS = (alone.CLAIM, mutual_exclusion.CLAIM, *COMPLETE)
 
 

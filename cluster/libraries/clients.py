@@ -30,9 +30,9 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.libraries import launcher, process_tree
 from cluster.libraries.adapter import SECOND_RELEASE, Adapter
+from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.libraries.process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.program import Program, prepare
-from cluster.libraries.protocols import ClientProtocol, JsonProtocol, LineProtocol
 from cluster.places import ownership
 from cluster.places.base import HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper

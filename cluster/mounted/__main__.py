@@ -20,7 +20,7 @@ from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile
 from cluster.mounted.fuse_file_system import FaultyFolder
 from cluster.mounted.unsynced import Unsynced
-from cluster.places.mount import FUSE_TYPE, restore, unmount
+from cluster.places.fuse_mount import FUSE_TYPE, restore, unmount
 
 USAGE = "usage: python -m cluster.mounted CONTROL FOLDER MOUNTPOINT NAME"
 

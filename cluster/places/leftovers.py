@@ -18,7 +18,7 @@ from pathlib import Path
 import psutil
 
 from cluster.errors import PlaceError
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.places.ownership import FOLDER_VARIABLE, HARNESS_VARIABLE, Harness
 from cluster.places.ssh import resources
 from cluster.places.ssh.hosts import Host
@@ -83,7 +83,7 @@ def _processes() -> list[Leftover]:
 def _mounts() -> list[Leftover]:
     """Return the FUSE mounts by run. `_processes` misses those whose process has died."""
     groups: dict[tuple[Path, Harness | None], list[Path]] = {}
-    for mounted in mount.mounts():
+    for mounted in fuse_mount.mounts():
         groups.setdefault((mounted.run, mounted.harness), []).append(mounted.point)
     return [
         Leftover("local", counted(len(points), "mount"), harness, folder, functools.partial(_unmount, points))
@@ -93,7 +93,7 @@ def _mounts() -> list[Leftover]:
 
 def _unmount(points: list[Path]) -> list[str]:
     for point in points:
-        mount.restore(point)
+        fuse_mount.restore(point)
     return []
 
 

@@ -19,7 +19,7 @@ from typing import Any
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
-from cluster.places import mount, ownership
+from cluster.places import fuse_mount, ownership
 from cluster.places.base import (
     Capability,
     Clock,
@@ -34,8 +34,8 @@ from cluster.places.base import (
     mounts_disks,
     usable,
 )
+from cluster.places.fuse_mount import Mount
 from cluster.places.links import Linked, Links
-from cluster.places.mount import Mount
 from cluster.places.networks.base import Network
 from cluster.places.networks.choice import PROXIES, choose
 from cluster.places.processes import data_folder, faketime, vdso
@@ -83,7 +83,7 @@ class LocalPlace(Linked):
             Capability.CHANGE_MEMBERS,
             Capability.HOST_CLIENTS,
             *([Capability.TURN_WALL_CLOCKS] if vdso.supported() or faketime.installed() else []),
-            *([Capability.MOUNT_DISKS] if mount.unsupported(hosts=True) is None else []),
+            *([Capability.MOUNT_DISKS] if fuse_mount.unsupported(hosts=True) is None else []),
         }
     )
 

@@ -20,8 +20,8 @@ from fencepost.exits import UserError
 from fencepost.files import write_json, write_text
 from fencepost.histories import certificates
 from fencepost.run_folder import RunFolder
-from fencepost.runs.entry import Entry
-from fencepost.runs.stored import StoredRun
+from fencepost.runs.result_entry import Entry
+from fencepost.runs.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError, artefacts
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import index

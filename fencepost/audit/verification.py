@@ -24,9 +24,9 @@ from fencepost.files import document
 from fencepost.locktest import result as lock_test
 from fencepost.locktest.result import LockTestResult, State
 from fencepost.run_folder import RunFolder
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Outcome, Status
-from fencepost.runs.stored import StoredRun
+from fencepost.runs.result_entry import Entry
+from fencepost.runs.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from fencepost.store import index
 from fencepost.suites.suite import entry_of

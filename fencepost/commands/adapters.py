@@ -19,7 +19,7 @@ from fencepost.ci import workflow
 from fencepost.commands.app import StoreOption, make_console
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.libraries import session, skeleton
-from fencepost.libraries.trial import CLIENTS, Mark, Trial
+from fencepost.libraries.adapter_checks import CLIENTS, Mark, Trial
 from fencepost.scenario import adapters
 from fencepost.store import folders
 from fencepost.terminal import harmless

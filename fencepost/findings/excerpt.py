@@ -21,7 +21,7 @@ from fencepost.report import story
 from fencepost.report.story import Story
 from fencepost.run_folder import RunFolder
 from fencepost.runs import node_evidence, sources
-from fencepost.runs.stored import StoredRun
+from fencepost.runs.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 
 

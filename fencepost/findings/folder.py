@@ -26,11 +26,11 @@ from fencepost.findings.finding import Finding, Night, Size, State
 from fencepost.findings.signature import Signature, separate_bugs
 from fencepost.report import picture, story
 from fencepost.run_folder import RunFolder
-from fencepost.runs import issue
+from fencepost.runs import issue_text
 from fencepost.runs.caveats import below_floor
-from fencepost.runs.entry import Entry
-from fencepost.runs.issue import escaped
+from fencepost.runs.issue_text import escaped
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.scenario.reader import clock_error_of
 
 #: Runs with these statuses are evidence of whether a bug still exists.
@@ -123,7 +123,7 @@ def page(finding: Finding) -> str:
 
 ![What happened](picture.svg)
 
-{issue.steps(finding.steps)}
+{issue_text.steps(finding.steps)}
 
 - signature: {escaped(finding.signature.words())}
 - first seen {first}
@@ -220,7 +220,7 @@ def _keep(
         if run.code.is_dir():
             shutil.copytree(run.code, draft.code)
         if draft.repro.exists():  # the run's own text may be about its other violation
-            issue.write(draft, results, events, clock_error_of(run))
+            issue_text.write(draft, results, events, clock_error_of(run))
         write_text(draft.path / "picture.svg", picture.svg(told, alone=True))
         if events:
             excerpt.write(run, events, told, draft)

@@ -15,7 +15,7 @@ from cluster.places.base import CutsClients
 from cluster.readiness import await_ready
 from cluster.systems.base import client_nodes, node_counts
 from cluster.systems.server import access_of, missing
-from fencepost.libraries.trial import SHORT_LEASE_S
+from fencepost.libraries.adapter_checks import SHORT_LEASE_S
 
 READY_BUDGET_S = 60.0
 

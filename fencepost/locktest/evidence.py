@@ -10,7 +10,7 @@ import checker
 from fencepost import scenario as scenarios
 from fencepost.files import write_json, write_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis, issue
+from fencepost.runs import analysis, issue_text
 from fencepost.runs.outcome import Outcome
 from fencepost.runs.provenance import Provenance
 from fencepost.runs.service import Service
@@ -39,7 +39,7 @@ def prepare_case(scenario: Scenario, title: str, folder: RunFolder, test: RunFol
 
 def write_reports(outcome: Outcome) -> None:
     events, results = checker.read(outcome.folder.history).events, outcome.to_dict()
-    issue.write(outcome.folder, results, events, outcome.scenario.clock_error)
+    issue_text.write(outcome.folder, results, events, outcome.scenario.clock_error)
     analysis.write_report(outcome.folder.report, events, results, analysis.about(outcome))
 
 

@@ -17,7 +17,7 @@ from checker.history import Event
 from cluster.errors import PlaceError
 from cluster.wire import log
 from fencepost.files import write_json
-from fencepost.libraries.trial import CLIENTS, SHORT_LEASE_S, Answer, Trial
+from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, Answer, Trial
 from fencepost.locktest import evidence, isolation, latency
 from fencepost.locktest.script import Case
 from fencepost.locktest.subject import Subject

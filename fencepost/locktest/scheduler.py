@@ -16,7 +16,7 @@ from checker.timeline import NANOSECONDS, Timeline
 from cluster.libraries.launcher import shared_launcher
 from cluster.plurals import counted
 from cluster.wire import log
-from fencepost.libraries.trial import Answer, Mark
+from fencepost.libraries.adapter_checks import Answer, Mark
 from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, tracing
 from fencepost.locktest.causes import Cause
 from fencepost.locktest.execution import Attempt, Executor

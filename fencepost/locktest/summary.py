@@ -11,7 +11,7 @@ from checker import Verdict
 from cluster.libraries.adapter import SECOND_RELEASE
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
-from fencepost.libraries.trial import Mark
+from fencepost.libraries.adapter_checks import Mark
 from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, verdicts
 from fencepost.locktest.execution import Attempt
 from fencepost.locktest.result import BASICS, CaseResult, Failure, LockTestResult, State

@@ -26,7 +26,7 @@ import workloads
 from cluster import systems
 from cluster.errors import PlaceError
 from cluster.extras import install_command
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
 from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
@@ -254,7 +254,7 @@ def _faketime() -> Check:
 
 def _fuse() -> Check:
     use = "disk faults on third-party servers"
-    if problem := mount.unsupported(hosts=True):
+    if problem := fuse_mount.unsupported(hosts=True):
         detail, _, remedy = problem.partition(": ")
         return Check("fuse", False, detail, use, remedy)
     return Check("fuse", True, "data folders can be mounted", use)

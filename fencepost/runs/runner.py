@@ -33,7 +33,7 @@ from fencepost.runs import (
     analysis,
     budgets,
     event_loop,
-    issue,
+    issue_text,
     loopback_fallback,
     node_evidence,
     phases,
@@ -196,7 +196,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         progress.enter("drawing")
         try:
             with _best_effort("issue.md could not be written"):
-                issue.write(folder, outcome.to_dict(), history.events, scenario.clock_error)
+                issue_text.write(folder, outcome.to_dict(), history.events, scenario.clock_error)
             warning = analysis.write_report(folder.report, history.events, outcome.to_dict(), analysis.about(outcome))
         except KeyboardInterrupt as signal:
             outcome = replace(outcome, late_signal=str(signal) or "SIGINT")

@@ -12,13 +12,13 @@ from typing import NamedTuple
 import workloads
 from checker import DEFAULT_CLAIMS, PromiseError, Promises
 from checker.claims import (
-    answers,
     available,
     fencing,
     lost_lock,
     mutual_exclusion,
     permits,
     read_write,
+    release_answers,
     resource,
     timely,
 )
@@ -210,7 +210,7 @@ def _with_stored_wheels(found: Adapter) -> Adapter:
 #: The claims checked for a library. Replies are judged separately, because many releases do not report a lost lock.
 CLAIMS = (
     *(mutual_exclusion.CLAIM, permits.CLAIM, read_write.CLAIM, fencing.CLAIM, resource.CLAIM),
-    *(available.CLAIM, lost_lock.CLAIM, answers.CLAIM, timely.CLAIM),
+    *(available.CLAIM, lost_lock.CLAIM, release_answers.CLAIM, timely.CLAIM),
 )
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from fencepost.findings import accepted, folder
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
-from fencepost.runs.entry import Entry
+from fencepost.runs.result_entry import Entry
 from fencepost.suites import sanity_checks
 from fencepost.suites.suite import Summary
 

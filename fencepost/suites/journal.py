@@ -17,8 +17,8 @@ from typing import Any
 from fencepost.exits import UserError
 from fencepost.files import document
 from fencepost.run_folder import RunFolder
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.store import folders
 from fencepost.suites.planning import Job
 

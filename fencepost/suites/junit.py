@@ -20,8 +20,8 @@ from junitparser import Error, Failure, Skipped, TestCase
 from fencepost import invocation
 from fencepost.junit_file import plain, write_suite
 from fencepost.run_folder import RunFolder
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.suites.suite import Summary
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {

@@ -9,8 +9,8 @@ from pathlib import Path
 from fencepost.files import document, write_json
 from fencepost.locktest import result
 from fencepost.locktest.result import Failure, State
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.store import folders
 
 

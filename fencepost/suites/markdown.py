@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost.findings.finding import State
-from fencepost.runs.issue import escaped
+from fencepost.runs.issue_text import escaped
 from fencepost.runs.outcome import Status
 from fencepost.suites.conclusion import Found
 from fencepost.suites.suite import Summary

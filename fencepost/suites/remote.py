@@ -27,8 +27,8 @@ from fencepost.dispatch import Dispatcher
 from fencepost.executors import Engine, EngineError
 from fencepost.files import write_json
 from fencepost.run_folder import RunFolder
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import folders

@@ -11,8 +11,8 @@ from rich.console import Console
 from cluster.plurals import counted
 from fencepost import launch
 from fencepost.executors import Engine
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.suites import lock_tests, remote, workers
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan

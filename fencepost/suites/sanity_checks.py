@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 
 from cluster.plurals import counted
 from fencepost.runs.caveats import below_floor
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.UNMET, Status.COVERAGE})
 

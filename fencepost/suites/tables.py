@@ -7,8 +7,8 @@ from rich.table import Table
 from rich.text import Text
 
 from fencepost.findings.finding import State
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.runs.tables import row
 from fencepost.suites.conclusion import Found
 from fencepost.suites.suite import Summary

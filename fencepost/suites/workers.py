@@ -23,8 +23,8 @@ from rich.console import Console
 from checker.jobs import end_with_parent
 from fencepost import launch
 from fencepost.dispatch import Dispatcher
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites.planning import Job

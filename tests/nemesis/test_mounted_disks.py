@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.places.base import Capability, ProcessState, lacking, usable
 from cluster.readiness import await_ready
 from cluster.systems.base import Feature
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.usefixtures("long_budgets")
 
 BOTH = {Capability.BREAK_DISKS, Capability.MOUNT_DISKS}
 
-mounts = needs(mount.unsupported())
+mounts = needs(fuse_mount.unsupported())
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ async def arena(tmp_path: Path) -> AsyncIterator[Arena]:
     arena = await open_arena(tmp_path, ("n1",), Writer(), {Capability.BREAK_DISKS})
     yield arena
     await arena.place.close()
-    assert [one for one in mount.mounts() if one.run == tmp_path] == []
+    assert [one for one in fuse_mount.mounts() if one.run == tmp_path] == []
 
 
 def log(arena: Arena) -> Path:
@@ -42,7 +42,7 @@ def log(arena: Arena) -> Path:
 
 def written(arena: Arena) -> int:
     """Past the file system, where nobody waits."""
-    return len(lines(arena.folder / "nodes" / "n1" / mount.BEHIND / "log"))
+    return len(lines(arena.folder / "nodes" / "n1" / fuse_mount.BEHIND / "log"))
 
 
 @mounts

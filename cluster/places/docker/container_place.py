@@ -7,7 +7,7 @@ filter and link proxies. The node's container joins that namespace. As a result,
 - a paused node's links can still be cut and probed;
 - the node's image needs no tools.
 
-Cuts expire unless they are renewed (`cluster.places.agents.clients`). Every resource has the labels of
+Cuts expire unless they are renewed (`cluster.places.agents.agent_client`). Every resource has the labels of
 `cluster.places.docker.engine`, by which the reaper, `fencepost heal` and `fencepost clean` find it.
 """
 
@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Generic, TypeVar
 
 from cluster.errors import PlaceError
-from cluster.places.agents.clients import Agents
+from cluster.places.agents.agent_client import Agents
 from cluster.places.base import SHAPING, Capability, Clock, ClockOffset, ClockSetting, ProcessState, usable
 from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine

@@ -24,7 +24,7 @@ from docker.models.networks import Network
 from docker.models.volumes import Volume
 
 from cluster.errors import PlaceError
-from cluster.places.docker import context
+from cluster.places.docker import cli_context
 from cluster.places.ownership import Harness
 
 P = ParamSpec("P")
@@ -53,7 +53,7 @@ def connect() -> docker.DockerClient:
         logging.getLogger(chatty).setLevel(logging.INFO)
     options: dict[str, Any] = {"timeout": CALL_TIMEOUT_S, "max_pool_size": THREADS}
     named = os.environ.get("DOCKER_HOST")
-    selected = {} if named else context.selected()
+    selected = {} if named else cli_context.selected()
     try:
         client = docker.from_env(**options) if named else docker.DockerClient(**selected, **options)
         client.ping()

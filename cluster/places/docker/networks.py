@@ -22,7 +22,7 @@ from docker.types import IPAMConfig, IPAMPool
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.places.agents.agent import AGENT_PORT, PORT_VARIABLE, SECRET_VARIABLE
-from cluster.places.agents.clients import Agents
+from cluster.places.agents.agent_client import Agents
 from cluster.places.base import LOOPBACK
 from cluster.places.docker.containers import Containers, fate
 from cluster.places.docker.engine import AGENT_ROLE

@@ -12,7 +12,7 @@ from pathlib import Path
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.base import (
     Capability,
@@ -32,7 +32,7 @@ from cluster.places.docker.container_place import ContainerPlace
 from cluster.places.docker.containers import Containers
 from cluster.places.docker.engine import Engine
 from cluster.places.docker.node import HOME, DockerNode
-from cluster.places.mount import Mount
+from cluster.places.fuse_mount import Mount
 from cluster.places.processes import data_folder
 from cluster.places.processes.control_files import DISK_NAME, Controls
 from cluster.subject import Subject
@@ -61,7 +61,7 @@ class DockerPlace(ContainerPlace[DockerNode]):
             Capability.CHANGE_FILES,
             Capability.MOVE_LEADERSHIP,
             Capability.CHANGE_MEMBERS,
-            *([Capability.MOUNT_DISKS] if mount.unsupported() is None else []),
+            *([Capability.MOUNT_DISKS] if fuse_mount.unsupported() is None else []),
         }
     )
 

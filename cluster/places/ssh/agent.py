@@ -36,12 +36,12 @@ from typing import Any
 
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.places.agents.agent import Agent, AgentError, run_steps
 from cluster.places.agents.packet_filter import filters
 from cluster.places.base import LOOPBACK, Clock, ClockSetting, Limits
+from cluster.places.fuse_mount import Mount
 from cluster.places.host_script import RUN_VARIABLE
-from cluster.places.mount import Mount
 from cluster.places.processes import data_folder
 from cluster.places.processes.control_files import CLOCK_NAME, DISK_NAME, Controls
 from cluster.places.processes.node_log import NodeLog
@@ -77,7 +77,7 @@ class HostAgent(Agent):
             options |= {"user": config.user, "group": user.pw_gid, "extra_groups": groups}
         self._process = NodeProcess(config.node, NodeLog(self._home / LOG_NAME), **options)
         self._mount = Mount(self._home / "data", self._home / DISK_NAME, **options) if config.mounts else None
-        self._data = self._home / (mount.BEHIND if config.mounts else "data")
+        self._data = self._home / (fuse_mount.BEHIND if config.mounts else "data")
         self._environment = {
             "PATH": os.environ.get("PATH", os.defpath),
             "HOME": user.pw_dir,
@@ -97,7 +97,7 @@ class HostAgent(Agent):
     async def run(self, ready: Any) -> None:
         """Serve until terminated or orphaned. Raises AgentError if start-up fails."""
         if self._mount is not None:
-            if problem := mount.unsupported():
+            if problem := fuse_mount.unsupported():
                 raise AgentError(problem)
             await self._mount.start(self._home)
         watch = asyncio.create_task(self._watch())

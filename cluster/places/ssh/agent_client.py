@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from cluster.concurrency import all_of
-from cluster.places.agents.clients import Agents, AgentUnreachableError
+from cluster.places.agents.agent_client import Agents, AgentUnreachableError
 from cluster.places.processes.data_folder import ENCODED_BYTES_MAX
 from cluster.systems.base import MAIN_PORT
 

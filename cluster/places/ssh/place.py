@@ -28,7 +28,7 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.image import wheel
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import FILTERS, PROBE_PORTS, probe_ports
 from cluster.places.base import (
     SHAPING,
@@ -103,7 +103,7 @@ class SshPlace(Linked):
     #: Uploading and collecting files takes a while on a slow connection.
     start_budget_s = 120.0
     stop_budget_s = 120.0
-    capabilities = frozenset(Capability) - (frozenset() if mount.installed() else {Capability.MOUNT_DISKS})
+    capabilities = frozenset(Capability) - (frozenset() if fuse_mount.installed() else {Capability.MOUNT_DISKS})
 
     def __init__(
         self,

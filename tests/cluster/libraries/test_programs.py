@@ -11,7 +11,7 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.libraries import process, program
 from cluster.libraries.clients import LibraryClients
-from cluster.libraries.protocols import LineProtocol, ProtocolError
+from cluster.libraries.message_formats import LineProtocol, ProtocolError
 from cluster.places.base import ClockSetting
 from cluster.places.processes import vdso
 from cluster.registry import UnknownNameError

@@ -18,14 +18,14 @@ import pytest
 
 from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile, DiskMode, Order
-from cluster.places import host_script, leftovers, mount
-from cluster.places.mount import Mount
+from cluster.places import fuse_mount, host_script, leftovers
+from cluster.places.fuse_mount import Mount
 from cluster.places.ownership import Harness
 from tests.needed import needs, needs_program
 from tests.patience import PATIENCE_S, eventually
 from tests.ports import free_ports
 
-pytestmark = needs(mount.unsupported())
+pytestmark = needs(fuse_mount.unsupported())
 
 
 class Disk:
@@ -48,7 +48,7 @@ async def disk(tmp_path: Path) -> AsyncIterator[Disk]:
     yield disk
     disk.order(None)
     await disk.mount.end()
-    assert [one for one in mount.mounts() if one.run == tmp_path] == []
+    assert [one for one in fuse_mount.mounts() if one.run == tmp_path] == []
 
 
 async def elsewhere(script: str, *arguments: object) -> asyncio.subprocess.Process:
@@ -70,14 +70,14 @@ async def test_it_is_found_and_undone_below_a_folder_of_any_name(tmp_path: Path)
     disk = Disk(run)
     await disk.mount.start(run)
     try:
-        assert [one.point for one in mount.mounts() if one.run == run] == [disk.data]
+        assert [one.point for one in fuse_mount.mounts() if one.run == run] == [disk.data]
         assert (disk.data / "old").read_text() == "was there"
         assert any(str(disk.data) == point for point, _, _ in host_script.mounts()), (
             "hosts are cleared by the same list"
         )
     finally:
         await disk.mount.end()
-    assert [one for one in mount.mounts() if one.run == run] == []
+    assert [one for one in fuse_mount.mounts() if one.run == run] == []
     assert (disk.data / "old").read_text() == "was there"
 
 
@@ -116,7 +116,7 @@ print(sorted(os.listdir(".")), os.listdir("sub"))
 os.unlink("sub/f"); os.unlink("soft"); os.rmdir("sub")
 """
     assert await says(script, disk.data) == "['old', 'soft', 'sub'] ['f']"
-    assert sorted(path.name for path in (disk.home / mount.BEHIND).iterdir()) == ["old"]
+    assert sorted(path.name for path in (disk.home / fuse_mount.BEHIND).iterdir()) == ["old"]
 
 
 WRITE_AND_SYNC = """
@@ -189,7 +189,7 @@ async def test_what_was_not_synced_when_the_fault_ends_stays(disk: Disk) -> None
     disk.order(None)
     assert await says(WRITE_AND_SYNC, disk.data / "old") == "synced"
     assert await disk.mount.lose() == 0
-    assert (disk.home / mount.BEHIND / "f").read_text() == "12345"
+    assert (disk.home / fuse_mount.BEHIND / "f").read_text() == "12345"
 
 
 async def test_the_files_are_in_their_place_in_the_end(tmp_path: Path) -> None:
@@ -199,21 +199,21 @@ async def test_the_files_are_in_their_place_in_the_end(tmp_path: Path) -> None:
     await disk.mount.end()
     await disk.mount.end()
     assert sorted(path.name for path in disk.data.iterdir()) == ["new", "old"]
-    assert not (disk.home / mount.BEHIND).exists()
+    assert not (disk.home / fuse_mount.BEHIND).exists()
     with pytest.raises(PlaceError, match="not mounted"):
         await disk.mount.lose()
 
 
 def test_files_are_put_back_whoever_was_at_it_before(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
-    disk.data.rename(disk.home / mount.BEHIND)
-    mount.restore(disk.data)
+    disk.data.rename(disk.home / fuse_mount.BEHIND)
+    fuse_mount.restore(disk.data)
     assert (disk.data / "old").read_text() == "was there"
-    mount.restore(disk.data)
-    disk.data.rename(disk.home / mount.BEHIND)
+    fuse_mount.restore(disk.data)
+    disk.data.rename(disk.home / fuse_mount.BEHIND)
     disk.data.mkdir()
     with ThreadPoolExecutor(8) as several:
-        list(several.map(mount.restore, [disk.data] * 8))
+        list(several.map(fuse_mount.restore, [disk.data] * 8))
     assert [path.name for path in disk.home.iterdir() if path.is_dir()] == ["data"]
     assert (disk.data / "old").read_text() == "was there"
 
@@ -222,14 +222,14 @@ def test_a_user_who_may_not_mount_is_told(monkeypatch: pytest.MonkeyPatch, tmp_p
     """Access to /dev/fuse is not enough."""
     helper = tmp_path / "fusermount3"
     helper.touch()
-    rights = {"CapEff": 0, "CapBnd": mount.SYS_ADMIN, "NoNewPrivs": 0}
-    monkeypatch.setattr(mount, "_rights", lambda: rights)
+    rights = {"CapEff": 0, "CapBnd": fuse_mount.SYS_ADMIN, "NoNewPrivs": 0}
+    monkeypatch.setattr(fuse_mount, "_rights", lambda: rights)
     monkeypatch.setattr(shutil, "which", lambda _: str(helper))
-    assert "chmod u+s" in (mount.unsupported() or "")
+    assert "chmod u+s" in (fuse_mount.unsupported() or "")
     helper.chmod(0o4755)
-    assert mount.unsupported() is None
+    assert fuse_mount.unsupported() is None
     rights["NoNewPrivs"] = 1
-    assert "may not mount" in (mount.unsupported() or "")
+    assert "may not mount" in (fuse_mount.unsupported() or "")
 
 
 async def test_what_can_not_be_mounted_says_so(tmp_path: Path) -> None:
@@ -243,7 +243,7 @@ async def test_what_can_not_be_mounted_says_so(tmp_path: Path) -> None:
 HARNESS = """
 import asyncio, sys
 from pathlib import Path
-from cluster.places.mount import Mount
+from cluster.places.fuse_mount import Mount
 async def main():
     home = Path(sys.argv[1]) / "nodes" / "n1"
     mount = Mount(home / "data", home / "disk")
@@ -266,9 +266,9 @@ async def test_nothing_is_mounted_any_more_when_the_harness_is_killed(tmp_path: 
     process, _ = await harness(tmp_path)
     process.kill()
     await process.wait()
-    await eventually(lambda: not (disk.home / mount.BEHIND).exists(), "the folder is where it was")
+    await eventually(lambda: not (disk.home / fuse_mount.BEHIND).exists(), "the folder is where it was")
     assert (disk.data / "old").read_text() == "was there"
-    assert [one for one in mount.mounts() if one.run == tmp_path] == []
+    assert [one for one in fuse_mount.mounts() if one.run == tmp_path] == []
 
 
 @pytest.mark.containers  # one of those runs `fencepost clean`, which would remove it

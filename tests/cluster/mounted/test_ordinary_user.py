@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.systems.postgresql import PostgreSQL
 from cluster.systems.server import missing
 from tests import ordinary_user
@@ -15,7 +15,7 @@ from tests.needed import needs
 
 
 @pytest.mark.timeout(600)  # a busy machine takes minutes for the thousand files of a database
-@needs(mount.unsupported(hosts=True) or missing(PostgreSQL()))
+@needs(fuse_mount.unsupported(hosts=True) or missing(PostgreSQL()))
 def test_postgresql_outlives_a_full_disk_and_a_loss_of_what_it_had_not_synced() -> None:
     with ordinary_user.folder() as folder:
         command = [*ordinary_user.with_fuse(), *ordinary_user.python(), postgresql_disk.__file__, str(folder)]

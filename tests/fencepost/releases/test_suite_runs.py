@@ -12,8 +12,8 @@ from fencepost.findings.finding import Finding, Night, Size
 from fencepost.findings.signature import Signature
 from fencepost.report import story
 from fencepost.runs import runner
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.scenario import ScenarioError
 from fencepost.suites.conclusion import conclude
 from tests.fencepost.suites.calm import CALM

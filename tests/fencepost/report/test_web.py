@@ -15,8 +15,8 @@ import pytest
 
 from cluster.places.ownership import Harness
 from fencepost.findings import folder
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from tests.fencepost.violations import two_holders
 from tests.patience import PATIENCE_S, until
 

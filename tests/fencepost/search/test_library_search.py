@@ -9,8 +9,8 @@ import pytest
 
 from bench import libraries as bench
 from fencepost.field.facts import FIELD
-from fencepost.runs.entry import Entry
 from fencepost.runs.outcome import Status
+from fencepost.runs.result_entry import Entry
 from fencepost.scenario import load
 from fencepost.scenario.validation import complaints
 from fencepost.search import library_fuzz

@@ -18,7 +18,7 @@ import pytest_asyncio
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.node.client import Client
-from cluster.places.agents import clients as agent_links
+from cluster.places.agents import agent_client as agent_links
 from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.base import Capability, Clock, ClockSetting, Limits, Link, ProcessState
 from cluster.places.docker.engine import AGENT_ROLE, HARNESS_LABEL, NODE_ROLE, resources

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.places.base import Capability
 from cluster.places.docker.place import DockerPlace
 from tests.cluster.places.failing_disk import fails_on_demand
@@ -16,7 +16,7 @@ from tests.needed import needs
 
 pytestmark = [
     pytest.mark.containers,
-    needs(mount.unsupported()),
+    needs(fuse_mount.unsupported()),
 ]
 
 
@@ -24,13 +24,13 @@ async def test_the_disk_of_a_node_in_a_container_stalls_forgets_and_fails(tmp_pa
     engine()
     place = DockerPlace(Writer(), ("n1",), tmp_path)
     place.equip({Capability.BREAK_DISKS})
-    log = tmp_path / "nodes" / "n1" / mount.BEHIND / "log"
+    log = tmp_path / "nodes" / "n1" / fuse_mount.BEHIND / "log"
     await place.start()
     try:
         await fails_on_demand(place, lambda: len(lines(log)) if log.exists() else 0)
     finally:
         await place.close()
     assert left(place.run) == []
-    assert [one for one in mount.mounts() if one.run == tmp_path] == []
+    assert [one for one in fuse_mount.mounts() if one.run == tmp_path] == []
     whole = lines(tmp_path / "nodes" / "n1" / "data" / "log")
     assert whole == list(range(len(whole)))

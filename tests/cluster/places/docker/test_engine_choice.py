@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from cluster.errors import PlaceError
-from cluster.places.docker import context, engine
+from cluster.places.docker import cli_context, engine
 from tests.needed import needs_program
 
 
@@ -97,7 +97,7 @@ def test_the_context_is_the_one_of_the_command(
     monkeypatch.setenv("DOCKER_CONTEXT", variable)
     asked = [*docker, "inspect", "--format", "{{.Endpoints.docker.Host}}"]
     told = subprocess.run(asked, capture_output=True, text=True, check=True).stdout.strip()
-    assert context.selected().get("base_url", "unix:///var/run/docker.sock") == told
+    assert cli_context.selected().get("base_url", "unix:///var/run/docker.sock") == told
 
 
 @pytest.mark.parametrize("address", ["ssh://me@127.0.0.1:1", "tcp://127.0.0.1:port", "tcp://127.0.0.1:1", "nowhere"])

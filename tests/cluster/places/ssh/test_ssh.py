@@ -16,7 +16,7 @@ import pytest_asyncio
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.node.client import Client
-from cluster.places.agents import clients as agent_links
+from cluster.places.agents import agent_client as agent_links
 from cluster.places.base import Capability, Clock, ClockSetting, Limits, Link, ProcessState, Shaping
 from cluster.places.ssh import resources
 from cluster.places.ssh.connection import Connection

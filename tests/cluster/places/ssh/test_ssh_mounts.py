@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.errors import PlaceError
-from cluster.places import mount
+from cluster.places import fuse_mount
 from cluster.places.base import Capability
 from cluster.places.ssh.place import SshPlace
 from tests import ssh_hosts
@@ -42,12 +42,12 @@ async def test_the_disk_of_a_node_on_a_host_stalls_forgets_and_fails(
     await place.start()
     home = f"$(echo ~{user})/.fencepost/{place.run}/node"
     try:
-        await fails_on_demand(place, lambda: int(lab.run(0, f"cat {home}/{mount.BEHIND}/log | wc -l")))
+        await fails_on_demand(place, lambda: int(lab.run(0, f"cat {home}/{fuse_mount.BEHIND}/log | wc -l")))
         assert (await place.read_data("n1"))["log"]
-        assert mount.FUSE_TYPE in lab.run(0, "mount")
+        assert fuse_mount.FUSE_TYPE in lab.run(0, "mount")
     finally:
         await place.close()
-    assert mount.FUSE_TYPE not in lab.run(0, "mount")
+    assert fuse_mount.FUSE_TYPE not in lab.run(0, "mount")
     assert lab.all_left() == []
     whole = lines(tmp_path / "nodes" / "n1" / "data" / "log")
     assert whole == list(range(len(whole)))

@@ -11,7 +11,7 @@ import pytest
 from checker import Promises
 from cluster.places.sim.loop import VirtualLoop
 from cluster.systems.base import UNABLE, Outcome
-from fencepost.libraries import trial
+from fencepost.libraries import adapter_checks
 
 
 class Clients:
@@ -63,14 +63,14 @@ def test_the_promise_that_fits_is_advised(
     promised: str, lasts_s: float, outlives_s: float, advised: str | None, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     loop = VirtualLoop()
-    monkeypatch.setattr(trial, "time", SimpleNamespace(monotonic=loop.time, time_ns=lambda: loop.now))
+    monkeypatch.setattr(adapter_checks, "time", SimpleNamespace(monotonic=loop.time, time_ns=lambda: loop.now))
     clients = Clients(loop.time, lasts_s, outlives_s)
     clients.adapter = SimpleNamespace(unpromised=(), makes_locks=False, form="calls")
-    tried = trial.Trial(clients, Promises.of({"lease": promised}))
+    tried = adapter_checks.Trial(clients, Promises.of({"lease": promised}))
 
-    async def answers() -> list[trial.Answer]:
+    async def answers() -> list[adapter_checks.Answer]:
         return [one async for one in tried.run() if one.tried.startswith("an unreleased lock")]
 
     (answer,) = loop.run_until_complete(answers())
-    assert answer.mark is (trial.Mark.WRONG if advised else trial.Mark.FINE)
+    assert answer.mark is (adapter_checks.Mark.WRONG if advised else adapter_checks.Mark.FINE)
     assert answer.found.endswith(f'`promises = {{"lease": "{advised}"}}` fits') is bool(advised)
