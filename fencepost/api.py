@@ -36,8 +36,8 @@ class Result:
     """The result of a run.
 
     `results` has the checker's verdict on each claim. `passed` is whether the run met its scenario's expectation.
-    `failure` describes a harness failure, in which case `results` cover only what was recorded. `exit_code` is the
-    command line's.
+    `failure` describes a harness failure, in which case `results` cover only what was recorded. `exit_code` is the code
+    that `fencepost run` exits with.
     """
 
     verdict: Verdict

@@ -22,7 +22,10 @@ PREFIX = "FENCEPOST_"
 
 
 def of(command: str, options: dict[str, str]) -> dict[str, Any]:
-    """Return a command's defaults by parameter. `options` maps option names to parameters. Raises UserError."""
+    """Return a command's configured defaults by parameter name. Raises UserError.
+
+    `options` maps the command's option names to its parameter names.
+    """
     settings = _file()
     own = settings.get(command, {})
     if not isinstance(own, dict):

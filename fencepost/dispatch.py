@@ -34,9 +34,10 @@ class Dispatcher(Generic[Job]):
         self.running: dict[Future[Any], tuple[Job, int]] = {}
 
     def results(self, next_job: Callable[[], Job | None]) -> Iterator[tuple[Job, Future[Any]]]:
-        """Yield finished jobs until none is running and `next_job` returns None.
+        """Yield each finished job with its future, until none is running and `next_job` returns None.
 
-        After an interrupt, another call continues with the running jobs. Raises RuntimeError after `ATTEMPTS_MAX`.
+        After an interrupt, another call continues with the running jobs. Raises RuntimeError if the pool loses a job
+        `ATTEMPTS_MAX` times.
         """
         while True:
             while len(self.running) < self._width(self.pool) and (job := next_job()) is not None:

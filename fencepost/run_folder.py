@@ -18,7 +18,11 @@ class RunFolder(msgspec.Struct, frozen=True):
 
     @staticmethod
     def context_of(path: Path) -> RunFolder:
-        """Return the finding's directory for a finding's history, which needs its promises; otherwise `path`."""
+        """Return the directory whose metadata applies to `path`.
+
+        For the history inside a finding's directory, that is the directory, which records the lock's promises.
+        Otherwise it is `path` itself.
+        """
         parent = RunFolder(path.parent)
         kept = path == parent.history and (path.parent / "finding.json").is_file() and parent.versions.is_file()
         return parent if kept else RunFolder(path)
@@ -86,7 +90,7 @@ class RunFolder(msgspec.Struct, frozen=True):
         return found if isinstance(found, dict) else {}
 
     def subject(self) -> Subject | None:
-        """Return what the run tested. None for a run that did not start, or that predates subjects."""
+        """Return the identity of the code under test; None if the run did not start or is too old to record it."""
         return Subject.parse(self.section("subject"))
 
     def components(self) -> list[Subject]:

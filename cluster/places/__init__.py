@@ -95,7 +95,7 @@ class Selective(Protocol):
     """The factory of a place that cannot run every system."""
 
     def unfit(self, system: System) -> str | None:
-        """Return why it can't run the system, or None if it can."""
+        """Return why the place can't run the system, or None if it can."""
 
 
 def names() -> tuple[str, ...]:
@@ -111,7 +111,10 @@ def load(name: str) -> PlaceFactory:
 
 
 def capabilities(name: str, deployment: Deployment | None = None) -> frozenset[Capability]:
-    """Return what the place can do, to a user's own containers if there is a deployment. Raises UnknownNameError."""
+    """Return the kinds of fault that the place supports. Raises UnknownNameError.
+
+    With a `deployment`, return those that it supports on the user's own containers.
+    """
     return load(name if deployment is None else _FOR_DEPLOYMENTS).capabilities
 
 

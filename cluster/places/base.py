@@ -106,7 +106,7 @@ def lacking(capabilities: Collection[Capability], system: System) -> Mapping[Cap
 
 
 def mounts_disks(capabilities: Collection[Capability], system: System) -> bool:
-    """Return whether disk faults need a FUSE mount because the system has none built in."""
+    """Return whether disk faults need a FUSE mount, because the system cannot inject them itself."""
     return Capability.BREAK_DISKS in usable(capabilities, system) and Feature.DISK not in features(system)
 
 
@@ -227,7 +227,7 @@ class SupportsNodeInspection(Protocol):
 @runtime_checkable
 class CutsClients(Protocol):
     def client_address(self, node: str) -> Address:
-        """Return the address for clients. `Place.address` then bypasses client partitions."""
+        """Return the node's address that `cut_clients` can cut. `Place.address` bypasses such cuts."""
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         """Replace the set of nodes that clients cannot reach. Data is held in both directions."""
@@ -280,7 +280,7 @@ class DetectsProxyBypass(Protocol):
     """A place whose nodes might bypass the proxies that cut links."""
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
-        """Return the links whose nodes are connected directly."""
+        """Return the links whose nodes are connected directly, bypassing the proxies, so that a cut has no effect."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -363,7 +363,7 @@ class Limits:
 
 
 class Usage(NamedTuple):
-    """The CPU time since the node's process started, and the current limits as read back from their enforcer."""
+    """A node's CPU time since its process started, and its current limits as read back from what enforces them."""
 
     cpu_ns: int
     limits: Limits

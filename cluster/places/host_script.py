@@ -123,7 +123,7 @@ def systemd(sudo: bool, root: bool) -> str:
 
 
 def unit_command(run: str, whose: str) -> list[str]:
-    """Return the command prefix that runs a program in the run's systemd unit."""
+    """Return the command prefix that runs a program in the run's systemd unit. `whose` is "system" or "user"."""
     names = ["--unit=" + unit(run), "--description=Agent and node of Fencepost's run " + run]
     return ["systemd-run", "--" + whose, "--scope", "--quiet", "--collect", *names]
 
@@ -152,7 +152,10 @@ def free(port: int) -> bool:
 
 
 def lay_out(folder: str, run: str, wheel: str) -> None:
-    """Create the run directory from stdin. Unpack packages with compiled extensions, which zipimport cannot load."""
+    """Create the run directory from stdin, which holds the marker line and then the wheel.
+
+    Packages with compiled extensions are unpacked, because zipimport cannot load them.
+    """
     os.umask(0o077)
     own = os.path.join(folder, run)
     os.makedirs(folder, exist_ok=True)

@@ -26,7 +26,10 @@ def _route(method: str, target: str) -> str:
 
 
 class Http1:
-    """Uses a new h11 parser per message, because an observer takes neither side of h11's state machine."""
+    """The decoder for HTTP/1.
+
+    It uses a new h11 parser per message, because an observer takes neither side of h11's state machine.
+    """
 
     def __init__(self) -> None:
         self._request = h11.Connection(h11.SERVER)
@@ -63,7 +66,10 @@ class Http1:
 
 
 class Http2:
-    """In gRPC each DATA frame is a message, so every keep-alive on a long-lived stream is a request of its own."""
+    """The decoder for HTTP/2 and gRPC.
+
+    In gRPC each DATA frame is a message, so every keep-alive on a long-lived stream is a request of its own.
+    """
 
     def __init__(self) -> None:
         self._requests, self._replies = _Frames(), _Frames()

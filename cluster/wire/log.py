@@ -47,7 +47,7 @@ class WireLog:
     def add(
         self, kind: Kind, route: tuple[str, str, int], label: str, of: int | None = None, *, abandoned: bool = False
     ) -> Record:
-        """`route` is the client, the node and the number of the connection."""
+        """Return a new record, and write it if the log is open. `route` is (client, node, connection number)."""
         self._count += 1
         record = Record(self._count, self._clock(), kind, *route, label, of, abandoned)
         if self._file is not None:

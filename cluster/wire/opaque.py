@@ -28,7 +28,7 @@ class Opaque:
         yield Message(_label(chunk), channel=self._count)
 
     def replies(self, chunk: bytes) -> Iterator[Message]:
-        """A reply is attributed to the latest request: earlier ones may never get one."""
+        """Yield the chunk as a reply to the latest request, because earlier requests may never get one."""
         yield Message(_label(chunk), channel=self._count)
 
 

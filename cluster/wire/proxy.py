@@ -48,7 +48,7 @@ class HeldMessage:
             self._end.resume()
 
     def drop(self) -> None:
-        """Discard the message and reset its connection: TCP cannot lose one without the other."""
+        """Discard the message and reset its connection: TCP cannot lose data on a connection that stays open."""
         self._waiting = False
         self._record("dropped")
         self._connection.close()
@@ -83,7 +83,7 @@ class Trap:
 
 
 class WireProxy:
-    """Listens on loopback, on one port per node."""
+    """One client's recording proxy. It listens on loopback, on one port per node."""
 
     def __init__(self, client: str, nodes: Mapping[str, Address], log: WireLog) -> None:
         self.addresses: dict[str, Address] = {}
@@ -106,7 +106,7 @@ class WireProxy:
             raise PlaceError(f"the proxy for {self._client} could not listen: {problem}") from problem
 
     def disconnect(self, *, silent: bool, reset: bool) -> None:
-        """Stop forwarding (`silent`), or reset existing and new connections (`reset`). Neither: reconnect."""
+        """Stop forwarding (`silent`), or reset existing and new connections (`reset`). With neither, forward again."""
         for listener in self._listeners.values():
             listener.refuse(reset)
         self._gate.set(silent)

@@ -29,7 +29,10 @@ def _statement(text: bytes) -> str:
 
 
 class PostgreSQL:
-    """A request is a simple query or an extended one up to its Sync; its reply ends with ReadyForQuery."""
+    """The decoder for the PostgreSQL protocol.
+
+    A request is a simple query or an extended one up to its Sync; its reply ends with ReadyForQuery.
+    """
 
     def __init__(self) -> None:
         self._requests, self._replies = FrameBuffer(_postgresql_length), FrameBuffer(_postgresql_length)
@@ -80,7 +83,10 @@ def _postgresql_length(buffer: bytes) -> int | None:
 
 
 class MySQL:
-    """A command is a packet with sequence number 0; its reply is labelled by the first packet that follows."""
+    """The decoder for the MySQL protocol.
+
+    A command is a packet with sequence number 0; its reply is labelled by the first packet that follows.
+    """
 
     def __init__(self) -> None:
         self._requests, self._replies = FrameBuffer(_mysql_length), FrameBuffer(_mysql_length)

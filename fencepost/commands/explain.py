@@ -73,7 +73,11 @@ def explain(
 def _failure(
     test: result.LockTestResult, folder: Path, claim: str | None, number: int, as_json: bool
 ) -> tuple[Path, str]:
-    """Return the run directory and claim of a test's failure. Raises Finished if it has no run to explain."""
+    """Return the run directory and claim of the `number`-th failure of a `fencepost test`, counting from 1.
+
+    With `claim`, only that claim's failures count. Raises Finished if there is no run to explain, and UserError if
+    `number` is too large.
+    """
     failures = [failure for failure in test.failures if claim in (None, failure.claim)]
     if not failures:
         make_console(as_json).print(f"{folder}: no such failure; the verdict is {test.verdict}", markup=False)

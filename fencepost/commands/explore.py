@@ -108,7 +108,7 @@ def explore(
 
 
 def _bounded(bounds: Bounds, given: Sequence[str]) -> Bounds:
-    """Apply the `--bound` options. Raises UserError."""
+    """Return `bounds` with each `--bound NAME=N` in `given` applied. Raises UserError."""
     known = bounds.to_dict()
     for text in given:
         name, equals, number = text.partition("=")

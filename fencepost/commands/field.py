@@ -62,7 +62,7 @@ def field(
 
 
 def saved(data: Path, kind: type[T]) -> dict[str, T]:
-    """Return the data of the previous page. Raises UserError."""
+    """Return the entries, by name, that were saved with the previous findings page; {} if none. Raises UserError."""
     if not data.exists():
         return {}
     try:

@@ -33,7 +33,7 @@ def engine_named(name: str | None, jobs: int | None) -> Engine:
 
 
 def with_mutant(scenario: Scenario, mutant: str | None) -> Scenario:
-    """Return the scenario with the mutant, if one is given. Raises UserError."""
+    """Return the scenario set to run `mutant`, a deliberately broken lockd, if one is given. Raises UserError."""
     if mutant is None:
         return scenario
     known_mutant(mutant)

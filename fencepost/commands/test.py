@@ -1,4 +1,4 @@
-"""`fencepost test`."""
+"""`fencepost test`: test a lock by injecting each fault at each request of its protocol."""
 
 from __future__ import annotations
 

@@ -56,7 +56,10 @@ def diff(
 
 
 def _runs(of: str, store: Path) -> list[Run]:
-    """Return the runs of a version, commit or store. Raises UserError if there are none."""
+    """Return the runs in the directory `of`, or else those in `store` with that version or commit.
+
+    Raises UserError if there are none.
+    """
     if Path(of).is_dir():
         found = index.runs(Path(of))
     else:

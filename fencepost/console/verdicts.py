@@ -109,7 +109,11 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
 
 
 def _number_label(claim: str, number: str) -> str:
-    """Return a count's label. Unguarded lost updates violate no claim, so beside `valid` the label says so."""
+    """Return the label under which one of a claim's counts is printed.
+
+    Updates that were lost without fencing violate no claim, so their label says "unguarded": it may stand beside
+    `valid`.
+    """
     label = number.replace("in_vain", "unserved").replace("_", " ")
     return label.replace("lost updates", "updates lost unguarded") if claim == "resource" else label
 

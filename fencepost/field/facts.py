@@ -33,7 +33,7 @@ _NEEDED: dict[Kind, tuple[str, ...]] = {
 
 
 class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One cause, with all scenarios that show it."""
+    """One entry of the findings page: a cause of violations in another project's lock, and the scenarios showing it."""
 
     kind: Kind
     library: str
@@ -61,7 +61,7 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Library(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A row of the table of guarantees. `see` names the entries that explain its failures."""
+    """A library's row in the page's table of guarantees. `see` names the entries that explain its failures."""
 
     name: str
     see: tuple[str, ...] = ()

@@ -25,7 +25,10 @@ _PRECEDENCE = (State.BROKEN, State.UNKNOWN, State.HELD, State.NOT_PROMISED, Stat
 
 
 class Versions(msgspec.Struct, frozen=True):
-    """`packages` are the adapter's own requirements, the library first. `server` is a name and a version."""
+    """The versions of the library and the server that a run used.
+
+    `packages` are the adapter's own requirements, the library first. `server` is a name and a version.
+    """
 
     packages: dict[str, str]
     server: str
@@ -37,14 +40,17 @@ class Versions(msgspec.Struct, frozen=True):
 
 
 class Seen(Versions, frozen=True):
-    """How many of a scenario's runs ended as it expects."""
+    """The number of runs of a scenario with these versions, and how many of them met its expectation."""
 
     runs: int
     as_expected: int
 
 
 class Tested(Versions, frozen=True):
-    """The state of each claim over all cases of a test. `starved` of them passed while short of CPU time."""
+    """The summary of one `fencepost test`: its number of cases, and each claim's state over all of them.
+
+    `starved` counts the cases that passed while short of CPU time.
+    """
 
     cases: int
     claims: dict[str, State]
@@ -52,7 +58,10 @@ class Tested(Versions, frozen=True):
 
 
 def of(file: Path, store: Path, runs: Iterable[index.Run]) -> Seen | None:
-    """Count the finished runs of a scenario as it is now, with the versions of the newest. `runs` are newest first."""
+    """Count the finished runs that match the scenario in `file`, or return None if there are none.
+
+    `runs` are newest first. Only those with the same library and server versions as the newest match are counted.
+    """
     scenario = load(file)
     found: list[tuple[Versions, bool]] = []
     for run in runs:
@@ -88,7 +97,10 @@ def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> Tested | Non
 
 
 def _same(folder: RunFolder, scenario: Scenario) -> bool:
-    """Return whether the run did what the scenario says, with any release of the library."""
+    """Return whether a stored run had the scenario's library, nodes, workload, faults, checks and expectation.
+
+    The library's version may differ.
+    """
     try:
         ran = read(folder.scenario)
     except ScenarioError:

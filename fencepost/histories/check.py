@@ -75,9 +75,10 @@ def of_recording(recorded: recordings.Recorded, claims: Sequence[str] | None) ->
 
 
 def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results, Sequence[Event]]:
-    """Return the results and the events. Without `events_wanted` the events may be omitted, which is much faster.
+    """Check the requested history, and return the results and its events.
 
-    Raises HistoryError, OptionsError, UserError.
+    Without `events_wanted` the events may be omitted, which is much faster. Raises HistoryError, OptionsError,
+    UserError.
     """
     results, events = _check(request, events_wanted)
     small = sum(results.operations.values()) <= subhistory.OPERATIONS_MAX_FOR_PARTS
@@ -125,7 +126,7 @@ def _check(request: Request, events_wanted: bool) -> tuple[checker.Results, Sequ
 
 
 def about(request: Request) -> report.About:
-    """Return the report's heading and facts."""
+    """Return the title, facts and notices for the top of the HTML report on this check."""
     from fencepost import report
 
     path = request.name or request.path

@@ -84,9 +84,10 @@ def opened(path: Path) -> Iterator[Path]:
 
 
 def is_foreign(path: Path, how: Reading) -> bool:
-    """Return whether the file needs conversion or a model. Our own reader reports empty and missing files.
+    """Return whether the file must be converted from another format or checked against a model.
 
-    Raises HistoryError for an unknown format.
+    An empty or missing file gives False, so that the native reader reports it. Raises HistoryError for an unknown
+    format.
     """
     if how.model is not None or how.layout != formats.Layout():
         return True
@@ -103,7 +104,10 @@ def is_foreign(path: Path, how: Reading) -> bool:
 def check(
     path: Path, how: Reading, claims: Sequence[str], options: checker.Options
 ) -> tuple[checker.Results, Sequence[Event]]:
-    """Return the results and the events, which a model does not provide. Raises HistoryError, UserError."""
+    """Check another tool's history. Return the results and the events; with `how.model`, the events are empty.
+
+    Raises HistoryError, UserError.
+    """
     if how.model is not None:
         return models.check(path, how, options), ()
     records, odd = formats.read_file(path, how.format, how.layout)
@@ -135,7 +139,7 @@ def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnin
 
 
 def suspicions(path: Path, format: str) -> list[str]:
-    """Return the lines that `lint` prints. Raises HistoryError, UserError."""
+    """Return the warnings about a history that `fencepost lint` prints. Raises HistoryError, UserError."""
     return [suspicion.words() for suspicion in formats.lint(formats.read_file(path, _format(format))[0])]
 
 

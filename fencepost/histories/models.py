@@ -65,7 +65,7 @@ def check(path: Path, how: Reading, options: checker.Options) -> checker.Results
 
 
 def _with_fence(record: Record, names: Names) -> Record:
-    """Put a grant's token where the fenced models look for it."""
+    """Return a successful record with its token as the value `{"fence": token}`, which the fenced models expect."""
     token = names.token_of(record.value)
     if token is None or names.token in record.fields:
         token = names.token_beside(record)

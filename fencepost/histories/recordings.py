@@ -20,7 +20,10 @@ from fencepost.run_folder import RunFolder
 
 
 class Recorded(msgspec.Struct, frozen=True):
-    """The files to check and the assumptions to make. `fields` is the field map, if they are logs."""
+    """A set of `fencepost.watch` recordings or logs to check, and the assumptions to make.
+
+    `fields` is the path of the field map if the files are logs.
+    """
 
     paths: tuple[Path, ...]
     assumptions: Assumptions

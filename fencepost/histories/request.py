@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Reading(msgspec.Struct, frozen=True):
-    """How to read a history. With a `model`, only linearizability is checked, by search."""
+    """The format and field names of a history file. With a `model`, only linearizability is checked, by search."""
 
     format: Format = Format.AUTO
     names: Names = msgspec.field(default_factory=Names)

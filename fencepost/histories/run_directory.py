@@ -18,9 +18,10 @@ from fencepost.scenario import Scenario, ScenarioError, read
 
 
 def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, settle: bool) -> Request:
-    """Apply the run's scenario to the request. `claims` and, with `own_error`, the clock error override it.
+    """Return the request with the history, claims and options of the run directory that it names. Raises UserError.
 
-    Raises UserError.
+    `claims`, if given, replace the run's. With `own_error`, the request keeps its own clock error. `settle` False
+    ignores the nodes' logs.
     """
     folder = RunFolder(request.path)
     scenario, why = _scenario_of(folder), cut_short(folder)

@@ -126,7 +126,7 @@ class Trial:
     async def _contend(
         self, key: str, wait_s: float, shared: tuple[bool, bool] = (False, False)
     ) -> tuple[Outcome | None, float]:
-        """Return the outcome and duration of a second client's acquire on a held lock.
+        """Return the outcome and the duration in seconds of a second client's acquire on a held lock.
 
         The outcome is None if it blocked until the release, which is allowed unless `timely` is promised.
         """
@@ -322,7 +322,7 @@ class Trial:
     # ---- calls
 
     async def _key(self, end: str = "") -> str:
-        """Return a fresh key with exactly one free permit."""
+        """Return a fresh key that admits exactly one more holder: a semaphore's other permits are taken first."""
         self._keys += 1
         key = f"try-{self._keys}-{time.time_ns()}{end}"
         taken = [(await self._acquire(CROWD, key))[0].type for _ in range(self._promises.permits - 1)]

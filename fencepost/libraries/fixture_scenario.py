@@ -30,7 +30,10 @@ CALM_S = 3
 
 
 def header(adapter: Callable[..., Any] | str | Path, name: str, server: str | None) -> dict[str, Any]:
-    """Return the fields of a scenario that name the adapter, as installed here. Raises UserError."""
+    """Return a scenario's first fields: its name, its system and the adapter to test. Raises UserError.
+
+    An adapter that is given as a function or class uses the packages that are installed here.
+    """
     system = {} if server is None else {"system": server}
     if isinstance(adapter, str | Path):
         return {
@@ -64,7 +67,7 @@ def scenario(
 ) -> dict[str, Any]:
     """Return a scenario in which clients contend for one lock while the faults occur in turn. Raises UserError.
 
-    Without `time_limit`, it lasts as long as the faults that are given by name.
+    Without `time_limit`, the run is just long enough for the faults that are given by name rather than as mappings.
     """
     at_s = CALM_S
     nemesis = []

@@ -19,8 +19,11 @@ _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JU
 
 
 class Cause(NamedTuple):
-    """A race or a half-finished call involves several requests, so `origin` is their call. If no request can be named,
-    it is the case, and `late` is None."""
+    """The key by which violating cases are grouped into one failure.
+
+    `origin` is the client call that sent the suspected request, because a race or a half-finished call involves several
+    requests. If no request can be named, `origin` identifies the case, and `late` is None.
+    """
 
     claim: str
     origin: str
@@ -39,7 +42,10 @@ def finding_of(attempt: Attempt, claim: str) -> Finding:
 
 
 def suspect(attempt: Attempt) -> Suspect | None:
-    """Return the request that freed another client's lock, or else the one that the fault hit."""
+    """Return the request to blame for a violation: a release that freed another client's lock, else the fault's target.
+
+    Return None if there is no such release, and the fault missed or was not aimed at a request.
+    """
     assert attempt.history is not None
     assert attempt.outcome.results is not None
     finding = finding_of(attempt, min(attempt.violated, key=severity))

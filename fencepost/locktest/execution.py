@@ -90,7 +90,10 @@ class Executor:
     async def _record(
         self, scenario: Scenario, folder: RunFolder, options: checker.Options, interrupts: Interrupts
     ) -> str | None:
-        """Return why the harness failed, if it did. A violation during the steps skips the final phase."""
+        """Run a case and record its history. Return the description of a harness failure, or None.
+
+        A violation during the scripted steps skips the final phase.
+        """
 
         def observe(event: Event) -> None:
             starting.close()

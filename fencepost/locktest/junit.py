@@ -1,4 +1,4 @@
-"""The result of a test as JUnit XML, with one test case per case."""
+"""Writes the result of `fencepost test` as JUnit XML, with a `testcase` element for each of its cases."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _ELEMENTS: dict[State, type[Failure | Error | Skipped]] = {
 
 
 def write(path: Path, result: LockTestResult) -> None:
-    """Raises OSError."""
+    """Write the result as JUnit XML; each reason why the test is incomplete becomes an error case. Raises OSError."""
     gaps = [CaseResult("complete", "test", "the test is complete", State.ERROR, one) for one in result.problems]
     write_suite(path, result.library, [_element(case, result) for case in (*result.cases, *gaps)])
 

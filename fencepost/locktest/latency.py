@@ -24,7 +24,10 @@ REASON = "its requests were slow, which may explain this; repeat the test on a l
 
 
 def discounted(results: Results, wire: Sequence[Record], clients: int) -> Results:
-    """Return the results with `unknown` for each violation by a call that made many slow round trips."""
+    """Return the results with each violation that slow round trips may explain changed to `unknown`.
+
+    This applies only to the claims `available` and `timely`.
+    """
     claims = dict(results.claims)
     for name in {available.CLAIM, timely.CLAIM}.intersection(results.violated):
         findings = tuple(_doubted(one) if _slowed(one, wire, clients) else one for one in claims[name].findings)

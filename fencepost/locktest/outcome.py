@@ -1,4 +1,4 @@
-"""A whole test in the shape of one run, for the store, suites and audits."""
+"""Converts the result of a whole `fencepost test` to that of a single run, for the store, suites and audits."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _NOT_ADDITIVE = ("nodes_with_clients", "fault_kinds")
 
 
 def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
-    """Return results whose `judged` and `exempted` count cases."""
+    """Combine the results of a test's runs into one `Results`, in which `judged` and `exempted` count cases."""
     claims = {claim: _claim(test, claim) for claim in (*test.claims, BASICS)}
     data = {"kind": BELOW_FLOOR, "demand": "faults"}
     gaps = tuple(Finding(COVERAGE, Verdict.UNKNOWN, problem, data=data) for problem in test.problems)

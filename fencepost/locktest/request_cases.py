@@ -27,7 +27,7 @@ FAULT, SECOND = "fault", "second"
 
 
 class _Run:
-    """A script up to the moment at which the message has been caught."""
+    """A case's script, built up to the moment at which the proxy has caught the targeted request or reply."""
 
     def __init__(self, subject: Subject, situation: Situation, request: Request, fault: RequestFault) -> None:
         self.situation = situation
@@ -61,7 +61,7 @@ class _Run:
 
 
 def _lost(run: _Run) -> None:
-    """Let the call end, then check that its answer was true."""
+    """Add the steps that follow a lost or stalled message: let the call end, then check its result against the lock."""
     script, situation = run.script, run.situation
     script.join(FAULT + HEALED)
     if situation.blocks and run.blocked:
@@ -79,7 +79,10 @@ def _lost(run: _Run) -> None:
 
 
 def _overtaken(run: _Run, faults: tuple[str, ...] = (FAULT,)) -> None:
-    """Deliver the message after the rival has acquired the lock or, to a waiter, after the rival has released it."""
+    """Add steps that deliver the held message late, after the competing client has acquired the lock.
+
+    If that client already holds the lock, the message is delivered after it has released.
+    """
     script, situation = run.script, run.situation
     if run.blocked:
         script.sleep(QUEUE_S)
@@ -123,7 +126,12 @@ def _retry_overtaken(run: _Run) -> None:
 
 @dataclass(frozen=True, slots=True)
 class RequestFault:
-    """`title` has a place for the request. `then` is a second fault, aimed at the retry of that request."""
+    """A fault to inject at each request of the protocol, or at its reply.
+
+    `row` is its row in the table of guarantees, and `title` a template for the case's title with a placeholder for the
+    request. `course` adds the steps that follow the fault. `then` is a second fault, aimed at the retry of that
+    request.
+    """
 
     name: str
     row: str

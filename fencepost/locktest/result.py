@@ -17,7 +17,7 @@ BASICS = "basic use"
 
 
 class State(StrEnum):
-    """Of a case, or of a guarantee under a fault. Each outranks those above it."""
+    """The outcome of a case, or of a guarantee under a fault. Later members take precedence in `worst`."""
 
     NOT_EXERCISED = "not exercised"
     HELD = "held"
@@ -32,7 +32,11 @@ class State(StrEnum):
 
 
 class CaseResult(msgspec.Struct, frozen=True):
-    """`folder` is its run directory, relative to the test's. The checks of `try` have none."""
+    """The result of one case.
+
+    `folder` is the case's run directory, relative to the test's directory. It is None for the checks of `fencepost
+    try`, which have no run.
+    """
 
     name: str
     fault: str
@@ -46,7 +50,10 @@ class CaseResult(msgspec.Struct, frozen=True):
 
 
 class Failure(msgspec.Struct, frozen=True):
-    """The cases with one cause. `title`, `message` and `folder` are those of the run that confirmed it."""
+    """One bug: the violating cases that share a cause.
+
+    `title`, `message` and `folder` come from the run that confirmed the violation.
+    """
 
     claim: str
     request: str | None
@@ -61,8 +68,11 @@ class Failure(msgspec.Struct, frozen=True):
 
 
 class LockTestResult(msgspec.Struct, frozen=True):
-    """`guarantees` maps fault to claim to state, `protocol` lists the requests of each situation, and `problems` says
-    why the test is incomplete."""
+    """The result of `fencepost test`.
+
+    `guarantees` maps fault to claim to state. `protocol` lists the requests that the client sent in each situation
+    (`fencepost.locktest.situations`), and `problems` says why the test is incomplete.
+    """
 
     library: str
     server: str
@@ -92,7 +102,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
 
 
 def read(folder: Path) -> LockTestResult | None:
-    """Return None if the folder is not a test's. Raises UserError."""
+    """Return the result of the `fencepost test` stored in `folder`, or None if it holds none. Raises UserError."""
     try:
         return msgspec.json.decode((folder / FILE).read_bytes(), type=LockTestResult)
     except (FileNotFoundError, NotADirectoryError):

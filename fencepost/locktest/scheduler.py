@@ -39,7 +39,7 @@ UNCLEAR_REPEATS_MAX = 24
 
 @dataclass(slots=True)
 class Findings:
-    """Everything that a test has seen so far."""
+    """The state of a `fencepost test` in progress: its finished runs, traced requests and violations by cause."""
 
     planned: int = 0
     #: How many cases matched the selection. Traces run whether they match or not.
@@ -90,7 +90,7 @@ class Scheduler:
                 self._spawn(self._enumerate(situation))
 
     async def _unusable(self) -> str | None:
-        """Return what is broken so thoroughly that every further case would fail for the same reason."""
+        """Return why further cases are pointless, or None: the lock already fails in the fault-free runs."""
         state, reason = state_of(await self._traces[situations.ACQUIRE.name])
         if state in (State.NOT_EXERCISED, State.ERROR, State.BROKEN):
             return reason

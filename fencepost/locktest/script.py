@@ -26,7 +26,10 @@ CALL_S = 8.0
 
 
 class Suspect(NamedTuple):
-    """A request, the call that sent it, and whether it was `late` rather than lost or left unfinished."""
+    """A request suspected of causing a violation, and the client call that sent it.
+
+    `late` means that the request was delayed, rather than lost or left unfinished.
+    """
 
     label: str
     call: str
@@ -35,9 +38,12 @@ class Suspect(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """`row` is its line in the table of guarantees, and `request` names the request that its fault is aimed at.
-    A violation in a case that is not `promised` is an observation. Cases with the same `event` are variations, whose
-    violations form one failure."""
+    """One test case: a scripted scenario, and how to report it.
+
+    `row` is the case's row in the table of guarantees, and `request` the request that its fault is aimed at. If the
+    lock has not `promised` to survive the case, a violation is only an observation. Cases with the same `event` are
+    variations, whose violations form one failure.
+    """
 
     row: str
     title: str
@@ -60,7 +66,12 @@ class Case:
 
 
 class Script:
-    """An acquire's id also names its grant. `last` holds the signals that the next step or fault waits for."""
+    """A builder for the steps and faults of one case.
+
+    The *victim* is the client that meets the fault, the *rival* competes with it, and the *witness* must be refused
+    while the rival holds the lock. An acquire's id also names its grant. `last` holds the signals (such as a step's end
+    or a fault's healing) that the next step or fault waits for.
+    """
 
     def __init__(self, subject: Subject, lease_s: float = 0, *, warm: bool = True) -> None:
         self.subject = subject
@@ -90,7 +101,7 @@ class Script:
         self.last = tuple(dict.fromkeys((*self.last, *signals)))
 
     def detach(self) -> None:
-        """Go on without waiting for the latest step to finish."""
+        """Make the next step wait only for the latest step to start, not to finish."""
         self.last = (f"{self.steps[-1].id}{STARTED}",)
 
     def add(self, step: Step) -> None:
@@ -124,13 +135,13 @@ class Script:
         self.use("release", grant, retry_s=1)
 
     def question(self, grant: str) -> None:
-        """Ask in every way that the adapter offers whether a grant is still held."""
+        """Add a step for each way in which the adapter can tell whether a grant is still held: `held` and `renew`."""
         for do, call in (("lost", "held"), ("renew", "renew")):
             if self.subject.can(call):
                 self.use(do, grant)
 
     def probe(self, id: str, client: int, retry_s: float = 0) -> None:
-        """Try to acquire, and release at once."""
+        """Add steps in which `client` tries to acquire, retrying for `retry_s` seconds, and releases at once."""
         self.acquire(id, client, retry_s=retry_s)
         self.release(id)
         if self.subject.adapter.makes_locks:  # its acquire blocks until the holder releases
@@ -142,7 +153,7 @@ class Script:
         self.acquire("takeover", RIVAL, retry_s=self.expiry_s + EXPIRY_SLACK_S)
 
     def late_release(self, grant: str) -> None:
-        """After a takeover, let the former holder go on, and check that the rival keeps the lock."""
+        """After `take_over`, add steps in which the former holder releases, and check that the rival keeps the lock."""
         self.question(grant)
         self.release(grant)
         self.probe("witness", WITNESS)
@@ -158,7 +169,7 @@ class Script:
         options: dict[str, Value] | None = None,
         **fields: Any,
     ) -> None:
-        """Start a fault that lasts until `heal`, or for `for_s`."""
+        """Add a fault that lasts until `heal`, or for `for_s` seconds. An integer `target` is a client's number."""
         target = (client_name(target),) if isinstance(target, int) else target
         spec = FaultSpec(
             kind, target, at_ns=_ns(self._delay_s), for_ns=_ns(for_s or self.timeout_s), id=id, after=self.last
@@ -171,7 +182,10 @@ class Script:
         self.join(*(id + HEALED for id in ids))
 
     def case(self, name: str, row: str, title: str, *, nodes: int | None = None, **fields: Any) -> Case:
-        """End by checking that the lock becomes free and the victim still works. The run's final phase follows."""
+        """Return the finished case, with last steps that check that the lock becomes free and the victim still works.
+
+        The run's final phase follows those steps. With `nodes`, the case starts its own servers.
+        """
         self.probe("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
         self.probe("works-again", VICTIM, retry_s=1)
         for filler in self._fillers:

@@ -77,7 +77,10 @@ def _failovers(subject: Subject, nodes: int) -> Iterator[Case]:
 
 
 def _failover(subject: Subject, target: str | tuple[str, ...], lagging: tuple[str, str] | None) -> Script:
-    """Kill `target` under a holder, after cutting the link between the `lagging` primary and replica."""
+    """Return a script that kills the nodes `target` while a client holds the lock.
+
+    `lagging` names a primary and a replica whose link is cut first, so that the replica misses the grant.
+    """
     script = Script(subject, 2 * LEASE_S if lagging else LEASE_S)
     if lagging:
         script.sleep(LEASE_S)  # monitors such as Sentinel discover replicas only every 10 s
@@ -91,7 +94,7 @@ def _failover(subject: Subject, target: str | tuple[str, ...], lagging: tuple[st
 
 
 def _compete(script: Script, grant: str) -> None:
-    """Wait until the rival is served again, then let it try the victim's lock."""
+    """Add steps in which a second client waits until it is served again, then tries to take the lock of `grant`."""
     script.acquire("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
     script.release("reconnect")
     script.acquire("takeover", RIVAL, retry_s=1)

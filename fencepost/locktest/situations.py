@@ -19,7 +19,10 @@ QUEUE_S = 0.8
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """`do` is the victim's call, or None if it only holds the lock. `contended`: the rival holds the lock."""
+    """A state of the lock, and the call that the client under test makes in it.
+
+    `do` is that call, or None if the client only holds the lock. `contended` means that another client holds it.
+    """
 
     name: str
     title: str
@@ -35,7 +38,7 @@ class Situation:
 
     @property
     def blocks(self) -> bool:
-        """Whether the call returns only after the rival has released."""
+        """Whether the call returns only after the other client has released the lock."""
         return self.wait_s == WAIT_S
 
     def start(self, subject: Subject, lease_s: float = 0) -> Script:
@@ -53,7 +56,7 @@ class Situation:
         return script
 
     def finish(self, script: Script) -> None:
-        """Wait for the call, and release the victim's grant if it has one."""
+        """Add steps that wait for the call to end and release the caller's grant, if it has one."""
         if self.do is not None:
             script.join(CALL)
         if self.do != "release":

@@ -42,7 +42,7 @@ def cases(subject: Subject) -> Iterator[Case]:
 
 
 def holding(subject: Subject, lease_s: float = 0) -> Script:
-    """Return a script in which the victim holds the lock."""
+    """Return a script in which the client under test has acquired the lock."""
     script = Script(subject, lease_s)
     script.acquire(OWN, VICTIM)
     return script
@@ -99,7 +99,10 @@ def _waits(subject: Subject) -> Iterator[Case]:
 
 
 def _names(subject: Subject) -> Iterator[Case]:
-    """Libraries turn names into keys, paths or numbers, and may lose a part of them on the way."""
+    """Yield cases that check that two locks with similar names do not block each other.
+
+    Libraries turn names into keys, paths or numbers, and may lose a part of them on the way.
+    """
     for name, prefix, title in (
         ("dot", "job.", "two lock names differ only after a dot"),
         ("long", "job-" * 10, "two long lock names differ only at the end"),
@@ -197,8 +200,11 @@ def _outages(subject: Subject) -> Iterator[Case]:
 
 
 def _stale_replies(subject: Subject) -> Iterator[Case]:
-    """A client that keeps its connection after a timeout takes late replies for the answers to later requests. An
-    acquire of two requests needs two such replies to succeed wrongly."""
+    """Yield cases in which replies arrive after their acquires have timed out.
+
+    A client that keeps its connection after a timeout mistakes late replies for the answers to later requests. An
+    acquire that consists of two requests needs two such replies to succeed wrongly.
+    """
     for count, calls in ((1, "an acquire times"), (2, "two acquires time")):
         hold_s = count * (THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S)
         script = Script(subject)
@@ -272,7 +278,7 @@ def _usage(subject: Subject) -> Iterator[Case]:
 
 
 def _reuse(subject: Subject) -> Iterator[Case]:
-    """Programs keep a lock object, and enter it again after it has failed them."""
+    """Yield cases that acquire with the same lock object after an expiry or a connection error, as programs do."""
 
     def again(script: Script, name: str, title: str) -> Case:
         script.acquire("again", VICTIM, retry_s=script.expiry_s + STUCK_S, reuse=True)

@@ -22,7 +22,10 @@ PERMITS_MAX = 16
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """`base` has the fields that the scenarios of all cases share."""
+    """The lock under test: its adapter, its promises and the test's options.
+
+    `base` is a scenario with the fields that all cases share.
+    """
 
     adapter: Adapter
     promises: Promises
@@ -51,7 +54,7 @@ class Subject:
         return self.promises.lease in ("renewed", "session")
 
     def expiry_s(self, lease_s: float) -> float:
-        """Return how long it is worth waiting for an abandoned grant to end."""
+        """Return the seconds that an abandoned grant may take to expire; 0 if grants never expire."""
         if self.promises.lease == "session":
             return self.promises.session_timeout_s or max(SESSION_S, lease_s)
         return 0 if self.promises.lease == "never" else lease_s

@@ -28,7 +28,10 @@ _UNCONFIRMED = "seen once, but not again with separately started clients (if for
 def summarize(
     subject: Subject, findings: Findings, folder: Path, server: str, seconds: float, ended: Sequence[tuple[Exit, str]]
 ) -> LockTestResult:
-    """`ended` says what cut the test short, if anything did."""
+    """Return the result of a test from its runs.
+
+    `ended` has an exit code and a message for each thing that cut the test short, if anything did.
+    """
     cases = sorted((_case(one, findings, folder) for one in findings.attempts), key=lambda case: case.name)
     failures = _merged(_failures(findings, folder))
     for number, answer in enumerate(findings.basics, 1):
@@ -72,7 +75,7 @@ def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
 
 
 def _merged(failures: Iterable[Failure]) -> list[Failure]:
-    """Join the failures that name the same requests, which were lost in one and late in the other."""
+    """Merge failures of the same claim at the same request, such as one where it was lost and one where it was late."""
     merged: dict[tuple[str, str], Failure] = {}
     for failure in failures:
         key = failure.claim, failure.request or failure.title

@@ -25,8 +25,11 @@ HANDSHAKE = ("CLIENT", "HELLO", "negotiate")
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """The `nth` request with this label since the call started or, if `woken`, since the rival released.
-    `answered_late`: its reply comes only after that release."""
+    """One request of a lock's protocol, as traced in a fault-free run.
+
+    It is the `nth` request with this label since the call started or, if `woken`, since the competing client released
+    the lock. `answered_late` means that its reply comes only after that release.
+    """
 
     label: str
     nth: int

@@ -26,7 +26,7 @@ _VARIANTS: Mapping[str, Mapping[str, Mapping[str, Value]]] = MappingProxyType(
 
 
 def lacks(scenario: Scenario, failed: Collection[str]) -> set[str]:
-    """Return the failed checks that the scenario requires."""
+    """Return those of the doctor's `failed` checks that the scenario needs in order to run."""
     found = set(closed(failed).get(scenario.place, ()))
     return found.union(*(_lacks(scenario.place, ability, failed) for ability in fault_plan.needs(scenario)))
 
@@ -59,7 +59,7 @@ def impossible(failed: Collection[str]) -> dict[str, dict[str, str]]:
 
 
 def _lacks(place: str, ability: Capability | None, failed: Collection[str]) -> list[str]:
-    """Return the failed checks that a capability requires. Simulations and SSH hosts need nothing locally."""
+    """Return those of the `failed` checks that a capability needs. Simulations and SSH hosts need nothing locally."""
     if ability is None or places.loop_factory(place) is not None or places.needs_hosts(place):
         return []
     if ability is Capability.TURN_WALL_CLOCKS and place == "local" and "libfaketime" not in failed:

@@ -220,7 +220,7 @@ def _finding(finding: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[s
 
 
 def _operation(operation: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[str, Any]:
-    """Return a cited operation's row, with its arguments and result if the history has the call."""
+    """Return the table row for an operation that a finding cites, with its arguments and result if they are known."""
     end = operation.get("end")
     call = by_index.get(operation.get("index", -1))
     invoke, completion = (None, None) if call is None else (call.invoke, call.completion)

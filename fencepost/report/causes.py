@@ -27,7 +27,7 @@ class Cause(NamedTuple):
 
 
 def of_two_holders(first: Grant, second: Grant, calls: Sequence[Call], grants: Iterable[Grant]) -> Cause | None:
-    """Find another client's release that may have freed the lock of `first` for `second`.
+    """Find another client's release that may have freed the grant `first`, so that `second` was granted too.
 
     A late release is preferred to a slow one that may have been retried. Among several, the last successful one is
     preferred to the last one of unknown outcome.
@@ -58,7 +58,10 @@ def of_two_holders(first: Grant, second: Grant, calls: Sequence[Call], grants: I
 
 
 def of_a_lock_without_holder(refused: Call, calls: Sequence[Call]) -> Cause | None:
-    """Find the first acquire since the key's last grant that was delayed and then failed or gave up."""
+    """Find a call that may have left the key locked with no holder, which would explain the `refused` acquire.
+
+    That is the first acquire since the key's last grant that was delayed and then failed or gave up.
+    """
     earlier = [
         call
         for call in calls

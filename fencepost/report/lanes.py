@@ -36,7 +36,10 @@ class Lanes:
 
 
 def lanes(grants: Iterable[Grant], named: Collection[tuple[str, int]] = ()) -> Lanes:
-    """Return the lanes of grants given in start order. `named` holds the (key, token) pairs that violations cite."""
+    """Group grants, given in start order, into a timeline row per key.
+
+    `named` holds the (key, token) pairs that violations cite, whose grants are highlighted.
+    """
     by_key: dict[str, list[Grant]] = {}
     for grant in grants:
         grant.red = grant.red or (grant.key, grant.token) in named

@@ -11,9 +11,9 @@ from fencepost.report import series
 
 @dataclass(frozen=True, slots=True)
 class Reign:
-    """The period, in ns, from when a node was seen as leader until a leader of another term was.
+    """A period of leadership, in ns: from when a node was seen as leader until a leader of another term was seen.
 
-    Simultaneous leaders are in different rows.
+    Simultaneous leaders are drawn in different rows.
     """
 
     time: int

@@ -60,7 +60,7 @@ class Diagram:
 
 
 class _Recording:
-    """Joins a history with its wire log."""
+    """Relates a history's calls to the requests and replies that the proxies recorded in the wire log."""
 
     def __init__(self, events: Sequence[Event], wire: Sequence[Record]) -> None:
         self.timeline = Timeline.of(events)
@@ -76,7 +76,7 @@ class _Recording:
         return int(process) % self._count
 
     def request(self, record: Record) -> Record:
-        """Return the request that a record is about, or the record itself."""
+        """Return the request that a reply or fault record refers to; a request is returned unchanged."""
         while record.of in self.records and record.of < record.index:
             record = self.records[record.of]
         return record
@@ -94,7 +94,10 @@ def _client(record: Record) -> int:
 
 
 def intruder(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> str | None:
-    """Name the request of a third client's release that reached the server between two overlapping grants."""
+    """Return the label of a third client's release request that reached the server between two overlapping grants.
+
+    Return None if there is no such request.
+    """
     grants = [one for one in finding["operations"] if (one["f"], one["type"]) == ("acquire", "ok")]
     if len(grants) < 2 or not wire:
         return None
@@ -112,7 +115,7 @@ def intruder(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence
 
 
 def diagram(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> Diagram | None:
-    """Return None if no request was recorded at the time of the finding."""
+    """Return the sequence diagram of the requests around a finding, or None if none was recorded at that time."""
     cited = finding.get("operations") or ()
     if not wire or not cited:
         return None

@@ -87,7 +87,10 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Story:
-    """A violation's explanation. `both` is the overlap of two holders; `start` and `end` bound the timeline."""
+    """A violation's explanation.
+
+    `both` is the interval in which two clients held the lock, and `start` and `end` bound the timeline, all in ns.
+    """
 
     claim: str
     headline: str
@@ -119,7 +122,7 @@ class _Scene:
     steps: list[tuple[Step, int]] = field(default_factory=list)
 
     def tell(self, time: int, what: str, more: str = "", about: int = -1) -> None:
-        """Add a step. `about` is the index of the event that starts its bar, which links the two."""
+        """Add a step. `about` is the index of the event that starts the step's bar on the timeline."""
         self.steps.append((Step(time, what, more), about))
 
 
@@ -393,7 +396,7 @@ def _leader_rows(reigns: Sequence[Reign], numbers: Mapping[int, int]) -> list[Ro
 
 
 def _begins(scene: _Scene, call: Call) -> int:
-    """Return the start of a call's bar."""
+    """Return the time in ns at which a call's bar starts: when it got its grant, or else when it was invoked."""
     grant = scene.grants.get(call.invoke.index)
     return call.invoke.time if grant is None else grant.start
 

@@ -39,7 +39,7 @@ class PhaseError(Exception):
 
 
 def start_budget_s(scenario: Scenario) -> float:
-    """Return the place's own start budget, or the default."""
+    """Return the seconds that the nodes may take to start: the place's own budget, or the default."""
     return float(getattr(places.load(scenario.place), "start_budget_s", START_BUDGET_S))
 
 

@@ -28,7 +28,10 @@ def caveats(results: Mapping[str, Any] | None) -> tuple[str, ...]:
 
 
 def below_floor(results: Mapping[str, Any] | None) -> dict[str, str]:
-    """Return the cause of each missed part of the coverage floor, by its coverage key, given a `results.json`."""
+    """Return why a run missed its coverage floor, the minimum activity for a pass, given its `results.json`.
+
+    The keys are the names of the missed minimums, such as `grants`.
+    """
     coverage = ((results or {}).get("claims") or {}).get(COVERAGE) or {}
     causes: dict[str, str] = {}
     for finding in coverage.get("findings") or ():

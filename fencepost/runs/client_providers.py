@@ -54,14 +54,14 @@ class ClientProvider:
         return await self._system.connect(self._route(thread, node), self._timeout_s)
 
     async def watch_cpu(self, starved: Callable[[float], None]) -> None:
-        """Report each period, in seconds, in which client processes waited for a processor."""
+        """Call `starved` with the length in seconds of each period in which client processes waited for a CPU."""
 
     async def close(self) -> None:
         pass
 
 
 class LibraryProvider(ClientProvider):
-    """One process per client, which calls the library through its adapter."""
+    """Clients that each run in their own process and call the library through its adapter."""
 
     processes: LibraryClients
 

@@ -49,7 +49,10 @@ def is_judged(scenario: Scenario) -> bool:
 
 
 def budget_s(scenario: Scenario) -> float:
-    """Return how long the rounds may take: one outlasts a grant, one is repeated, and one keeps failing."""
+    """Return the seconds that the final phase's rounds may take.
+
+    This allows for one round that waits for a grant to expire, one that is repeated, and one that keeps failing.
+    """
     spec = scenario.workload
     leases = [spec.lease_ms, LEASE_MS_MIN, *(dict(step.value).get("lease_ms", 0) for step in spec.steps or ())]
     patience_s = _patience_s(adapters.promises(scenario) or Promises(), min(max(leases), kinds.OUTLASTED_MS_MAX))
@@ -57,7 +60,11 @@ def budget_s(scenario: Scenario) -> float:
 
 
 class FinalPhase:
-    """All client events of the run must go through `record`. `processes` are a library's clients, if it has one."""
+    """Runs the final phase, in which clients take turns on each key to show that the lock still works.
+
+    All client events of the run must go through `record`. `processes` are the client processes if the run tests a
+    library, else None.
+    """
 
     def __init__(self, scenario: Scenario, record: Callable[..., Event], processes: LibraryClients | None) -> None:
         self._spec = scenario.workload
@@ -110,7 +117,10 @@ class FinalPhase:
             self._orphans[acquire.key] = max(lease_ms, self._orphans.get(acquire.key, 0))
 
     async def run(self, clients: Interpreter, threads: Sequence[int], first: Generator) -> None:
-        """`first` is the workload's own last round, which a system's clients make: the claim `ghosts` judges it."""
+        """Run the phase on these client threads.
+
+        `first` is the workload's own last round. Only a system's own clients run it, and the claim `ghosts` judges it.
+        """
         abandoned = set(self._spec.key_names()[self._spec.keys :])
         keys = sorted(self._last_acquire.keys() - abandoned)
         if self._processes is None:
@@ -135,7 +145,10 @@ class FinalPhase:
     async def _repeat_if_slow(
         self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int], shift: int
     ) -> bool:
-        """Repeat a slow handover when no grant of unknown outcome can be left. Return whether to go on."""
+        """Repeat a slow handover between clients, once all grants of unknown outcome must have expired.
+
+        Return whether the phase should continue.
+        """
         if not (self._slow and self._may_repeat) or self._spec.lease_ms > kinds.OUTLASTED_MS_MAX:
             return True
         self._may_repeat = False
@@ -155,7 +168,7 @@ class FinalPhase:
             await clients.run(turns([(grant.process % (self._spec.clients * step_threads.count(self._spec)), release)]))
 
     async def _round(self, clients: Interpreter, takers: Mapping[str, int], *, released: bool = True) -> bool:
-        """Have each key acquired and released by its thread. Return whether another round can show more."""
+        """Have each key acquired and released by its thread in `takers`. Return whether to run further rounds."""
         time = asyncio.get_running_loop().time
         began, pending = time(), dict(takers)
         raised: defaultdict[str, list[float]] = defaultdict(list)

@@ -19,7 +19,7 @@ SCENARIO_LINES_MAX = 40
 
 
 def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event], clock_error: float) -> None:
-    """Write the text if the results have a violation. Raises OSError."""
+    """Write the run's `issue.md` if the results have a violation. Raises OSError."""
     if (violation := story.chosen(results)) is not None:
         write_text(
             folder.issue,
@@ -28,7 +28,7 @@ def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]
 
 
 def steps(explanation: Sequence[Step]) -> str:
-    """Return a numbered Markdown list."""
+    """Return the steps of an explanation as a numbered Markdown list."""
     lines = (f"{step.time / 1e9:.3f} s: **{escaped(step.what)}**{escaped(step.more)}" for step in explanation)
     return "\n".join(f"{number}. {line}" for number, line in enumerate(lines, 1))
 

@@ -18,7 +18,10 @@ NOTICE = "no client was served in namespaces; retrying on loopback (set `network
 
 
 def retry_of(outcome: Outcome) -> Scenario | None:
-    """Return the scenario to run on loopback in place of this run, or None if the outcome stands."""
+    """Return the scenario to run again on loopback proxies, or None if no retry is called for.
+
+    A retry is for a user's own system module whose nodes served no client in network namespaces.
+    """
     scenario, results = outcome.scenario, outcome.results
     if scenario.place != "local" or scenario.network is not None or not registry.is_own(scenario.system):
         return None

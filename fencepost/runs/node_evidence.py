@@ -52,7 +52,7 @@ _TAG = re.compile(r"\d{1,18}")
 
 
 class Origin(msgspec.Struct, frozen=True):
-    """The history's time 0, as the reading `at_ns` of the named clock."""
+    """The moment at which the history starts: `at_ns` is the reading of `clock` at the history's time 0."""
 
     clock: str
     at_ns: int

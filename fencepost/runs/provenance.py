@@ -36,7 +36,10 @@ _PRECEDENCE = (("wheel", "sdist", "folder"), ("program",), ("image",), ("package
 
 @dataclass
 class Provenance:
-    """Create it before the nodes start, so that later edits do not change what is recorded."""
+    """Records the identity and a copy of the code that a run tests.
+
+    Create it before the nodes start, so that later edits to that code do not change what is recorded.
+    """
 
     scenario: Scenario
     folder: RunFolder
@@ -129,7 +132,7 @@ class Provenance:
         return {"subject": chosen.to_dict(), "components": listed, "locations": self._locations}
 
     def _watch_launches(self, system: Server) -> None:
-        """Do not record the chosen program if the user's module starts another one."""
+        """Wrap `system.launch` to forget the recorded server program if the user's module starts a different one."""
         launch, program = system.launch, Path(system.installed() or "")
 
         def watched(node: NodeView) -> Launch:

@@ -18,7 +18,10 @@ from workloads.steps import MOMENT
 async def await_triggers(
     place: Place, steps: Sequence[Step], record: Callable[..., Event], tell: Callable[[Event], None]
 ) -> None:
-    """Await all step triggers concurrently. Record each as seen or missed, and pass the event to `tell`."""
+    """Wait for the `when` conditions of all steps concurrently.
+
+    Record each as seen or missed, and pass the recorded event to `tell`.
+    """
 
     async def wait(position: int, step: Step, wanted: Moment) -> None:
         await asyncio.sleep(step.at_ns / 1e9)

@@ -12,7 +12,10 @@ from fencepost.scenario import Scenario, read
 
 @dataclass(frozen=True, slots=True)
 class StoredRun:
-    """The claims and options of a run's own check. Later changes to its adapter do not affect them."""
+    """A finished run's scenario, with the claims and options that it was checked with.
+
+    Later changes to the run's adapter do not affect them.
+    """
 
     scenario: Scenario
     claims: tuple[str, ...]

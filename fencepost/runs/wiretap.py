@@ -31,7 +31,7 @@ def wanted(scenario: Scenario) -> bool:
 
 
 class Wiretap:
-    """Has no proxies until it is opened."""
+    """A run's recording proxies, by client name, and their shared log. It has no proxies until `open` is called."""
 
     def __init__(self) -> None:
         self.log = WireLog()

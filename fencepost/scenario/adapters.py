@@ -132,7 +132,7 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
 
 
 def replayed(scenario: Scenario) -> RunFolder | None:
-    """Return the run directory or finding that the scenario was read from."""
+    """Return the run directory or finding that the scenario was read from, or None for an ordinary scenario file."""
     run = None if scenario.path is None else RunFolder(scenario.path.parent)
     return run if run is not None and run.section(replayed_code.SYSTEM) else None
 
@@ -190,7 +190,7 @@ def find(name: str, scenario: Path | None) -> Adapter:
 
 
 def moved(scenario: Scenario, target: Path) -> Scenario:
-    """Return the scenario with an adapter name that still resolves when it is written to `target`."""
+    """Return the scenario with an adapter name that still resolves from a scenario file at `target`."""
     found, folder = of(scenario), target.resolve().parent
     if found is None or found.root == SHIPPED.resolve():
         return scenario

@@ -1,4 +1,4 @@
-"""`--subject`: a release artefact that runs in place of its namesake in a scenario."""
+"""`--subject`: a release artefact that replaces the package, program or image of the same name in a scenario."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ def identify(text: str) -> tuple[Subject, str]:
 
 
 def substituted(scenario: Scenario, reference: str | None) -> Scenario:
-    """Return the scenario with the artefact as its server, if it is one. `adapters` substitutes clients' code."""
+    """Return the scenario with `reference` as its subject, and as its server if it names the same image or program.
+
+    Client code is substituted in `fencepost.scenario.adapters` instead.
+    """
     if reference is None:
         return scenario
     scenario = replace(scenario, subject=reference)

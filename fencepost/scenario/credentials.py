@@ -69,7 +69,10 @@ def read_tls(item: Item, folder: Path) -> Tls | None:
 
 
 def read_server(item: Item) -> str:
-    """URLs are checked by `resolve`, so that a stored run can be read without its variables."""
+    """Read one entry of `servers`: HOST:PORT or a URL. Raises InvalidValueError.
+
+    URLs are checked later, by `resolve`, so that a stored run can be read without the variables that they refer to.
+    """
     text = item.text(A_SERVER)
     if not _is_url(text) and split_address(text) is None:
         raise InvalidValueError(item.found(), A_SERVER)

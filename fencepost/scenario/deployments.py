@@ -97,7 +97,10 @@ def _environment(item: Item) -> tuple[tuple[str, str], ...]:
 
 
 def completed(scenario: Scenario, document: Document) -> Scenario:
-    """Have Compose resolve the files, report their problems, and fill in the services that are nodes."""
+    """Return the scenario with the Compose services that are its nodes filled in.
+
+    Compose resolves the files for this; their problems are reported through `document`.
+    """
     deployment = scenario.deployment
     if deployment is None or not deployment.files or document.broken("compose"):
         return scenario
@@ -115,7 +118,7 @@ def completed(scenario: Scenario, document: Document) -> Scenario:
 
 
 def of(scenario: Scenario) -> Deployment | None:
-    """Return what runs: with the image that `--subject` names in place of its namesakes."""
+    """Return the scenario's deployment, if any, with the `--subject` image replacing the images of the same name."""
     if scenario.deployment is None or scenario.subject is None or os.path.isabs(scenario.subject):
         return scenario.deployment
     return replace(scenario.deployment, substitute=scenario.subject)

@@ -22,7 +22,10 @@ def capabilities(scenario: Scenario) -> frozenset[Capability]:
 
 
 def by_testbed(place: str, *, library: bool) -> frozenset[Capability]:
-    """Return the capabilities that the harness adds to those of a place. Raises UnknownNameError."""
+    """Return the fault capabilities that the harness adds to those of a place. Raises UnknownNameError.
+
+    `library` is whether the run tests a library, whose client processes can be targeted.
+    """
     replies = [] if places.loop_factory(place) is not None else [Capability.LOSE_REPLIES]
     return frozenset([*replies, *([Capability.HAVE_CLIENT_PROCESSES] if library else [])])
 

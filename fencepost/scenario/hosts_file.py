@@ -85,7 +85,7 @@ def _host(item: Item, folder: Path, common: dict[str, Any]) -> Host:
 
 
 def _common(fields: Fields, folder: Path, before: dict[str, Any]) -> dict[str, Any]:
-    """Read the per-host settings, taking omitted ones from `before`."""
+    """Read the settings that a host may inherit, such as its port and user, taking omitted ones from `before`."""
     port = _integer(*_PORTS)
 
     def value(name: str, parse: Callable[[Item], Any], default: Any) -> Any:

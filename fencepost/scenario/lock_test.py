@@ -22,7 +22,11 @@ A_LEASE = "a lease from 2s to 2m"
 
 @dataclass(frozen=True, slots=True)
 class LockTestSpec:
-    """`only` holds substrings or glob patterns of case names. `fork`: Python clients may be forks of one process."""
+    """The options of `fencepost test`.
+
+    `only` selects cases by substrings or glob patterns of their names. `fork` allows Python clients to be forks of one
+    process.
+    """
 
     thorough: bool = False
     lease_ms: int = LEASE_MS
@@ -31,7 +35,7 @@ class LockTestSpec:
 
     @property
     def usual_ns(self) -> int:
-        """The time that a suite's budget sets aside for it."""
+        """The time that a suite's budget sets aside for the whole test."""
         return (600 if self.thorough else 60) * 10**9
 
     def selects(self, case: str) -> bool:

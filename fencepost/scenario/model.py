@@ -126,11 +126,11 @@ class Scenario:
     adjusted: tuple[str, ...] = field(default=(), compare=False)
 
     def waived_coverage(self) -> dict[str, int]:
-        """Return the minimums of 0, which lower the coverage floor and so apply to derived scenarios too."""
+        """Return the coverage minimums set to 0. They waive a default minimum, so derived scenarios keep them."""
         return {name: minimum for name, minimum in self.coverage.items() if minimum == 0}
 
     def as_regression_test(self, results: Results) -> Scenario:
-        """Return the scenario without the contention and faults of the floor that a violating run did not need.
+        """Return the scenario with its `contended` and `fault_kinds` minimums lowered to what a violating run reached.
 
         Otherwise it could not pass once the bug is fixed, and `--bisect` would skip every good commit.
         """

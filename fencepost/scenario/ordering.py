@@ -42,7 +42,10 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
 
 
 def _cycles(scenario: Scenario) -> Iterator[Problem]:
-    """`until` cannot cause a deadlock, because `for` limits it."""
+    """Yield a problem if steps and faults wait for one another in a cycle.
+
+    A fault's `until` is ignored: it cannot cause a deadlock, because `for` limits the wait.
+    """
     graph: TopologicalSorter[str] = TopologicalSorter()
     for step in scenario.workload.steps or ():
         if step.id is not None:

@@ -107,7 +107,7 @@ class _Assumptions(NamedTuple):
 
 
 class _Versions(NamedTuple):
-    """`library` is the system's version if no library is under test."""
+    """The versions that a scenario asks for. `library` is the system's version if no library is under test."""
 
     library: str | None = None
     server: str | None = None

@@ -19,7 +19,10 @@ LIBRARY, SYSTEM = "library", "system"
 
 
 def location(root: Path) -> dict[str, Any]:
-    """Return the relative paths under which a later run looks for this source directory."""
+    """Return the paths of the source directory `root` relative to the current directory and to its repository.
+
+    A later replay looks for the working copy there.
+    """
     if (run := run_containing(root)) is not None:
         return _recorded_location(run, root.name)
     repository = repository_of(root)
@@ -45,7 +48,7 @@ def source_folders(run: RunFolder, part: str) -> list[Path]:
 
 
 def run_containing(root: Path) -> RunFolder | None:
-    """Return the run directory or finding of which `root` is the stored code."""
+    """Return the run directory or finding that stores `root` as its copy of the code, or None if there is none."""
     run = RunFolder(root.parent.parent)
     return run if root.parent == run.code and run.versions.is_file() else None
 

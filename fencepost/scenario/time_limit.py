@@ -59,7 +59,7 @@ def _without_events_of(dropped: Collection[str | None], scenario: Scenario) -> S
 
 
 def _scaled(name: str, minimum: int, share: float) -> int:
-    """Scale a coverage minimum to the shorter run, but not down to a 0 that would waive the coverage floor."""
+    """Scale a coverage minimum by `share`. One that 0 would switch off in the coverage floor stays at least 1."""
     if name in UNSCALED:
         return minimum
     waives_floor = name == "faults" or name in FAULT_KINDS or name in FLOOR_KEYS

@@ -1,4 +1,7 @@
-"""Rejects steps whose usage the scenario's clients cannot carry out, which would otherwise pass untested."""
+"""Rejects steps that use a thread, fork, cancellation or lock object in a way that the clients do not support.
+
+Such steps would otherwise pass untested.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ _REQUIRES = {
 
 
 def problems(spec: WorkloadSpec, adapter: Adapter | None) -> Iterator[tuple[str, str, str]]:
-    """Yield the field, what was found and what is expected."""
+    """Yield (field, what was found, what is expected) for each step that the clients cannot carry out."""
     supported = () if adapter is None else _REQUIRES if adapter.may_have_more else adapter.usages()
     client = "the system's own client" if adapter is None else adapter.name
     for position, step in enumerate(spec.steps or ()):

@@ -37,7 +37,7 @@ RANDOM_NS_MIN = first_start_ns(RANDOM_THROUGHOUT) + RANDOM_THROUGHOUT.for_ns
 
 @dataclass(frozen=True, slots=True)
 class Complaint:
-    """A broken rule. It is reported only if the fields in `rests_on` could be read."""
+    """A validation rule that the scenario breaks. It is reported only if the fields in `rests_on` could be read."""
 
     field: str
     found: str
@@ -222,7 +222,7 @@ def _workload(scenario: Scenario) -> Iterator[Complaint]:
 
 
 def _leases_end(scenario: Scenario) -> bool:
-    """Return whether leases expire unless the workload renews them, that is, the library does not renew them."""
+    """Return whether a lease expires unless the workload renews it; False if the library renews it itself."""
     try:
         promises = adapters.promises(scenario)
     except PromiseError:

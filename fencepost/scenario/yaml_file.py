@@ -269,7 +269,10 @@ class Fields:
             return default
 
     def need(self, name: str, parse: Callable[[Item], T], stand_in: T, remedy: str) -> T:
-        """Parse a required field like `get`, recording a problem with `remedy` if it is absent."""
+        """Parse a required field. If it is absent or invalid, record the problem and return `stand_in`.
+
+        `remedy` describes the expected value when the field is absent.
+        """
         if name not in self.items:
             self.document.complain(f"{self.path}.{name}" if self.path else name, "nothing", remedy)
         return self.get(name, parse, stand_in)

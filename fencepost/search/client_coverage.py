@@ -19,7 +19,7 @@ _LOCK_REFUSALS = ("held", "not-held")
 
 
 def call_edges(events: Iterable[Event], plan: Scenario) -> Iterator[int]:
-    """Yield an edge for each call outcome paired with each of its circumstances."""
+    """Yield a coverage edge for each call outcome paired with each circumstance, such as the lease or contention."""
     facts: list[Fact] = []
     served: Counter[Fact] = Counter()
     begun: dict[object, Event] = {}

@@ -1,4 +1,4 @@
-"""The fuzzing corpus: a few runs that cover most of what thousands did, saved for the next search.
+"""The fuzzing corpus: a few runs with most of the coverage of thousands, saved for the next search.
 
 Most bugs show within a few dozen runs, before a guided search has learned anything. But a node with a new bug behaves
 like the correct one until it hits the bug, so a run that reached a rare state before will reach it again.
@@ -105,6 +105,6 @@ class CorpusMinimizer:
         return chosen
 
     def _worth(self) -> dict[int, float]:
-        """Return each edge's initial value, such that every family of edges has the same total."""
+        """Return each coverage edge's initial value, such that every `Family` of edges has the same total."""
         sizes = Counter(map(family_of, self._reached))
         return {edge: 1 / sizes[family_of(edge)] for edge in self._reached}

@@ -22,7 +22,10 @@ PRINTED_MAX = 10
 
 @dataclass(frozen=True, slots=True)
 class RunGaps:
-    """One run's caveats, and the causes of a missed floor by coverage key. `subject` names the lock under test."""
+    """What one run left untested.
+
+    `subject` names the lock under test. `below_floor` maps each coverage minimum that the run missed to the cause.
+    """
 
     subject: str
     below_floor: Mapping[str, str]
@@ -34,7 +37,7 @@ class RunGaps:
 
     @property
     def idle(self) -> bool:
-        """Whether the run granted no lock, and so says nothing about the rest of the floor."""
+        """Whether the run granted no lock, and so says nothing about the other coverage minimums."""
         return "grants" in self.below_floor
 
 
@@ -55,7 +58,7 @@ class Gaps:
             self._runs[kind] += 1
 
     def below_floor(self) -> list[str]:
-        """Return a cause for each part of the floor that no run of a lock reached."""
+        """Return a line with the cause for each coverage minimum that every run of a lock missed."""
         return [f"{subject}: {cause}" for subject, missed in self._always_missed.items() for cause in missed.values()]
 
     def caveats(self) -> dict[str, int]:

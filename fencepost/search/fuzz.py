@@ -41,10 +41,10 @@ COUNTED = ("operations", "leader_changes", "expiries", "ghosts", "faults")
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One seed of one scenario.
+    """One fuzzing run: a scenario and a seed.
 
-    `exact` runs the scenario unchanged instead of the seed's variant. `twice` checks determinism. `edges` records
-    coverage.
+    `exact` runs the scenario unchanged instead of the seed's variant. `twice` repeats the run to check determinism.
+    `edges` records coverage.
     """
 
     scenario: Scenario
@@ -118,7 +118,7 @@ class Guide:
         return Job(plan, plan.seed, twice=self._number % (2 * TWICE_EVERY) == 0, exact=True)
 
     def _worth(self, kept: tuple[Scenario, frozenset[int], int]) -> float:
-        """Score a kept run by the rarity of its edges per effort. The score falls as other runs reach them."""
+        """Score a kept run by the rarity of its coverage edges per cost. The score falls as other runs reach them."""
         _, edges, effort = kept
         return math.fsum(1 / self._reached[edge] for edge in edges) / effort
 
@@ -195,7 +195,7 @@ class Tally:
         )
 
     def _edges(self) -> str:
-        """Describe the number of edges, and how long ago it last grew by 10%."""
+        """Describe the number of coverage edges, and how many seeds ago that number last grew by 10%."""
         since = f" (a tenth more {self.runs - self.grown[-1][0]:,} seeds ago)" if len(self.grown) > 1 else ""
         return f"{len(self.edges):,}{since}"
 

@@ -98,7 +98,10 @@ SEED_STRIDE = 10_000
 
 @dataclass(frozen=True, slots=True)
 class Hunt:
-    """One search for a mutant. If `claims` is not empty, the last of the `seeds` tried detected it."""
+    """One search for a seed that detects a mutant.
+
+    `seeds` counts the seeds tried. `claims` are those that the last seed violated; empty if none detected the mutant.
+    """
 
     mutant: str
     scenario: str
@@ -143,7 +146,10 @@ def scenarios_for(mutant: str) -> list[Scenario]:
 
 
 def first_seed(mutant: str, number: int) -> int:
-    """Return a hunt's first seed. Mutants without their own scenario use short variants, which are fastest."""
+    """Return the first seed of a search for the mutant.
+
+    Mutants without their own scenario get a seed of a short variant, since those runs are fastest.
+    """
     return number if mutant in SUITED else SHORT_FROM + number
 
 
@@ -186,7 +192,7 @@ def _headline(message: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Trace:
-    """The result of exploring: the violated invariant, the trace's length and the number of states visited."""
+    """The result of model checking a mutant: the violated invariant, the trace's length and the states visited."""
 
     mutant: str
     claim: str
@@ -209,7 +215,7 @@ def trace(mutant: str) -> Trace | None:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """All hunts of one mutant, and its shortest trace if exploration found one."""
+    """One row of the kill matrix: all searches for one mutant, and its shortest trace if model checking found one."""
 
     mutant: str
     hunts: tuple[Hunt, ...]

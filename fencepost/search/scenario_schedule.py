@@ -36,7 +36,10 @@ def cost(plan: Scenario) -> float:
 
 
 def turns(scenarios: Sequence[Scenario], share: float, first: int = 0) -> Iterator[tuple[Scenario, int]]:
-    """Yield (scenario, seed) pairs forever, starting from the `first` seed of each kind of variant."""
+    """Yield (scenario, seed) pairs forever, starting from the `first` seed of each kind of variant.
+
+    The scenarios' own variants get the fraction `share` of the estimated cost, and short variants get the rest.
+    """
     suited = [one for one in scenarios if short_variants.suits(one)]
     shorts = zip(itertools.cycle(suited), itertools.count(SHORT_FROM + first))
     owed = 0.0

@@ -42,7 +42,7 @@ def suits(scenario: Scenario) -> bool:
 
 
 def short(scenario: Scenario, seed: int, draws: random.Random) -> Scenario:
-    """Return a short variant with all parts drawn."""
+    """Return a short variant of the scenario, with a random workload, faults and node settings."""
     plan = Scenario(
         scenario.name, scenario.workload, TIME_LIMIT_NS, scenario.system, mutant=scenario.mutant, place="sim", seed=seed
     )
@@ -52,7 +52,7 @@ def short(scenario: Scenario, seed: int, draws: random.Random) -> Scenario:
 
 
 def redrawn(plan: Scenario, draws: random.Random) -> Scenario:
-    """Return the short variant with one part drawn again."""
+    """Return the short variant with its workload, its faults or its node settings drawn again."""
     return _with_claims(draws.choice(_PARTS)(plan, draws))
 
 

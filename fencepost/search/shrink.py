@@ -42,7 +42,7 @@ SEEDS = (5, 25, 125)
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """An accepted candidate, the pass that produced it, and the number of runs so far."""
+    """One successful shrinking step: the smaller scenario, the pass that produced it, and the number of runs so far."""
 
     scenario: Scenario
     what: str
@@ -55,7 +55,7 @@ class NothingToShrinkError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """A candidate, the claim that it should violate, and the seeds to try in order."""
+    """A smaller scenario to try, the claim that it should violate, and the seeds to try in order."""
 
     scenario: Scenario
     claim: str

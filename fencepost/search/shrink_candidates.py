@@ -157,7 +157,7 @@ def shorter_faults(run: Simulated) -> Iterator[Scenario]:
 
 
 def named_faults(run: Simulated) -> Iterator[Scenario]:
-    """Retarget faults that hit the current leader at `leader`, so that they still apply if another node leads."""
+    """Change faults on the node that led at the time to target `leader`, so they still apply if another node leads."""
     faults = []
     for fault in run.scenario.nemesis:
         leader = _leader_at(run.events, fault.at_ns)
@@ -336,7 +336,7 @@ def fewer_steps(run: Simulated) -> Iterator[Scenario]:
 
 
 def _thinned(steps: Sequence[Step]) -> Iterator[list[Step]]:
-    """Yield every n-th grant of a long list with all its steps.
+    """Yield samples of a long list of steps, each with every n-th grant and all the steps of those grants.
 
     Such runs behave alike but take a fraction of the time, so many more candidates can be tried.
     """
@@ -410,7 +410,10 @@ def _with_keys(scenario: Scenario, instead: Mapping[str, str]) -> Scenario:
 
 
 def _with_clients(scenario: Scenario, where: dict[int, int], *, spread: bool = False) -> Scenario:
-    """Give the clients the lowest numbers that map to their nodes in `where`. `spread` ignores the nodes."""
+    """Renumber the clients with the lowest numbers that keep each on its node; `where` maps client to node index.
+
+    With `spread`, number them consecutively, whichever node that puts them on.
+    """
     numbers: dict[int, int] = {}
     for client, node in sorted(where.items()):
         number = len(numbers) if spread else node

@@ -58,7 +58,7 @@ def repeats_for(failed: int, runs: int) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Trials:
-    """Runs scenarios at their own place, storing each run as usual and reporting progress to `say`.
+    """Runs scenarios on real nodes, storing each run as usual and reporting progress to `say`.
 
     Except for the first, no run starts after `clock` reaches `until`.
     """
@@ -89,9 +89,10 @@ class Trials:
         return shrinker.reduce(failing[0])
 
     def confirm(self, accepted: Sequence[Simulated]) -> tuple[Simulated, str]:
-        """Return the smallest of a shrinker's results that still reproduces, and its rate in words.
+        """Return the smallest of a shrinker's results that still reproduces, and its failure rate in words.
 
-        After a result that does not, go back halfway to the original, which was measured at the start.
+        `accepted` starts with the original, which was measured at the start. After a result that does not reproduce,
+        the one halfway back to the original is tried.
         """
         position = last = len(accepted) - 1
         while position > 0:

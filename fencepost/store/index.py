@@ -53,7 +53,7 @@ class Run:
 
     @property
     def label(self) -> str | None:
-        """The exact build that ran, with the server if that is not the subject."""
+        """The version and revision under test, followed by the server's version if a library was under test."""
         if self.version is None:
             return None
         build = f"{self.version} ({self.revision})" if self.revision else self.version
@@ -72,7 +72,7 @@ _EXPECTED = _NAMES.index("expected")
 
 
 def runs(store: Path, *, keep: bool = True) -> list[Run]:
-    """Return a store's runs, newest first. Without `keep`, nothing is written to the store."""
+    """Return a store's runs, newest first. With `keep` False, the index file is not updated."""
     try:
         found = _listed(store, store / NAME if keep else None)
     except sqlite3.OperationalError:  # the store is read-only, or another process is writing
@@ -179,7 +179,10 @@ def _legacy_subject(folder: RunFolder) -> Subject | None:
 
 
 def _recovery(results: Mapping[str, Any], number: str) -> float | None:
-    """Return a number of the `recovery` claim. Zero seconds means that the system never recovered, and gives None."""
+    """Return the figure `number` from the `recovery` claim's results, or None if it is missing or 0.
+
+    Zero seconds means that the system never recovered.
+    """
     found: Any = results
     for name in ("claims", "recovery", "numbers", number):
         found = found.get(name) if isinstance(found, dict) else None

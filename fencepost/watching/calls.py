@@ -24,7 +24,10 @@ OTHER = "other"
 
 
 class Call:
-    """One call. `subject` holds the lock's JSON fields; `succeeded` tells success from refusal by the result."""
+    """Records the start and end of one call on a watched lock.
+
+    `subject` is the JSON text of the fields that describe the lock. `succeeded(result)` tells success from refusal.
+    """
 
     __slots__ = ("_fields", "_number", "_succeeded")
 
@@ -39,7 +42,7 @@ class Call:
         return self
 
     def continued(self, succeeded: Callable[[Any], object]) -> Call:
-        """Reopen an acquire whose result is now entered: it may only then start to wait for the lock."""
+        """Reopen this acquire when `with` enters the object that it returned: only then may it wait for the lock."""
         self.end("info")
         self._fields, self._succeeded = "", succeeded
         return self

@@ -34,7 +34,8 @@ def recorded(
 ) -> Callable[..., Any]:
     """Return a function that calls `method` and returns `finish(call, result)`.
 
-    `undo` implements rule 1 and `never_skipped` rule 2.
+    If the function is interrupted after `method` returned, `undo` reverses the call (rule 1 above). With
+    `never_skipped`, `method` is called even if the interrupt comes first (rule 2).
     """
 
     def wrapper(*args: Any, **named: Any) -> Any:

@@ -58,7 +58,7 @@ def watch(lock: Lock, *, key: str, lease_s: float | None = None, granted: Grante
 
 
 def _again(lock: Any, key: str, lease_s: float | None, granted: Granted) -> Any:
-    """Load a watched lock that an earlier release pickled."""
+    """Unpickle a watched lock. Pickles from earlier releases of Fencepost refer to this function."""
     return watch(lock, key=key, lease_s=lease_s, granted=granted)
 
 
@@ -74,7 +74,7 @@ class _Watcher:
             self._subject += f',"lease_s":{seconds}' if 0 <= seconds < float("inf") else ""
 
     def attribute(self, watched: Any, name: str, value: Any) -> Any:
-        """Return what the program gets for an attribute of the lock."""
+        """Return an attribute of the lock for the program: wrapped if it is a method to record, otherwise `value`."""
         if name in ("__copy__", "__deepcopy__"):
             return lambda *memo: self._again(value(*memo))
         kind = _KINDS.get(name) or self._other_kind(name, value)

@@ -56,7 +56,7 @@ def unwrapped(value: Any) -> Any:
 
 
 class _Forwarded:
-    """A method that Python, or the program, looks up on the class."""
+    """A descriptor that forwards an attribute to the proxy's `__getattr__`, for lookups that are made on the class."""
 
     def __init__(self, name: str) -> None:
         self._name = name

@@ -161,7 +161,7 @@ def _header(name: str) -> str:
 
 
 def _clock_sample() -> str:
-    """Return a line with one moment on both clocks: the tightest of several readings."""
+    """Return a JSON line with one moment on both `now_ns` and the wall clock: the tightest of several readings."""
     readings = [(now_ns(), time.time_ns(), now_ns()) for _ in range(5)]
     before, wall, after = min(readings, key=lambda read: read[2] - read[0])
     return f'{{"clock":[{(before + after) // 2},{wall}]}}\n'

@@ -226,12 +226,12 @@ def _wanted(request: Request, names: Sequence[str]) -> dict[str, str]:
 
 
 def _values(run: Run, name: str) -> tuple[str | None, ...]:
-    """Return the values of a filter that select this run. The first one is offered in the menu."""
+    """Return the values of the filter `name` that select this run. The first one is offered in the filter's menu."""
     return (run.label, run.version, run.server) if name == "version" else (getattr(run, name),)
 
 
 def _was_good(run: Run, one: Finding) -> bool:
-    """Return whether this is a valid run from before the finding was first seen."""
+    """Return whether `run` is a valid run of one of the finding's scenarios, from before the finding was first seen."""
     return run.verdict == "valid" and run.scenario in one.scenarios and run.time < one.first.time.replace(":", "-")
 
 

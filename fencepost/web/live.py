@@ -24,7 +24,11 @@ class Fault:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """`faults` began within the part that was read. `rate` is successful operations per second over the last 5 s."""
+    """A snapshot of a run in progress.
+
+    `faults` are those that began within the part of the history that was read. `rate` is successful operations per
+    second over the last 5 s.
+    """
 
     run: Run
     at_s: float

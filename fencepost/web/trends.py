@@ -15,7 +15,7 @@ from fencepost.store.index import Run
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """The median and the slowest of a version's runs, and the bound of its last one."""
+    """One version's recovery times in seconds: the median and the slowest of its runs, and its last run's limit."""
 
     seconds: float
     slowest: float
@@ -28,7 +28,7 @@ class Point:
 
 @dataclass(frozen=True, slots=True)
 class Trend:
-    """`points` by version, the oldest first."""
+    """One scenario's recovery times by version, the oldest first."""
 
     points: Mapping[str, Point]
 
@@ -37,7 +37,10 @@ class Trend:
         return [*self.points.values()][-1].bound
 
     def height(self, seconds: float) -> float:
-        """Return a fraction of the chart's height. The axis starts at zero, so that noise is not exaggerated."""
+        """Return the position of `seconds` as a fraction of the chart's height.
+
+        The axis starts at zero, so that noise is not exaggerated.
+        """
         return seconds / (max(self.bound or 0, *(point.seconds for point in self.points.values())) or 1)
 
 

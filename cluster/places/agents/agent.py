@@ -188,7 +188,7 @@ class Agent:
         return self._filter
 
     def _expire(self) -> None:
-        """Remove blocks that were not renewed. With nft they have already timed out."""
+        """Remove the packet filter's blocks, which were not renewed. With nft they have already timed out."""
         print("removing the blocks, which were not renewed", file=sys.stderr, flush=True)
         self._expiring = asyncio.get_running_loop().create_task(self._block(Blocked(), 0))
 

@@ -74,7 +74,7 @@ class Agents:
         await self._ask(name, {"do": "blocked"})
 
     async def blocked(self, name: str) -> Blocked:
-        """Return the blocks that the agent reports. Raises PlaceError."""
+        """Return the addresses that the named agent reports as blocked. Raises PlaceError."""
         reply = await self._ask(name, {"do": "blocked"})
         return Blocked.of(reply)
 
@@ -153,7 +153,7 @@ class Agents:
             await asyncio.wait({renewal})
 
     async def _renew(self) -> None:
-        """Renew at each agent independently, so that an unreachable one does not let the others' cuts expire."""
+        """Renew the cuts at each agent independently, so that an unreachable one does not let the others' expire."""
         await asyncio.gather(*map(self._renew_at, self._agents))
 
     async def _renew_at(self, name: str) -> None:
@@ -165,7 +165,7 @@ class Agents:
                 logger.error("a cut could not be renewed: %s", problem)
 
     async def _block(self, name: str, *, renew: bool = False) -> None:
-        """Update the agent's blocks to match the current cuts."""
+        """Update the addresses that the named agent blocks to match the current cuts."""
         agent = self._agents[name]
         async with agent.lock:
             blocked = self._cuts.blocked_at(name)

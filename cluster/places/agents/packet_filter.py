@@ -126,8 +126,11 @@ class SupportsPacketLoss(Protocol):
 
 
 class Nft:
-    """Needs Linux 5.16 and nft 1.0.2 to see whether a TCP packet carries data. `run` names the table, `node_port` is
-    where the node listens."""
+    """The packet filter implemented with nftables.
+
+    Needs Linux 5.16 and nft 1.0.2 to see whether a TCP packet carries data. `run` names the table, `node_port` is where
+    the node listens.
+    """
 
     name = "nft"
 
@@ -253,8 +256,11 @@ table inet {name} {{
 
 
 class Iptables:
-    """For hosts without a working nft. `legacy` asks for the variant that needs nothing of nftables in the kernel.
-    `run` names the chains, `node_port` is where the node listens."""
+    """The packet filter implemented with iptables, for hosts without a working nft.
+
+    `legacy` selects iptables-legacy, which needs no nftables support in the kernel. `run` names the chains, and
+    `node_port` is where the node listens.
+    """
 
     def __init__(
         self, run: str = "", node_port: int = NODE_PORT, probes: range = PROBE_PORTS, *, legacy: bool = False
@@ -314,8 +320,10 @@ class _Chains:
         self.hooks = (("INPUT", self._input), ("OUTPUT", self._away))
 
     def filled(self, payload: str, blocked: Blocked, family: int) -> str:
-        """Return an atomic iptables-restore script; declaring a chain flushes it. `family` is 0 for IPv4, 1 for
-        IPv6."""
+        """Return an atomic iptables-restore script that blocks `blocked`; declaring a chain flushes it.
+
+        `family` is 0 for IPv4, 1 for IPv6. `payload` is the u32 expression that matches TCP packets with data.
+        """
         lost, mute, away = (_by_family(who)[family] for who in (blocked.lost, blocked.mute, blocked.away))
         lines = [
             "*filter",

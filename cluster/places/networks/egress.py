@@ -36,7 +36,7 @@ class Outside:
 
     @property
     def names(self) -> Mapping[str, str]:
-        """The servers that are known by name, and their addresses."""
+        """The IP address of each external server that was given by host name."""
         return {server.host: found.host for server, found in self._found.items() if server.host != found.host}
 
     async def lead_from(self, host: Host) -> None:

@@ -24,7 +24,10 @@ OPENED_FROM = range(32_768, 61_000)
 
 
 class HostLinks:
-    """`node_port` is where nodes listen for clients. Everything here raises PlaceError."""
+    """Cuts, shapes and probes the links between one run's namespaced hosts. Methods raise PlaceError.
+
+    `node_port` is where nodes listen for clients.
+    """
 
     def __init__(self, hosts: Hosts, node_port: int) -> None:
         self._hosts = hosts

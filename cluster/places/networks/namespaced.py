@@ -21,8 +21,10 @@ P = ParamSpec("P")
 
 
 class HostNetwork:
-    """See `cluster.places.networks.base.Network`. `ports` names the system's additional ports, and `outside` the
-    reachable external servers."""
+    """A `cluster.places.networks.base.Network` in which each node has its own network namespace.
+
+    `ports` names the system's additional ports, and `outside` the reachable external servers.
+    """
 
     def __init__(
         self, ports: Sequence[str], equipment: Collection[Capability], outside: Collection[Address] = ()

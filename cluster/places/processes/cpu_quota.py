@@ -23,7 +23,10 @@ def cpu_time_ns(pid: int) -> int:
 
 
 class CpuQuota:
-    """Throttles the process that `pid()` returns, if any. `stop` and `go_on` must be idempotent."""
+    """Limits the process that `pid()` returns, if any, to `share` of one core.
+
+    It calls `stop` to pause the process and `go_on` to resume it. Both must be idempotent.
+    """
 
     def __init__(
         self, share: float, pid: Callable[[], int | None], stop: Callable[[], object], go_on: Callable[[], object]

@@ -77,8 +77,11 @@ def _environment(path: Path) -> dict[str, str]:
 
 
 class FaketimeClock:
-    """One node's wall clock, initially correct. `turn` and `right` are as in `cluster.places.processes.vdso.VdsoClock`,
-    but raise PlaceError."""
+    """One node's wall clock under libfaketime, initially correct.
+
+    `turn` shifts it and `right` restores it, as in `cluster.places.processes.vdso.VdsoClock`, but they raise
+    PlaceError.
+    """
 
     def __init__(self, library: Path, file: Path) -> None:
         self._library = library

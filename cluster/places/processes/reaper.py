@@ -44,7 +44,7 @@ class Reaper:
     """Starts the reaper process and registers processes with it."""
 
     def __init__(self, module: str = "cluster.places.processes.reaper", *arguments: str) -> None:
-        """`module` is the program to run. It gets the mark, then `arguments`."""
+        """`module` is the reaper program. Its arguments are `mark`, this reaper's random ID, and then `arguments`."""
         self.mark = uuid.uuid4().hex
         self._command = [module, self.mark, *arguments]
         self._process: subprocess.Popen[bytes] | None = None
@@ -105,7 +105,10 @@ def kill_marked(variable: str, mark: str) -> int:
 
 
 def _suspects(mark: str) -> Iterator[psutil.Process]:
-    """Prefilter by a substring search. Parsing every environment is too slow when hundreds of clients exit."""
+    """Yield the processes whose raw environment contains `mark`; off Linux, all processes.
+
+    Parsing every environment is too slow when hundreds of clients exit.
+    """
     for pid in psutil.pids():
         with contextlib.suppress(psutil.Error, OSError):
             if not psutil.LINUX or mark.encode() in Path(f"/proc/{pid}/environ").read_bytes():
@@ -125,7 +128,7 @@ def _kill(process: psutil.Process) -> None:
 
 
 def reap(mark: str) -> bool:
-    """Wait for the harness to end, then kill its processes. Return whether it had cleaned up itself."""
+    """Wait for the harness to end, then kill its processes. Return whether the harness had shut down in order."""
     # Survive signals sent to the harness's process group, terminal or user.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)

@@ -115,7 +115,10 @@ def refusal() -> str | None:
 
 @dataclass(frozen=True, slots=True)
 class Skew:
-    """The payload's variables. `ahead_ns` is the offset at the true time `anchor_ns`."""
+    """The variables of the code that is patched into the vDSO.
+
+    `ahead_ns` is the clock's offset at the true time `anchor_ns`. `drift` is its rate minus 1, in units of 2**-20.
+    """
 
     anchor_ns: int = 0
     drift: int = 0
@@ -165,7 +168,7 @@ class VdsoClock:
         self.apply(Skew())
 
     def apply(self, skew: Skew) -> None:
-        """Replace the skew. Steps and healing need no stop, so they also work in a frozen container."""
+        """Replace the skew. Steps and healing do not stop the process, so they also work in a frozen container."""
         if skew == self.skew:
             return
         self._install()
@@ -188,8 +191,11 @@ class VdsoClock:
 
     @contextlib.contextmanager
     def _stopped(self, clear_of: Sequence[int] = ()) -> Iterator[None]:
-        """Keep the process stopped, with no thread inside the first word at any address in `clear_of`. A process that
-        was already stopped stays stopped afterwards."""
+        """Keep the process stopped within the block, at a moment when the code at `clear_of` is safe to overwrite.
+
+        That is, no thread is executing inside the eight bytes at any of those addresses. A process that was already
+        stopped stays stopped afterwards.
+        """
         if _states(self.pid) <= {"T", "t"}:
             if _standing_in(self.pid, clear_of):
                 raise VdsoError(f"process {self.pid} was stopped in the middle of reading its clock; try again")
@@ -307,7 +313,7 @@ def exited(pid: int) -> bool:
 
 
 def _room(image: bytes) -> int:
-    """Return the payload's offset at the end of the vDSO. Raises VdsoError if that space is in use."""
+    """Return the offset for the injected code at the end of the vDSO. Raises VdsoError if that space is in use."""
     at = (len(image) - _PAYLOAD_BYTES) // 16 * 16
     sections_at, section_size, section_count = (
         *struct.unpack_from("<Q", image, 40),
@@ -353,7 +359,7 @@ def _states(pid: int) -> set[str]:
 
 
 def _standing_in(pid: int, addresses: Sequence[int]) -> bool:
-    """Return whether a thread of the stopped process is, or may be, inside the first word at one of the addresses."""
+    """Return whether a thread of the stopped process may be executing inside the 8 bytes at any of the addresses."""
     if not addresses:
         return False
     for thread in _threads(pid):

@@ -150,5 +150,5 @@ class Links:
 
 
 def _draws(name: Link | str) -> random.Random:
-    """Return the link's own random stream. Its use depends on timing, so the run's seed would not make it repeat."""
+    """Return a link's own random generator. It ignores the run's seed, since timing makes its draws unrepeatable."""
     return random.Random(str(name))

@@ -60,9 +60,10 @@ class Frames:
         self._first = True
 
     def feed(self, data: bytes, *, whole: bool) -> list[tuple[bytes, bool]]:
-        """Split data into (chunk, is a complete frame other than the first) pairs.
+        """Split data at frame boundaries, and return (chunk, flag) pairs.
 
-        With `whole`, a partial frame is held back until it is complete.
+        The flag is true for a complete frame that is not the stream's first. With `whole`, a partial frame is held back
+        until it is complete.
         """
         if self._lost:
             return [(data, False)]

@@ -70,7 +70,7 @@ class Observer(Protocol):
     """Sees every chunk of one connection before it is forwarded."""
 
     def __call__(self, chunk: bytes, *, from_client: bool) -> int:
-        """Return how many bytes of the chunk come before a message that this call has put on hold."""
+        """Return how many of the chunk's bytes may be forwarded: those before a message that this call put on hold."""
 
 
 @dataclass(slots=True, eq=False)
@@ -365,7 +365,7 @@ class Connection:
         self.front.join(self.back)
 
     def end_lost(self, end: _End, abrupt: bool) -> None:
-        """Close the other end, now that the gate lets it see that `end` has closed."""
+        """Close the opposite socket, now that no cut or queued data hides from it that `end` has closed."""
         other = self.back if end is self.front else self.front
         if end is self.front and self._dialling is not None and not self._dialling.done():
             self._dialling.cancel()
@@ -433,7 +433,7 @@ class ProxyListener:
         return sock
 
     def refuse(self, refusing: bool) -> None:
-        """While refusing, existing and new connections are reset."""
+        """Set whether the listener refuses traffic. While it does, existing and new connections are reset."""
         self.refusing = refusing
         for connection in tuple(self.connections) if refusing else ():
             connection.close()

@@ -1,4 +1,4 @@
-"""The behavioural coverage of a run's cores, which guides fuzzing.
+"""The behavioural coverage of the simulated lockd nodes in a run, which guides fuzzing.
 
 - A *transition* is what a message of one kind, heartbeats excluded, did to a node: the role before and after, whether
   its log and commit index grew or shrank, and whether the message was out of date.
@@ -41,7 +41,7 @@ def idle(message: Any) -> bool:
 
 
 def state(core: Core) -> State:
-    """Return the part of a node's state that transitions compare."""
+    """Return a node's Raft role, term, commit index and last log index, from which transitions are derived."""
     raft = core.raft
     return raft.role, raft.term, raft.commit, raft.log.last_index
 

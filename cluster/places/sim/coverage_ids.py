@@ -16,7 +16,7 @@ Fact = tuple[object, ...]
 
 
 class Family(IntEnum):
-    """The category of an edge. Some families are a hundred times larger than others, but no more important."""
+    """The category of a coverage edge. Some are a hundred times larger than others, but no more important."""
 
     TRANSITION = 0
     SUCCESSION = 1
@@ -34,7 +34,7 @@ def magnitude(number: int) -> int:
 
 
 def edges(family: Family, facts: Mapping[Fact, int]) -> Iterator[int]:
-    """Yield the edges for a mapping of facts to hit counts."""
+    """Yield coverage edges for a mapping of observed facts to hit counts: up to three per fact, as its count grows."""
     for fact, times in facts.items():
         first = _number(fact) + family
         yield from range(first, first + FAMILIES * min(3, magnitude(times)), FAMILIES)

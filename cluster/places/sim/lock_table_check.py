@@ -12,7 +12,7 @@ from cluster.node.core import Core
 
 
 def differences(cores: Iterable[Core]) -> Iterator[str]:
-    """Describe the differences between the tables of cores that have the same applied index."""
+    """Yield a description of each difference between the lock tables of nodes that have the same applied index."""
     firsts: dict[int, Core] = {}
     for core in cores:
         first = firsts.setdefault(core.applied, core)

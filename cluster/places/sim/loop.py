@@ -68,7 +68,7 @@ class _Call:
 
 
 class _Task(asyncio.Task[T]):
-    """A task whose hash is its number (rule 4)."""
+    """A task whose hash is its creation number, so that sets of tasks have the same order in every process."""
 
     def __init__(self, coroutine: Any, *, number: int, **more: Any) -> None:
         self._number = number
@@ -79,7 +79,7 @@ class _Task(asyncio.Task[T]):
 
 
 class VirtualLoop(asyncio.AbstractEventLoop):
-    """`now` is the virtual time in nanoseconds."""
+    """A deterministic event loop that runs in virtual time. `now` is that time in nanoseconds."""
 
     def __init__(self) -> None:
         self.now = 0
@@ -234,7 +234,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
         return False
 
     def set_debug(self, enabled: bool) -> None:
-        """There is no debug mode."""
+        """Do nothing: this loop has no debug mode."""
 
     def get_exception_handler(self) -> None:
         return None

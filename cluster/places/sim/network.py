@@ -78,7 +78,7 @@ class Latency:
 
 @dataclass(frozen=True, slots=True)
 class Copies:
-    """Late duplicates (rule 5) of a fraction `share` of the messages, excluding heartbeats."""
+    """Duplicates a fraction `share` of the messages, excluding heartbeats, for late delivery (rule 5 above)."""
 
     share: float
     draws: random.Random
@@ -103,7 +103,7 @@ class Receiver(Protocol):
 
 
 class SimLink:
-    """A one-way link between two nodes (rules 1 to 3)."""
+    """A one-way, TCP-like link between two nodes, which can be cut and shaped (rules 1 to 3 above)."""
 
     def __init__(
         self,

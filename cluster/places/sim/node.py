@@ -1,4 +1,4 @@
-"""A core with a simulated disk, network and clock: the counterpart of `cluster.node.server`.
+"""A lockd state machine (`Core`) with a simulated disk, network and clock: the counterpart of `cluster.node.server`.
 
 Each input goes to the core immediately, and its outputs are collected right after it. A paused node buffers its inputs
 and processes them as one batch when it resumes, before its timer fires.
@@ -230,7 +230,7 @@ class SimNode:
     # ---- inputs
 
     def _input(self, step: Callable[..., object], *args: Any) -> None:
-        """Give the core an input, now or once the node is resumed; a dead node takes none."""
+        """Pass an input to the state machine, now or once the node is resumed. A dead node drops it."""
         if self.core is None:
             return
         if self._paused is not None:

@@ -53,7 +53,7 @@ STOP_POLL_S = 0.01
 
 @dataclass(frozen=True, slots=True)
 class RunConditions:
-    """The conditions that stay constant throughout a run."""
+    """The network latency, fsync latency and snapshot interval of a run, drawn once from its seed."""
 
     latency: Latency
     fsync: Latency
@@ -87,7 +87,7 @@ class SimPlace:
     new_loop = VirtualLoop
 
     def __init__(self, system: System, nodes: Sequence[str], folder: Path, *, seed: int = 0) -> None:
-        """Raises PlaceError for a system that can't be simulated."""
+        """Create the place without starting its nodes. Raises PlaceError for a system that can't be simulated."""
         reason = self.unfit(system)
         if reason is not None:
             raise PlaceError(f"the place sim can't run {system.name}: {reason}")
@@ -287,7 +287,7 @@ class SimPlace:
         return {name: node.applied for name, node in self._nodes.items()}
 
     def proposed(self) -> Mapping[str, Sequence[Proposed]]:
-        """Return each node's proposals for tagged requests."""
+        """Return the log entries that each node proposed for requests that clients tagged with an identifier."""
         return {name: node.proposed for name, node in self._nodes.items()}
 
     def note_edges(self) -> None:
@@ -299,7 +299,7 @@ class SimPlace:
         return frozenset(() if self._reached is None else self._reached.edges())
 
     def steps(self) -> int:
-        """Return the total number of times that the cores have run."""
+        """Return the total number of times that the nodes' state machines have run."""
         return sum(node.steps for node in self._nodes.values())
 
     def seen(self, node: str) -> NodeStatus | None:

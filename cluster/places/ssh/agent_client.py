@@ -22,7 +22,7 @@ class HostAgents(Agents):
     _answer_max = ENCODED_BYTES_MAX
 
     async def unreached(self) -> list[str]:
-        """Describe the node ports that peers cannot reach while the agents listen on them. Raises PlaceError."""
+        """Describe each node port that a peer cannot reach. The agents must be listening on them. Raises PlaceError."""
         others = {
             name: (agent.ports[MAIN_PORT].host, agent.ports[MAIN_PORT].port) for name, agent in self._agents.items()
         }

@@ -87,7 +87,10 @@ class Remote:
         return str(PurePosixPath(home) / self.host.folder)
 
     def lay_out(self, run: str, folder: str, mark: Mapping[str, str], wheel: Path) -> str:
-        """Create the run directory, write its marker first, and upload the wheel. Return the PYTHONPATH."""
+        """Create the run directory on the host, write its ownership marker first, and upload the wheel.
+
+        Return the PYTHONPATH for the agent.
+        """
         own = f"{folder}/{run}"
         source = _SCRIPT.read_bytes()
         self.connection.output(

@@ -31,7 +31,7 @@ THREADS = 32
 
 @dataclass(frozen=True, slots=True)
 class RunResources:
-    """The hosts that one run uses, by node."""
+    """The record of the hosts that one run uses, by node."""
 
     run: str
     harness: Harness | None
@@ -62,7 +62,7 @@ def _files(left: RunResources) -> list[Path]:
 
 
 def keep(left: RunResources) -> None:
-    """Write both copies of the record. Raises PlaceError."""
+    """Write the record of a run's hosts, for this user and in the run directory. Raises PlaceError."""
     for path in _files(left):
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -137,8 +137,11 @@ def _remove(left: RunResources, node: str, host: Host) -> tuple[list[str], list[
 
 
 def clear(remote: Remote, left: RunResources, node: str, folder: str | None = None) -> tuple[list[str], list[str]]:
-    """Like `_remove`, over an existing connection. `folder` is the remote working directory, if known. Raises
-    PlaceError."""
+    """Clean up one host over an existing connection. Raises PlaceError.
+
+    Return what could not be collected and what could not be removed. `folder` is the remote working directory, if
+    known.
+    """
     problems = remote.end(left.run)
     unsaved = []
     folder = folder or remote_folder(remote)
