@@ -38,9 +38,12 @@ class NoSuchAdapterError(UnknownNameError):
 
 @dataclass(frozen=True, slots=True)
 class Adapter:
-    """`name` is the scenario's name for it, and `root` the directory that holds its module. `can` lists its calls.
-    `makes_locks` marks a function that takes no wait limit, and `may_have_more` a class with a base in another file,
-    whose methods are not visible here."""
+    """The description of an adapter, the code that connects a lock library to the harness.
+
+    `name` is the scenario's name for the adapter, and `root` the directory that holds its module. `can` lists its
+    calls. `makes_locks` marks a function that takes no wait limit, and `may_have_more` a class with a base in another
+    file, whose methods are not visible here.
+    """
 
     name: str
     file: Path
@@ -65,7 +68,10 @@ class Adapter:
     program: Program | None = None
 
     def usages(self, asynchronous: bool | None = None) -> frozenset[str]:
-        """Return the usage steps that apply to it. Pass `asynchronous` once a run has shown that."""
+        """Return the ways of calling (`cluster.libraries.usage`) that the adapter supports, such as "thread" or "fork".
+
+        Pass `asynchronous` once a run has shown whether the adapter's calls are asynchronous.
+        """
         if self.form in ("election", "program"):
             return frozenset()
         known = self.asynchronous if asynchronous is None else asynchronous
@@ -113,7 +119,7 @@ def shipped(folder: Path) -> list[str]:
 
 @lru_cache(maxsize=32)
 def _parse(source: bytes, name: str) -> ast.Module:
-    """Cached, because `fencepost test` looks its adapter up several times for each case."""
+    """Parse an adapter's source. Cached, because `fencepost test` looks its adapter up several times for each case."""
     return ast.parse(source, name)
 
 

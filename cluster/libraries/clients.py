@@ -73,7 +73,10 @@ class Server:
 
 
 class LibraryClients:
-    """`python` is the interpreter of the library's environment, and `folder` is the run directory."""
+    """Starts, kills and connects to the client processes of a run that tests a library.
+
+    `python` is the interpreter of the library's environment, and `folder` is the run directory.
+    """
 
     def __init__(self, library: Adapter, python: Path, folder: Path) -> None:
         self.adapter = library
@@ -114,8 +117,10 @@ class LibraryClients:
         await all_of(self._start(name) for name in servers)
 
     async def connect(self, name: str, timeout: float) -> LibraryClient:
-        """Raises NodeUnreachable while there is no process. A replacement starts in the background, so that its
-        start-up time is not counted as part of a call."""
+        """Return a client for the named process. Raises NodeUnreachable while there is no such process.
+
+        A replacement process starts in the background, so that its start-up time is not counted as part of a call.
+        """
         process = self._processes.get(name)
         if name not in self._starting and process is not None and process.usable:
             return LibraryClient(process, self._numbers, timeout, self._released)
@@ -308,7 +313,7 @@ class LibraryClient:
 
     @property
     def gone(self) -> bool:
-        """Whether its process has ended, or will when this is closed."""
+        """Whether the client's process has ended, or will be killed when this client is closed."""
         return not self._process.usable
 
     def doom(self) -> None:
@@ -316,7 +321,7 @@ class LibraryClient:
         self._process.doomed = True
 
     async def close(self) -> None:
-        """Kill the process if it is doomed or in the middle of this client's call."""
+        """Kill the process if it was marked for that (`doom`), or is in the middle of this client's call."""
         if self._busy or self._process.doomed:
             await self._process.kill()
 

@@ -29,7 +29,7 @@ class Waits:
         self._looks: deque[tuple[float, Mapping[int, float]]] = deque()
 
     def busy_s(self, now_s: float, waited_s: Mapping[int, float]) -> float:
-        """Add a sample. Return the seconds of possible starvation that end now, or 0."""
+        """Add a sample of the threads' waits. Return the seconds of possible starvation that end now, or 0."""
         looks = self._looks
         while len(looks) > 1 and looks[1][0] <= now_s - WITHIN_S:
             looks.popleft()

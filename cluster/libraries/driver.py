@@ -28,7 +28,11 @@ def load_file(name: str, file: str) -> Any:
 
 
 def load_adapter(root: str, file: str, module: str, name: str) -> Any:
-    """An adapter named redis.py must not hide the library, so it gets another name and its directory comes last."""
+    """Import and return the adapter `name`.
+
+    An adapter named redis.py must not hide the library, so its module gets another name and its directory comes last in
+    `sys.path`.
+    """
     sys.path.append(root)
     return getattr(importlib.import_module(module) if "." in module else load_file(f"{module}_adapter", file), name)
 

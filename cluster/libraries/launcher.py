@@ -64,7 +64,10 @@ class Launcher:
     async def _start_server(
         self, before: Sequence[str], after: Sequence[str], environment: Mapping[str, str]
     ) -> socket.socket | None:
-        """Return None if it declines. An import error is then reported by the client that is started instead."""
+        """Start a fork server and return its control socket, or None if it exits instead of becoming ready.
+
+        Clients are then started without forking, and report any import error themselves.
+        """
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         ours.setblocking(False)
         with theirs:

@@ -42,7 +42,7 @@ class ClientProtocol(Protocol):
 
 
 class JsonProtocol:
-    """Spoken by the driver of Python adapters."""
+    """The JSON protocol that the driver of Python adapters speaks."""
 
     uses_stdio = False
 
@@ -60,7 +60,7 @@ class JsonProtocol:
 
 
 class LineProtocol:
-    """Spoken by programs, one call at a time (`fencepost docs programs`). `calls` are those that it supports."""
+    """The line protocol of programs, one call at a time (`fencepost docs programs`). `calls` are those supported."""
 
     uses_stdio = True
 

@@ -60,7 +60,7 @@ class _OpenCall:
 
 
 class ClientProcess:
-    """`name` is the client's, such as client-3. Its log is written to `folder`."""
+    """One client's process. `name` is the client's name, such as client-3. Its log is written to `folder`."""
 
     def __init__(self, name: str, folder: Path, protocol: ClientProtocol, spawn: Spawn) -> None:
         self.name = name
@@ -142,7 +142,10 @@ class ClientProcess:
     # ---- calls
 
     async def ask(self, limit_s: float, call: str, **arguments: Any) -> Message:
-        """Return the answer to a call. Raises ClientGoneError or ProtocolError, after which the process is doomed."""
+        """Send a call and return its answer.
+
+        Raises ClientGoneError or ProtocolError, after which the process is unusable and must be killed.
+        """
         if call != "acquire" or not self._acquires_to_watch or "child" in arguments:
             return await self._ask(limit_s, call, arguments)
         self._acquires_to_watch -= 1

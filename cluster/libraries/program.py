@@ -57,7 +57,7 @@ class Program:
     artefact: Path | None = None
 
     def with_artefact(self, file: Path) -> Program:
-        """Put `file` in place of each path with its base name, if the command has one."""
+        """Return the program with `file` replacing each path in its command that has the same base name."""
 
         def quoted(match: re.Match[str]) -> str:
             quote = next((mark for mark in "\"'" if match.string.count(mark, 0, match.start()) % 2), "")
@@ -72,7 +72,7 @@ class Program:
 
     @property
     def build_folder(self) -> Path:
-        """`$BUILD`. It survives changes to the sources, so that compilers can work incrementally."""
+        """The directory `$BUILD`. It survives changes to the sources, so that compilers can work incrementally."""
         name = hashlib.sha256(json.dumps([str(self.file.parent), self.build, self.env]).encode()).hexdigest()[:16]
         return venvs.cache_folder() / "programs" / name
 
@@ -98,7 +98,10 @@ class Program:
         return [*python, str(RUNTIME / "subreaper.py"), *wrapper]
 
     def environment(self, server: Mapping[str, Any] | None = None) -> dict[str, str]:
-        """Return the variables to add. Each scalar attribute of a Python adapter's `server` becomes LOCK_NAME."""
+        """Return the environment variables to add for the program.
+
+        Each scalar attribute of `server` becomes a variable, such as LOCK_HOST for `host`.
+        """
         variables = {"BUILD": str(self.build_folder)}
         if server is not None:
             variables |= {
@@ -116,7 +119,10 @@ def matches(pattern: str, folder: Path) -> list[str]:
 
 
 def _text(value: object) -> str:
-    """None and False are empty rather than unset, so that no value is inherited from the user's environment."""
+    """Format a value for an environment variable.
+
+    None and False are empty rather than unset, so that no value is inherited from the user's environment.
+    """
     return "" if value is None or value is False else "1" if value is True else str(value)
 
 
@@ -164,7 +170,10 @@ def _digests(program: Program) -> dict[str, str]:
 
 
 def _build(program: Program, command: str, say: Callable[[str], object]) -> None:
-    """Only the latest build is remembered, because a build may overwrite its output inside the source directory."""
+    """Run the build command, unless the sources are unchanged since the last build.
+
+    Only the latest build is remembered, because a build may overwrite its output inside the source directory.
+    """
     folder, project = program.build_folder, program.file.parent
     stamp = folder / "fencepost-build.json"
 

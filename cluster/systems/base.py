@@ -50,7 +50,7 @@ class Feature(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class PythonLauncher:
-    """The command prefix and environment that run a Fencepost module where a node runs. The module's name follows."""
+    """The command prefix and environment that run a Fencepost module where a node runs. Append the module's name."""
 
     command: Sequence[str]
     env: Mapping[str, str] = field(default_factory=dict)

@@ -29,7 +29,10 @@ DONE = "fencepost.json"
 
 
 class Environment(NamedTuple):
-    """`prefix` is where nodes see `folder`. `versions` has the version of each installed package."""
+    """An installed conda environment.
+
+    `prefix` is the path at which nodes see `folder`. `versions` has the version of each installed package.
+    """
 
     folder: Path
     prefix: str

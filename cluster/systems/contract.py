@@ -109,7 +109,7 @@ class Contract:
 
 
 async def foreign(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **named: Any) -> T:  # noqa: ARG001
-    """Await third-party code in a frame that `calling` recognizes."""
+    """Await the third-party function `theirs` in a stack frame from which `calling` can read the name `call`."""
     try:
         return await theirs(*args, **named)
     except (Stalled, SystemExit) as end:  # neither of which may end the event loop

@@ -36,7 +36,7 @@ def request(**command: Any) -> bytes:
 
 
 class MongoDB(Server):
-    """Faults target the primary as `leader`."""
+    """A MongoDB replica set. Faults target its primary as `leader`."""
 
     name = "mongodb"
     node_counts = NodeCounts(3, 1, 7)  # at most seven members can vote
@@ -67,8 +67,10 @@ class MongoDB(Server):
         )
 
     async def ready(self, address: Address, timeout: float) -> bool:
-        """Require a primary, or a secondary that knows one. A new set is initiated here, the only step between a
-        system's launch and its clients."""
+        """Return whether the node is a primary, or a secondary that knows one.
+
+        A new replica set is initiated here, because no other step runs between a system's launch and its clients.
+        """
         try:
             reply = await self.send_probe(address, timeout, self.hello, until=self.welcome)
             if b"\x02setName\0" in reply:

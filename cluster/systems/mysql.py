@@ -39,6 +39,6 @@ class MySQL(MariaDB):
         return shell(START, node.data, node.listen.host, node.listen.port, self.program)
 
     def installed(self) -> str | None:
-        """Ignore the `mysqld` link that MariaDB installs."""
+        """Return the path of `mysqld`, or None if it is missing or is only the link that MariaDB installs."""
         found = super().installed()
         return None if found is None or os.path.realpath(found).endswith("/mariadbd") else found

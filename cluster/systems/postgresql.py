@@ -78,7 +78,11 @@ class PostgreSQL(Server):
         return self.access.password is not None or self.access.tls is not None
 
     async def ready(self, address: Address, timeout: float) -> bool:
-        """Like pg_isready, accept a demand for a password or for TLS: a server that is starting up makes neither."""
+        """Return whether the server is ready.
+
+        As for pg_isready, a demand for a password or for TLS counts as ready: a server that is starting up makes
+        neither.
+        """
         if not self._protected:
             return await super().ready(address, timeout)
         try:
@@ -97,7 +101,7 @@ class PostgreSQL(Server):
         return program_here(self.program) or (str(debian[-1]) if debian else None)
 
     def found(self, version: str) -> str | None:
-        """Also search Debian's directory for that major version."""
+        """Return the path of the program with that version, also searching Debian's directory for it."""
         return super().found(version) or shutil.which(self.program, path=f"{PROGRAMS}/{version}/bin")
 
     def take(self, program: str) -> None:

@@ -120,7 +120,7 @@ sentinel failover-timeout main {self.failover_timeout_ms}
         return shell(keep, node.data / "sentinel.conf", config, self.program)
 
     async def ready(self, address: Address, timeout: float) -> bool:
-        """Require a replica to be synchronized, and a sentinel to know all that it needs for a failover."""
+        """Return whether the node is ready: a replica must be synchronized, and a sentinel able to fail over."""
         try:
             says = await self.read_info(address, timeout)
         except NodeUnreachable:

@@ -44,7 +44,7 @@ class RedisCluster(Redis):
         )
 
     async def ready(self, address: Address, timeout: float) -> bool:
-        """Require all slots to be served, and a replica to be synchronized."""
+        """Return whether the node is ready: all slots must be served, and a replica must be synchronized."""
         try:
             says = await self.read_info(address, timeout, first=b"CLUSTER INFO\r\n")
         except NodeUnreachable:

@@ -106,7 +106,7 @@ class Server:
         return self.question or self.hello
 
     def require_real_addresses(self, node: NodeView) -> None:
-        """Refuse peers behind loopback proxies, whose addresses the server would pass on to others."""
+        """Raise PlaceError if peers are behind loopback proxies, whose addresses the server would pass on to others."""
         if not is_loopback((node.advertise or node.listen).host) and any(
             is_loopback(peer.host) for peer in node.peers.values()
         ):
@@ -120,7 +120,7 @@ class Server:
         return shell(_EXEC, self.program, *arguments)
 
     def helper(self, name: str) -> str:
-        """Return the path of a helper that was installed with the server, or else its name."""
+        """Return the path of another program that was installed with the server, or else `name`."""
         return (self.environment.program(name) if self.environment else None) or name
 
     def version_to_provide(self) -> str | None:
@@ -222,7 +222,10 @@ def access_of(system: object) -> Access:
 
 
 def answers_probes(system: object) -> bool:
-    """Return whether a status call needs the server's process. The kernel accepts connections for a paused one."""
+    """Return whether a successful `status` shows that the server's process is running.
+
+    It does not if `status` only connects, because the kernel accepts connections for a paused process.
+    """
     return not isinstance(system, Server) or system.hello is not None
 
 

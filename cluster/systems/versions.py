@@ -51,7 +51,7 @@ WHEELS = {
 
 
 def misnamed(place: str, version: str) -> str | None:
-    """Return how the place names versions, if this one does not fit."""
+    """Return None if `version` is valid at this place, or else a description of the form that the place expects."""
     form = FORMS.get(place, Form("(?!)", "no version: nothing is installed at this place"))
     return None if re.fullmatch(form.pattern, version) else form.words
 

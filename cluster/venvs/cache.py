@@ -30,7 +30,7 @@ def key(*inputs: object) -> str:
 
 @contextlib.contextmanager
 def locked(entry: Path) -> Iterator[None]:
-    """Admit one process at a time to an entry. The kernel releases the lock if its holder dies."""
+    """Hold an exclusive lock on a cache entry within the block. The kernel releases it if its holder dies."""
     if not hasattr(os, "fork"):
         raise PlaceError("testing a library or a server needs Linux (on Windows, use WSL)")
     entry.parent.mkdir(parents=True, exist_ok=True)

@@ -34,7 +34,10 @@ PATH_VARIABLE = "FENCEPOST_LIBRARY_PATH"
 
 @dataclass(frozen=True, slots=True)
 class Environment:
-    """`pins` are the exact requirements of all packages except `wheels`, which are keyed by their source's path."""
+    """A Python environment for a library's clients.
+
+    `pins` are the exact requirements of all packages except `wheels`, which are keyed by their source's path.
+    """
 
     python: Path
     python_version: str

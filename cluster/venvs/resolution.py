@@ -54,7 +54,7 @@ def resolve(
 
 
 def sources() -> list[object]:
-    """Return the state of the package sources, as part of a cache key."""
+    """Return the index URLs and the change times of the find-links files, as part of a cache key."""
     indexes = map(
         {**os.environ, **index_settings()}.get, ("UV_INDEX_URL", "UV_EXTRA_INDEX_URL", "UV_INDEX", "UV_DEFAULT_INDEX")
     )

@@ -22,7 +22,10 @@ PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"
 
 @dataclass(frozen=True, slots=True)
 class Audit:
-    """`rows` compare the runs with the baseline's. `ran` lists the subjects and places that the runs recorded."""
+    """The data for an audit's page and in-toto statement.
+
+    `rows` compare the runs with those of the baseline. `ran` lists the subjects and places that the runs recorded.
+    """
 
     subject: Subject
     summary: Summary
@@ -60,7 +63,7 @@ class Audit:
         return environment.get_template("audit.html").render(audit=self)
 
     def statement(self, sums_digest: str) -> dict[str, Any]:
-        """Return the in-toto statement. Its configuration binds the evidence by the digest of the checksum list."""
+        """Return the in-toto statement. `sums_digest`, the checksum list's digest, ties it to the evidence files."""
         commit = {"gitCommit": self.subject.commit} if self.subject.commit and not self.subject.modified else {}
         return {
             "_type": "https://in-toto.io/Statement/v1",

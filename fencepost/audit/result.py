@@ -18,7 +18,11 @@ PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
 
 @dataclass(frozen=True, slots=True)
 class AuditedRun:
-    """`planted`: its bug is deliberate, to show that the suite finds bugs. `tied`: it ran the audit's subject."""
+    """One run of an audit.
+
+    `planted` means that the run's bug is deliberate, to show that the suite finds bugs. `tied` means that the run used
+    the audited artefact, as its recorded SHA-256 digest shows.
+    """
 
     entry: Entry
     planted: bool
@@ -36,12 +40,12 @@ class AuditedRun:
 
     @property
     def folder(self) -> str | None:
-        """Its directory within the audit's store."""
+        """The run's directory, relative to the audit's store."""
         return None if self.entry.folder is None else "/".join(self.entry.folder.parts[-2:])
 
     @property
     def open_bug(self) -> bool:
-        """Whether it showed a real violation that its scenario expects."""
+        """Whether the run showed a violation that its scenario expects, from a real bug and not a planted one."""
         return self.entry.planted and not self.planted and self.entry.status is Status.PASSED
 
     @property

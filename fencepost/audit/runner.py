@@ -99,13 +99,13 @@ def _scenarios(planned: Sequence[SuiteEntry]) -> list[tuple[SuiteEntry, Scenario
 
 
 def _as_built(subject: Subject, entries: Sequence[Entry]) -> Subject:
-    """Identify a project folder by the package that the runs built from it."""
+    """If the subject is a project folder, return the package that the runs built from it; otherwise the subject."""
     runs = (RunFolder(entry.folder) for entry in entries if entry.folder is not None and subject.kind == "folder")
     return next((run.subject() for run in runs if run.section("library").get("substitute")), None) or subject
 
 
 def _certify(run: RunFolder) -> None:
-    """Write a certificate if any verdict can be proved. Verification checks the others again."""
+    """Write a certificate if any of the run's verdicts can be proved. `audit verify` checks the others again."""
     with contextlib.suppress(HistoryError, ScenarioError, UserError):
         stored = StoredRun.of(run)
         results = checker.check_file(run.history, stored.claims, stored.options)

@@ -22,7 +22,7 @@ class _Signature(msgspec.Struct):
 
 
 class _Envelope(msgspec.Struct, rename="camel"):
-    """msgspec encodes bytes as base64, which is what DSSE requires."""
+    """A DSSE envelope. msgspec encodes bytes as base64, which is what DSSE requires."""
 
     payload_type: str
     payload: bytes

@@ -61,7 +61,7 @@ class _Statement(msgspec.Struct):
 
 @dataclass
 class Verification:
-    """The audit verifies if there are no `problems`. `facts` are labelled lines for the reader."""
+    """The result of `audit verify`, which passes without `problems`. `facts` are (label, text) lines to print."""
 
     problems: list[str] = field(default_factory=list)
     facts: list[tuple[str, str]] = field(default_factory=list)
@@ -141,7 +141,10 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
 
 
 def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[str, Entry], found: Verification) -> str:
-    """Apply the first format's rules, in which WARNED meant inconclusive. Later coverage demands are only noted."""
+    """Return the result under the rules of the first audit format, in which WARNED meant inconclusive.
+
+    A run that fails only under today's rules, such as newer coverage minimums, adds a note to `found`.
+    """
     for run in runs:
         entry = entries[run.folder]
         if entry.status is not Status.PASSED and run.expected:
@@ -155,7 +158,10 @@ def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[s
 
 
 def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
-    """Return a run's entry as its history gives it. Only a failure or an interruption is taken from its results."""
+    """Check a run's history again, and return its entry.
+
+    Only a harness failure or an interruption is taken from the stored results.
+    """
     results = document(run.results)
     recorded: dict[str, Any] = about if isinstance(about := results.get("run"), dict) else {}
     if recorded.get("failure") or not results.get("claims"):

@@ -35,9 +35,9 @@ class Accepted:
     until: str | None = None
 
     def holds(self, today: date, version: str, server: str = "") -> bool:
-        """Return whether the end date has not passed, or the subject's `version` is older than the end version.
+        """Return whether the acceptance still applies: its end date has not passed, or `version` is before its end.
 
-        An end such as "etcd 3.6" that names the server, and not the subject, refers to the server's version.
+        An end such as "etcd 3.6" that names the server, and not the code under test, refers to the server's version.
         """
         if self.until is None:
             return True

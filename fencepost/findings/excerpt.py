@@ -26,7 +26,10 @@ from fencepost.scenario import ScenarioError
 
 
 def write(run: RunFolder, events: Sequence[Event], told: Story, target: RunFolder) -> None:
-    """Store an excerpt that shows the violation, or else the whole history with the nodes' logs. Raises OSError."""
+    """Write to `target` a part of the history that gives the same explanation as `told`. Raises OSError.
+
+    If no part does, copy the whole history with the nodes' logs.
+    """
     with contextlib.suppress(HistoryError, ScenarioError, UserError):
         stored = StoredRun.of(run)
         options = replace(stored.options, evidence=None)

@@ -30,7 +30,10 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Night:
-    """A finding's counts in one suite run. `version` and `revision` are the subject's; `suite` names the journal."""
+    """A finding's counts in one suite run: it was `seen` in so many of the `runs` that could show it.
+
+    `version` and `revision` identify the code under test, and `suite` names the suite run's journal.
+    """
 
     time: str
     runs: int
@@ -47,7 +50,7 @@ class Night:
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """The size of an example. `operations` counts those that its explanation cites."""
+    """The size of a finding's example run. `operations` counts those that its explanation cites."""
 
     nodes: int
     faults: int
@@ -96,13 +99,13 @@ class Finding:
 
     @property
     def rate(self) -> float:
-        """The share of runs that showed it until it was last seen, estimated low because samples are small."""
+        """The share of runs that showed the finding, up to its last sighting; it errs low, as samples are small."""
         until = self.nights[: self.nights.index(self.last_seen) + 1]
         return sum(night.seen for night in until) / (sum(night.runs for night in until) + 1)
 
     @property
     def clean(self) -> int:
-        """The number of runs since it was last seen."""
+        """The number of runs since the finding was last seen."""
         return sum(night.runs for night in self.nights[self.nights.index(self.last_seen) + 1 :])
 
     @property

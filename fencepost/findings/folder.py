@@ -39,7 +39,7 @@ _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.COVERAGE})
 
 @dataclass
 class Update:
-    """What a suite run means for the findings. It is complete even if the directory could not be written."""
+    """The findings after a suite run. This is complete even if the findings directory could not be written."""
 
     #: All findings, by ID.
     known: dict[str, Finding]

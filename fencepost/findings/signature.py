@@ -20,7 +20,10 @@ _LIVENESS = frozenset({"available", "ghosts", "progress", "recovery"})
 
 
 def separate_bugs(results: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return a run's `results.json` once for each of its bugs, in a form whose main violation is that bug."""
+    """Return a run's `results.json` once per distinct bug, each time in a form whose main violation is that bug.
+
+    A liveness violation beside a mutual exclusion violation counts as a second bug.
+    """
     main = story.chosen(results)
     claims = results.get("claims") or {}
     stuck = {**results, "claims": {name: claim for name, claim in claims.items() if name in _LIVENESS}}

@@ -19,7 +19,10 @@ from fencepost.suites.suite import Summary
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """The findings of one suite run: those `shown`, by entry position, and all `known` ones whose scenarios ran."""
+    """The findings of one suite run.
+
+    `shown` maps the position of a violating entry to its finding. `known` has every finding whose scenarios ran.
+    """
 
     shown: dict[int, Finding]
     known: Sequence[Finding]
@@ -45,7 +48,10 @@ def conclude(
     only_new: bool,
     announce: bool,
 ) -> tuple[Summary, Found]:
-    """Store the findings and summarize the suite. Accepted findings do not fail it, nor with `only_new` known ones."""
+    """Store the findings, and return the suite's summary and its findings.
+
+    Accepted findings do not fail the suite. With `only_new`, findings that were already known do not either.
+    """
     now = datetime.now(UTC)
     update = folder.update(findings, entries, now.strftime("%Y-%m-%dT%H:%M:%SZ"), journal, announce=announce)
     found = Found(

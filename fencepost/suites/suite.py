@@ -70,8 +70,8 @@ class Summary:
 def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None) -> list[SuiteEntry]:
     """Expand scenario files, suite files and directories into entries, in order.
 
-    One of each suite's planted bugs is drawn from the seed. `network` overrides that of every entry. Raises UserError,
-    and ScenarioError for an invalid suite file.
+    Of each suite's scenarios with a deliberate bug (`planted`), the seed selects one. `network` overrides that of every
+    entry. Raises UserError, and ScenarioError for an invalid suite file.
     """
     entries: list[SuiteEntry] = []
     for path in map(shipped.find, paths):

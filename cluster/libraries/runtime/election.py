@@ -25,7 +25,7 @@ WAIT_S_MIN = 3.0
 
 
 class Candidate:
-    """One campaign, covering its first term as leader. Callbacks may come from any thread, with any arguments."""
+    """One run for leadership, until its first term ends. Callbacks may come from any thread, with any arguments."""
 
     def __init__(self, request: Request) -> None:
         self.key = request.key
@@ -46,7 +46,10 @@ class Candidate:
             self._lost()
 
     def crashed(self, error: BaseException) -> None:
-        """An exception out of the election would end the user's program, and with it the leader's work."""
+        """Fail the pending acquire with `error`, or report the leadership as lost.
+
+        An exception out of the election would end the user's program, and with it the leader's work.
+        """
         if not self.elected.done():
             self.elected.set_exception(error)
         self.stopped()

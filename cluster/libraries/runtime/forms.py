@@ -32,7 +32,7 @@ class CriticalSectionError(Exception):
 
 @dataclass
 class Request:
-    """The arguments of an acquire. `lost` reports that the resulting grant has ended."""
+    """The arguments of an acquire. `lost` is a callback that reports that the resulting grant has ended."""
 
     key: str
     lease_s: float
@@ -45,7 +45,10 @@ class Request:
 
 @dataclass
 class Grant:
-    """`lock` is passed to the adapter's methods. `leave` is the pending `__exit__` of a context manager."""
+    """A lock that this client has acquired.
+
+    `lock` is passed to the adapter's methods. `leave` is the pending `__exit__` of a context manager.
+    """
 
     form: Plain
     lock: Any
@@ -139,7 +142,7 @@ class Managed(Plain):
 
 
 def _already_left(*_: object) -> None:
-    """A program cannot leave one `with` block twice, so the library is not asked to."""
+    """Refuse a second release: a program cannot leave one `with` block twice, so the library is not asked to."""
     raise UnsupportedError
 
 

@@ -175,7 +175,11 @@ class Scheduler:
                 task.uncancel()
 
     def _cancel(self, call: Message) -> None:
-        """Once an acquire has returned, only `token` is running; cancelling that would leak the lock ourselves."""
+        """Cancel the call's task, unless the lock has already been granted.
+
+        After the grant, only the adapter's `token` is still running, and cancelling that would make the harness leak
+        the lock.
+        """
         number = call.get("thread", 0)
         if self._running.get(number) is call and not call.get("granted") and not call.get("cancelled"):
             call["cancelled"] = True

@@ -60,7 +60,7 @@ class Attempt:
             self._process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=sys.stderr, stderr=errors)
 
     def acquire(self) -> bool:
-        """Answer the call, and return whether the lock was granted."""
+        """Wait for the lock command, send the harness its answer, and return whether the lock was granted."""
         limited = "{wait_" in self._options.command
         deadline = math.inf if limited else time.monotonic() + max(self._wait_s, WAIT_S_MIN)
         gave_up = False
@@ -94,7 +94,10 @@ class Attempt:
         say("yes" if code == 0 else f"error exit code {code}: {errors}")
 
     def _finish(self) -> tuple[int, str]:
-        """End the inner command, also if it starts only now. Return the exit code and the last line of errors."""
+        """End the command inside the lock, even if it starts only now.
+
+        Return the lock command's exit code and the last line of its stderr.
+        """
         os.write(self._stop, b"\n")
         code = self._process.wait()
         os.close(self._stop)

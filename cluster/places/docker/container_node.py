@@ -27,7 +27,10 @@ LOG_NAME = "node.log"
 
 
 class ContainerNode:
-    """`home` is the node's directory in the run directory. All methods raise PlaceError."""
+    """Controls the container of one node.
+
+    `home` is the node's directory in the run directory. All methods raise PlaceError.
+    """
 
     def __init__(self, containers: Containers, name: str, home: Path, container: Container | None = None) -> None:
         self.log = NodeLog(home / LOG_NAME)

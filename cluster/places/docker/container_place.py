@@ -43,7 +43,7 @@ logger = logging.getLogger(__name__)
 
 
 class ContainerPlace(Linked, ABC, Generic[N]):
-    """See `cluster.places.base.Place`. A subclass creates the networks and the nodes' containers."""
+    """The base of the Docker places (`cluster.places.base.Place`). A subclass creates the networks and containers."""
 
     name = "docker"
     #: Two containers per node take this long to start on a busy machine.

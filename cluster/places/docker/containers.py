@@ -90,8 +90,11 @@ def limits(wanted: Limits) -> dict[str, Any]:
 
 
 def granted(config: Mapping[str, Any], memory_bytes: int | None = None) -> Limits:
-    """Return the non-default limits in a `HostConfig`; `memory_bytes` is the kernel's figure. An engine that cannot
-    enforce a limit, as is common for rootless ones, reports 0."""
+    """Return the non-default limits in a Docker `HostConfig`.
+
+    `memory_bytes`, the limit as the kernel reports it, takes precedence. An engine that cannot enforce a limit, as is
+    common for rootless ones, reports 0.
+    """
     usual = limits(Limits())
     quota, memory = config["CpuQuota"], config["Memory"]
     return Limits(

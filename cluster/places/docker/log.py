@@ -17,7 +17,7 @@ LINE_BYTES_MAX = 1024 * 1024
 
 
 class LogFollower:
-    """Follows one life of a container. Create it before the container starts; this works with any log driver."""
+    """Copies a container's output to `path` until it exits. Create it before each start; any log driver works."""
 
     def __init__(self, container: Container, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)

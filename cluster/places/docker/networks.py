@@ -63,7 +63,10 @@ class NodeNetwork:
 
 @dataclass(frozen=True, slots=True)
 class Networks:
-    """`direct`: this machine reaches the containers' own addresses; then its packets come from `gateway`."""
+    """A run's Docker networks.
+
+    `direct` means that this machine reaches the containers' own addresses; its packets then come from `gateway`.
+    """
 
     by_node: Mapping[str, NodeNetwork]
     direct: bool
@@ -83,8 +86,9 @@ async def lay_out(
 ) -> Networks:
     """Create the networks and wait for every agent. Raises PlaceError.
 
-    `pool` is an address pool in Compose's form. Without `always_publish`, nodes get the second network only if this
-    machine needs it, because a server that detects its own address could pick the wrong one.
+    `pool` is an address pool in Compose's form. Besides the nodes' internal network there is one for published ports.
+    Without `always_publish`, nodes join it only if this machine needs it, because a server that detects its own address
+    could pick the wrong one.
     """
     ipam = pool and IPAMConfig(pool_configs=[IPAMPool(pool["subnet"], pool.get("ip_range"), pool.get("gateway"))])
     inner, outer = await _create_network(containers, "nodes", internal=True, ipam=ipam), None
@@ -168,8 +172,10 @@ async def _await_agent(containers: Containers, agents: Agents, node: str, contai
 
 
 def _is_here(network: Network) -> bool:
-    """Return whether its bridge is an interface of this machine. With a rootless engine or Docker Desktop it is not,
-    and the containers' addresses would lead to unrelated hosts."""
+    """Return whether the network's bridge is an interface of this machine.
+
+    With a rootless engine or Docker Desktop it is not, and the containers' addresses would lead to unrelated hosts.
+    """
     return f"br-{str(network.id)[:12]}" in (name for _, name in socket.if_nameindex())
 
 

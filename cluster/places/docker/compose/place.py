@@ -32,7 +32,7 @@ _SERVICE_LABEL = "com.docker.compose.service"
 
 
 class ComposePlace(ContainerPlace[ContainerNode]):
-    """Call `prepare` first. Raises PlaceError."""
+    """Runs the user's image or Compose project as the nodes. Call `prepare` first. Methods raise PlaceError."""
 
     def __init__(self, system: System, nodes: Sequence[str], folder: Path, deployment: Deployment) -> None:
         super().__init__(system, nodes, folder)
