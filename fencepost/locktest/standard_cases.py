@@ -189,6 +189,18 @@ def _outages(subject: Subject) -> Iterator[Case]:
     script.release(OWN)
     yield script.case("release-in-outage", DISCONNECTED, "a release during an outage is repeated afterwards")
 
+    if subject.promises.lease == "ends":
+        # A fallback that skips the owner check does harm only once the lock has changed hands.
+        script = holding(subject)
+        script.take_over()
+        armed = script.last
+        script.fault("lost", DROP_REQUEST, step=CALL)
+        script.last = armed
+        script.use("release", OWN, id=CALL)
+        script.probe("witness", WITNESS)
+        script.release("takeover")
+        yield script.case("late-release-lost", DISCONNECTED, "a release is lost after the lock has changed hands")
+
     if subject.thorough and subject.promises.lease == "renewed":
         script = holding(subject, 45)
         script.fault("renewal", DROP_REQUEST)

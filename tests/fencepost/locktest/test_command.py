@@ -66,6 +66,27 @@ def test_an_adapter_that_always_raises_does_not_pass(method, code, tmp_path):
     assert "<b>typo" not in (tmp_path / result["folder"] / "report.html").read_text()
 
 
+FALLBACK = """
+class Fallback(Correct):
+    def release(self, lock):
+        try:
+            return super().release(lock)
+        except redis.ConnectionError:
+            return bool(self.redis.delete(lock[0]))
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("adapter", "causes"), [("Fallback", [("mutual-exclusion", "DEL in release")]), ("Correct", [])]
+)
+def test_a_release_that_falls_back_to_a_plain_delete_is_found(adapter, causes, tmp_path):
+    (tmp_path / "mine.py").write_text(PLANTED + FALLBACK)
+    result = result_of(tmp_path, f"mine:{adapter}", "-k", "late-release-lost")
+    assert [(failure["claim"], failure["request"]) for failure in result["failures"]] == causes
+    assert result["guarantees"]["client disconnected"]["mutual-exclusion"] == ("broken" if causes else "held")
+
+
 USES = """
 class Stem(Correct):
     def acquire(self, key, *limits):
