@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import os
 import secrets
@@ -58,7 +59,11 @@ async def port(config: AgentConfig) -> AsyncIterator[int]:
 
 
 def node(run: str) -> list[psutil.Process]:
-    return [psutil.Process(pid) for pid in host_script.processes().get(run, [])]
+    found = []
+    for pid in host_script.processes().get(run, []):
+        with contextlib.suppress(psutil.NoSuchProcess):  # it ended after it was listed
+            found.append(psutil.Process(pid))
+    return found
 
 
 async def the_node() -> psutil.Process:
