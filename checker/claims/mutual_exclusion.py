@@ -148,12 +148,13 @@ def finding(
     held, came = (f"token {one.token}" if tokens else _who(one, narrator) for one in (first, second))
     known = clash.until < NEVER
     early_s = (clash.until[0] - clash.second.shown[0]) / NANOSECONDS
+    early = f"{early_s:.3f}" if early_s >= 0.0005 else "less than 0.001"
     if not known:
         headline = f"key {first.key!r}: {came} held the lock while {held} still held it"
     elif tokens:
-        headline = f"key {first.key!r}: {came} was held {early_s:.3f} s before {held} could end"
+        headline = f"key {first.key!r}: {came} was held {early} s before {held} could end"
     else:
-        headline = f"key {first.key!r}: {came} held the lock {early_s:.3f} s before the grant of {held} could end"
+        headline = f"key {first.key!r}: {came} held the lock {early} s before the grant of {held} could end"
     if clash.beside:
         headline += f"; {', '.join(_who(operations.at(hold.grant), narrator) for hold in clash.beside)} also held it"
     if broken is not None:
@@ -169,7 +170,7 @@ def finding(
         roles.append((first, f"granted {held}" if tokens else "acquired the lock"))
     roles.append((last, f"{until} ({_why(clash, last, terms)})"))
     shows = f"shows {came}" if tokens else "acquired the lock"
-    roles.append((second, f"{shows} {early_s:.3f} s too early" if known else f"{shows} meanwhile"))
+    roles.append((second, f"{shows} {early} s too early" if known else f"{shows} meanwhile"))
     data: dict[str, Any] = {
         "kind": ASSUMPTION_BROKEN if broken else "overlap",
         "tokens": [first.token, second.token],

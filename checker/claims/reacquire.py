@@ -106,7 +106,10 @@ class _Key:
         self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]
 
     def failing(self, worked: set[str]) -> Iterator[Finding]:
-        """Yield findings for calls that kept failing without a fault, for each client and for all clients together."""
+        """Yield findings for calls that kept failing without a fault, for each client and for all clients together.
+
+        `worked` names the operations that ever succeeded; releases are checked only if one did.
+        """
         for calls in (self._acquires, self._releases() if "release" in worked else []):
             for series in (calls, *self._by_client(calls)):
                 streak: list[Operation] = []

@@ -68,7 +68,7 @@ class Clash(NamedTuple):
 
 
 class Undecided(NamedTuple):
-    """The search gave up after examining this many schedules."""
+    """The search exceeded its limit. `sets` counts the schedules that it examined."""
 
     sets: int
 

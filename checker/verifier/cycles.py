@@ -241,7 +241,7 @@ class Key:
         return _contradicts(operation, entered) and not (operation.f == "acquire" and self._available(operation.end))
 
     def _next(self, entered: Point | None, left: Point) -> bool:
-        """Return whether `left` exits the state that begins at `entered`, or at the start if that is None."""
+        """Return whether `left` is the lock's next transition after `entered`, or its first if that is None."""
         if entered is None:
             return left == self._first
         if entered[0] == "enter":

@@ -16,7 +16,7 @@ import yaml
 from cluster import systems
 from cluster.subject import git, repository_of, source_files
 from fencepost import invocation
-from fencepost.ci import distribution
+from fencepost.ci import install_source
 from fencepost.exits import UserError
 from fencepost.scenario import Scenario, ScenarioError, adapters, load, suite_file
 from fencepost.scenario.yaml_file import open_yaml
@@ -80,8 +80,8 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
         scenarios = [load(file) for file in found]
         listed = {"suite": "nightly", "scenarios": [os.path.relpath(file, SUITE.parent) for file in found]}
         files[SUITE] = yaml.safe_dump(listed, sort_keys=False, allow_unicode=True).encode()
-    if (source := distribution.url()) is None:
-        name, content = distribution.wheel()
+    if (source := install_source.url()) is None:
+        name, content = install_source.wheel()
         files[SUITE.parent / name] = content
         source = f"./{SUITE.parent / name}"
     files[target] = _render(provider, scenarios, source).encode()

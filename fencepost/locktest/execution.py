@@ -18,7 +18,7 @@ from cluster.errors import PlaceError
 from cluster.wire import log
 from fencepost.files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, Answer, Trial
-from fencepost.locktest import evidence, isolation, latency
+from fencepost.locktest import evidence, isolation, proxy_delay_doubts
 from fencepost.locktest.script import Case
 from fencepost.locktest.subject import Subject
 from fencepost.run_folder import RunFolder
@@ -79,7 +79,7 @@ class Executor:
         if history is not None:
             results = checker.check(history, scenario.checks, options)
             if results.violated:
-                results = latency.discounted(results, log.read(folder.wire), scenario.workload.clients)
+                results = proxy_delay_doubts.discounted(results, log.read(folder.wire), scenario.workload.clients)
             results = replace(results, warnings=(*results.warnings, *analysis.overload_warning(history.events)))
         outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
         await asyncio.to_thread(write_json, folder.results, outcome.to_dict())

@@ -10,10 +10,10 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
+from fencepost.locktest.baseline_requests import Request
 from fencepost.locktest.script import CALL_S, EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
 from fencepost.locktest.situations import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
 from fencepost.locktest.subject import Subject
-from fencepost.locktest.tracing import Request
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
 from nemesis.signals import HEALED, TIMEOUT
 

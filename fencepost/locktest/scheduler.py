@@ -17,14 +17,14 @@ from cluster.libraries.launcher import shared_launcher
 from cluster.plurals import counted
 from cluster.wire import log
 from fencepost.libraries.adapter_checks import Answer, Mark
-from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, tracing
+from fencepost.locktest import baseline_requests, causes, request_cases, server_cases, situations, standard_cases
+from fencepost.locktest.baseline_requests import Request
 from fencepost.locktest.causes import Cause
 from fencepost.locktest.execution import Attempt, Executor
 from fencepost.locktest.result import State
 from fencepost.locktest.script import Case
 from fencepost.locktest.situations import Situation
 from fencepost.locktest.subject import Subject
-from fencepost.locktest.tracing import Request
 from fencepost.locktest.verdicts import EXCLUSION, state_of
 
 #: Runs to confirm a violation: per case, and per cause. Those of one cause run one after another.
@@ -115,7 +115,7 @@ class Scheduler:
         if attempt.history is None:
             return []
         wire = log.read(attempt.outcome.folder.wire)
-        return tracing.requests(situation, attempt.history, wire, attempt.case.scenario.workload.clients)
+        return baseline_requests.requests(situation, attempt.history, wire, attempt.case.scenario.workload.clients)
 
     async def _enumerate(self, situation: Situation) -> None:
         requests = self._findings.protocol[situation] = await self._requests(situation)

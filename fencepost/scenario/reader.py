@@ -107,7 +107,7 @@ class _Assumptions(NamedTuple):
 
 
 class _Versions(NamedTuple):
-    """The versions that a scenario asks for. `library` is the system's version if no library is under test."""
+    """The requested versions. `library` holds a plain `version:`, which is the system's if no library is tested."""
 
     library: str | None = None
     server: str | None = None

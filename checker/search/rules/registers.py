@@ -12,7 +12,7 @@ from checker.search.rules.value_periods import Reign, judge
 
 
 def decide(calls: Sequence[Call], model: Model) -> bool | Contradiction | None:
-    """Decide a register's history; see `checker.search.rules.decide`.
+    """Return True if a register's calls are linearizable, a Contradiction if not, or None if a search is needed.
 
     A value that may be the initial one and was also written is treated as written. A failure is then inconclusive.
     """

@@ -3,8 +3,8 @@
 import pytest
 
 from fencepost.locktest import request_cases, server_cases, situations, standard_cases
+from fencepost.locktest.baseline_requests import Request
 from fencepost.locktest.subject import subject_of
-from fencepost.locktest.tracing import Request
 from fencepost.scenario import ScenarioError, dump, load, ordering
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test

@@ -4,7 +4,7 @@ import pytest
 
 from checker.history import History
 from cluster.wire.log import Record
-from fencepost.locktest import situations, tracing
+from fencepost.locktest import baseline_requests, situations
 from tests.checker import script
 
 MS = 10**6
@@ -17,7 +17,7 @@ def names(situation, exchanges):
     for ms, node, request, reply in exchanges:
         wire.append(Record(len(wire), ms * MS, "request", "client-0", node, 1, request))
         wire.append(Record(len(wire), ms * MS, "reply", "client-0", node, 1, reply, of=len(wire) - 1))
-    return [one.name for one in tracing.requests(situation, History.of(events), wire, 2)]
+    return [one.name for one in baseline_requests.requests(situation, History.of(events), wire, 2)]
 
 
 def test_handshakes_and_queued_commands_get_no_cases():

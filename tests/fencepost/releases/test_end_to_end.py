@@ -9,7 +9,7 @@ import sys
 import requests
 from uv import find_uv_bin
 
-from fencepost.ci import distribution
+from fencepost.ci import install_source
 from tests.fencepost.releases.repository import git, make, wheel_of
 from tests.needed import needs_program
 from tests.wheels import offline
@@ -17,7 +17,7 @@ from tests.wheels import offline
 
 @needs_program("redis-server")
 def test_suite_bug_report_and_audit(tmp_path, monkeypatch):
-    name, content = distribution.wheel()
+    name, content = install_source.wheel()
     (tmp_path / name).write_bytes(content)
     subprocess.run([find_uv_bin(), "venv", "-q", "-p", sys.executable, tmp_path / "env"], check=True)
     subprocess.run([find_uv_bin(), "pip", "install", "-q", "-p", tmp_path / "env", tmp_path / name], check=True)
