@@ -68,7 +68,7 @@ class Adapter:
     program: Program | None = None
 
     def usages(self, asynchronous: bool | None = None) -> frozenset[str]:
-        """Return the ways of calling (`cluster.libraries.call_context`) that the adapter supports, such as "thread" or "fork".
+        """Return the ways of calling that the adapter supports, such as "thread" or "fork".
 
         Pass `asynchronous` once a run has shown whether the adapter's calls are asynchronous.
         """
