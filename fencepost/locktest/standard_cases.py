@@ -187,7 +187,10 @@ def _outages(subject: Subject) -> Iterator[Case]:
     script.use("release", OWN, id=CALL)
     script.heal("outage")
     script.release(OWN)
-    yield script.case("release-in-outage", DISCONNECTED, "a release during an outage is repeated afterwards")
+    # A release that reports nothing is best effort: if it fails, a fixed lease is meant to expire instead.
+    best_effort = "answers" in subject.adapter.unpromised and subject.promises.lease == "ends"
+    title = "a release during an outage is repeated afterwards"
+    yield script.case("release-in-outage", DISCONNECTED, title, promised=not best_effort)
 
     if subject.promises.lease == "ends":
         # A fallback that skips the owner check does harm only once the lock has changed hands.

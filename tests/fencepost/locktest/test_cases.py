@@ -43,6 +43,12 @@ def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
         assert load(tmp_path / "repro.yaml") == case.scenario
 
 
+@pytest.mark.parametrize(("library", "promised"), [("redis-py", True), ("rslock", False)])
+def test_a_best_effort_release_need_not_work_in_an_outage(library, promised):
+    cases = standard_cases.cases(subject_of(for_test(library, LockTestSpec())))
+    assert [case.promised for case in cases if case.name == "release-in-outage"] == [promised]
+
+
 @pytest.mark.parametrize(
     ("right", "wrong", "complaint"),
     [
