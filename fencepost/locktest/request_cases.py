@@ -48,8 +48,7 @@ class _Run:
         script.last = script.last if request.woken else armed
         script.fault(FAULT, fault.kind, step=step, options={"request": request.label, "nth": request.nth})
         if fault.course is _lost and fault.kind not in DROPS:
-            # The stall is part of a long wait. A waiter that never wakes is the slowest case of all.
-            script.timeout_s = CALL_S + max(0, hold_s - WAIT_S) if situation.blocks else script.timeout_s + hold_s
+            script.timeout_s = hold_s + (CALL_S if situation.blocks else script.timeout_s)
             script.faults[-1] = replace(script.faults[-1], until=(TIMEOUT,), for_ns=round(hold_s * 1e9))
         if fault.then is not None:
             script.fault(SECOND, fault.then, step=step, options={"request": request.label})
@@ -185,6 +184,9 @@ def cases(subject: Subject, situation: Situation, request: Request) -> Iterator[
         if request.answered or not fault.on_reply:
             run = _Run(subject, situation, request, fault)
             fault.course(run)
+            if situation.blocks:
+                # A stall or an expiry falls within the long wait. A waiter that never wakes is the slowest case of all.
+                run.script.timeout_s = max(CALL_S, run.script.timeout_s - WAIT_S)
             where, title = ("wake", "waking up") if request.woken else (situation.name, situation.title)
             yield run.script.case(
                 f"{where}.{slug}.{fault.name}",
