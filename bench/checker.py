@@ -120,7 +120,7 @@ def _measure(path: Path) -> dict[str, float | str]:
     from checker.columns import claims as column_claims
     from checker.columns import sweep as column_sweep
     from checker.columns.reader import read_columns
-    from checker.explain.narrator import Narrator
+    from checker.explain.finding_messages import Narrator
     from checker.history import paused_collector
     from checker.timeline import Timeline
 

@@ -26,7 +26,7 @@ from fencepost.scenario import Scenario, load
 from fencepost.search import corpus, scenario_schedule
 from fencepost.search.fuzz import Guide, jobs_of, work
 from fencepost.search.kill_matrix import SEED_STRIDE, SUITED
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 
 MOST_S = 600.0
 WAYS = ("unguided", "cold", "guided")

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
-from cluster.libraries import adapter
+from cluster.libraries import adapter_metadata
 from fencepost.scenario import Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.search import library_fuzz
@@ -31,7 +31,7 @@ HEAD = "| adapter | release | runs with a violation | claims, and in how many ru
 
 
 def names() -> list[str]:
-    return sorted([*adapter.shipped(adapters.SHIPPED), *USES, *VARIANTS])
+    return sorted([*adapter_metadata.shipped(adapters.SHIPPED), *USES, *VARIANTS])
 
 
 def entry(name: str, folder: Path) -> SuiteEntry:

@@ -15,7 +15,7 @@ from pathlib import Path
 from cluster.errors import PlaceError
 from cluster.places import node_names
 from cluster.places.local import LocalPlace
-from cluster.places.networks import choice
+from cluster.places.networks import selection
 from cluster.readiness import await_ready
 from cluster.systems.lockd import Lockd
 
@@ -27,13 +27,13 @@ SECONDS = 4.0
 
 def main() -> None:
     try:
-        choice.choose(choice.NAMESPACES)
+        selection.choose(selection.NAMESPACES)
     except PlaceError as problem:
         print(f"networks: not measured: {problem}")
         return
     print(f"{'network':<12} {'ready s':>8} {'cycles/s':>9} {'CPU ms a cycle':>15}")
-    rounds = [{name: asyncio.run(_measure(name)) for name in choice.NAMES} for _ in range(ROUNDS)]
-    for name in choice.NAMES:
+    rounds = [{name: asyncio.run(_measure(name)) for name in selection.NAMES} for _ in range(ROUNDS)]
+    for name in selection.NAMES:
         ready_s, rate, cpu_ms = (
             statistics.median(figures) for figures in zip(*(one[name] for one in rounds), strict=True)
         )

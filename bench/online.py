@@ -20,7 +20,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from checker.history import Event, HistoryWriter
-from checker.live.online import Alarm, Monitor
+from checker.live.safety_monitor import Alarm, Monitor
 from cluster.systems.base import LockClient, Outcome
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from workloads import kinds

@@ -24,7 +24,7 @@ from fencepost.scenario import Scenario
 from fencepost.search import kill_matrix as matrix
 from fencepost.search import shrink
 from fencepost.search.fuzz import Job
-from fencepost.search.simulation import Simulated, simulate
+from fencepost.search.simulated_run import Simulated, simulate
 
 FAULTS, OPERATIONS, NODES, BUDGET_S = 3, 12, 3, 120.0
 #: Mutants that need more nodes. With three nodes one other vote elects a leader anyway, however often it is counted.

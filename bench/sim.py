@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 
 from fencepost.scenario import Scenario
-from fencepost.search import simulation
+from fencepost.search import simulated_run
 from nemesis.spec import FaultSpec
 from workloads.spec import WorkloadSpec
 
@@ -38,7 +38,7 @@ def main() -> None:
         workload = WorkloadSpec("mutex", 10, 3, rate, 1_000, (5, 40), wait_ms=200, overrun=0.02, timeout_ms=1_000)
         scenario = Scenario("bench", workload, 120 * NS, place="sim", nodes=5, seed=1, nemesis=faults, checks=CHECKS)
         started = time.process_time()
-        run = simulation.simulate(scenario)
+        run = simulated_run.simulate(scenario)
         took = time.process_time() - started
         simulated_s = run.events[-1].time / NS
         done = sum(run.results.operations.values())

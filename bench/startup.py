@@ -20,7 +20,7 @@ VIOLATED = Path(__file__).parents[1] / "docs" / "examples" / "history.jsonl"
 
 SCRIPTS = {
     "fencepost": "import sys; sys.argv[0] = 'fencepost'; from fencepost.cli import main; main()",
-    "lockd": "from fencepost.start import lockd; lockd()",
+    "lockd": "from fencepost.startup import lockd; lockd()",
 }
 
 

@@ -12,39 +12,39 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from checker import incidents
+from checker import run_warnings
 from checker.claims import (
-    agreement,
-    available,
-    beliefs,
+    acquire_timeouts,
+    availability,
+    believed_overlaps,
     coverage,
     coverage_floor,
+    fairness,
     fencing,
-    ghosts,
+    ghost_locks,
+    guarded_resource,
     leases,
     linearizable,
     lost_lock,
+    lost_updates,
     mutual_exclusion,
-    order,
-    permits,
     progress,
-    protects,
-    reacquire,
+    reacquire_after_heal,
     read_write,
     recovery,
     release_answers,
-    resource,
-    timely,
+    replica_agreement,
+    semaphore_permits,
 )
 from checker.claims.exemptions import Exemptions
-from checker.explain.narrator import Narrator
+from checker.explain.finding_messages import Narrator
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
 from checker.operations import LOST
 from checker.options import Options, OptionsError
 from checker.promises import BY_TOKENS, EVERYTHING, Promises, missing, seen_in
-from checker.settle import Settled, settle
 from checker.timeline import Timeline
+from checker.unknown_outcomes import Settled, settle
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 
 if TYPE_CHECKING:
@@ -88,8 +88,8 @@ def _recovery(case: _Case) -> ClaimResult:
     # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
     if "available" in case.wanted:
         return result
-    keys = reacquire.unserved_keys(case.history, case.timeline.final, only_granted="ghosts" in case.wanted)
-    return reacquire.add(result, "recovery", case.history, case.narrator, case.exemptions, options, keys)
+    keys = reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted="ghosts" in case.wanted)
+    return reacquire_after_heal.add(result, "recovery", case.history, case.narrator, case.exemptions, options, keys)
 
 
 _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
@@ -100,12 +100,12 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
         tokens_dense=case.options.tokens_dense,
     ),
     "mutual-exclusion": _mutual_exclusion,
-    "permits": lambda case: permits.check(case.settled.history, case.narrator, case.exemptions),
+    "permits": lambda case: semaphore_permits.check(case.settled.history, case.narrator, case.exemptions),
     "read-write": lambda case: read_write.check(case.settled.history, case.narrator, case.exemptions),
     "fencing": lambda case: fencing.check(
         case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys, prefilter=case.prefilter
     ),
-    "resource": lambda case: resource.check(case.history, case.narrator),
+    "resource": lambda case: guarded_resource.check(case.history, case.narrator),
     "leases": lambda case: leases.check(
         case.settled.history,
         case.narrator,
@@ -113,8 +113,8 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
         clock_error=case.options.clock_error,
         late_s_max=case.options.late_s_max,
     ),
-    "ghosts": lambda case: ghosts.check(case.history, case.narrator, case.timeline),
-    "agreement": lambda case: agreement.check(
+    "ghosts": lambda case: ghost_locks.check(case.history, case.narrator, case.timeline),
+    "agreement": lambda case: replica_agreement.check(
         case.history,
         case.narrator,
         case.timeline,
@@ -126,17 +126,17 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     "progress": lambda case: progress.check(
         case.history, case.narrator, case.timeline, seconds_max=case.options.progress_s_max
     ),
-    "order": lambda case: order.check(
+    "order": lambda case: fairness.check(
         case.history, case.narrator, case.timeline, margin_s=case.options.overtaking_s_min
     ),
-    "beliefs": lambda case: beliefs.check(case.history, case.narrator),
-    "available": lambda case: available.check(case.history, case.narrator, case.exemptions, case.options),
+    "beliefs": lambda case: believed_overlaps.check(case.history, case.narrator),
+    "available": lambda case: availability.check(case.history, case.narrator, case.exemptions, case.options),
     "told": lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator)),
     "answers": lambda case: case.exemptions.judge(
         partial(release_answers.check, case.history, case.narrator, case.exemptions)
     ),
-    "timely": lambda case: timely.check(case.history, case.narrator, case.exemptions),
-    "protects": lambda case: protects.check(
+    "timely": lambda case: acquire_timeouts.check(case.history, case.narrator, case.exemptions),
+    "protects": lambda case: lost_updates.check(
         case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive
     ),
     COVERAGE: lambda case: coverage.check(
@@ -200,8 +200,8 @@ def check(
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
         warnings = (*history.warnings, *_exempted_overlaps(results))
         if options.plan is not None:
-            warnings += (*incidents.skipped(history.events), *incidents.exceptions(history.operations))
-            warnings += incidents.hangs(history.operations)
+            warnings += (*run_warnings.skipped(history.events), *run_warnings.exceptions(history.operations))
+            warnings += run_warnings.hangs(history.operations)
     outcomes = dict.fromkeys(("ok", "fail", "info"), 0)
     for operation in history.operations:
         outcomes[operation.outcome] += 1
@@ -269,7 +269,7 @@ def _token_missing(claim: str, grants: list[Operation], narrator: Narrator, *, p
 
 
 def settles(options: Options) -> bool:
-    """Return whether operations of unknown outcome are resolved from the nodes' logs; see `checker.settle`."""
+    """Return whether operations of unknown outcome are resolved from the nodes' logs."""
     return options.settle and options.evidence is not None
 
 
@@ -368,7 +368,7 @@ def _check_columns(
     from checker.columns import claims as column_claims
     from checker.columns.reader import read_columns
     from checker.columns.table import UnsupportedHistoryError
-    from checker.jobs import usable
+    from checker.parallel import usable
 
     with paused_collector():
         try:

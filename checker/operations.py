@@ -23,7 +23,7 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     `index` is the position of its invoke. `end` is the position of its completion, or OPEN if it completed as `info` or
     never. `outcome` is "ok", "fail" or "info". `token` is the token that an acquire was granted, that a release, renew
     or write named, or that an inspect or read saw. `lease_ns` is the requested lease; None if it is not recorded.
-    `settled` is the index of the log entry that resolved an unknown outcome; see `checker.settle`.
+    `settled` is the index of the log entry that resolved an unknown outcome; see `checker.unknown_outcomes`.
     """
 
     invoke: Event

@@ -41,7 +41,7 @@ class Options:
     - `progress_s_max`: for how many seconds a connected majority may serve no client.
     - `overtaking_s_min`: how many seconds after a waiter a client must ask to count as overtaking it.
     - `evidence`: the nodes' internal records.
-    - `settle`: resolve operations of unknown outcome from `evidence` (`checker.settle`).
+    - `settle`: resolve operations of unknown outcome from `evidence` (`checker.unknown_outcomes`).
     - `promises`: what the lock promises. None: assume leases that expire, and tokens if the grants carry any.
     - `outlive`: the workload has holders that work past their lease. What they overwrite is not blamed on the lock.
     - `plan`: the history comes from a run with this plan, and must reach `checker.claims.coverage_floor`.

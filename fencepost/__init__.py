@@ -11,7 +11,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from fencepost.api import Result, run
     from fencepost.exits import UserError
-    from fencepost.watching.lock import watch
+    from fencepost.watching.watched_lock import watch
 
 __all__ = ["Result", "UserError", "run", "watch"]
 
@@ -19,7 +19,7 @@ _HOMES = {
     "Result": "fencepost.api",
     "UserError": "fencepost.exits",
     "run": "fencepost.api",
-    "watch": "fencepost.watching.lock",
+    "watch": "fencepost.watching.watched_lock",
 }
 
 
@@ -30,7 +30,7 @@ def __getattr__(name: str) -> object:
     if name == "watch":  # `watch` needs none of our other packages, and must not touch the program's imports
         found = importlib.import_module(_HOMES[name]).watch
     else:
-        from fencepost.own_packages import own_packages
+        from fencepost.import_isolation import own_packages
 
         with own_packages():
             found = getattr(importlib.import_module(_HOMES[name]), name)

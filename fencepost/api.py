@@ -19,13 +19,13 @@ import msgspec
 
 from checker import COVERAGE, Finding, Results, Verdict, read
 from cluster.wire import log
-from fencepost import invocation
+from fencepost import command_hints
+from fencepost.command_hints import CALLED, NAME
 from fencepost.exits import Exit, UserError
-from fencepost.invocation import CALLED, NAME
+from fencepost.import_isolation import own_packages
 from fencepost.locktest import result as locktest
 from fencepost.locktest.terminal import details
-from fencepost.own_packages import own_packages
-from fencepost.report import plain_text, story
+from fencepost.report import explanation, plain_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.caveats import caveats
 from fencepost.scenario.reader import clock_error_of
@@ -79,19 +79,19 @@ class Result:
             return
         if self.failure is not None:
             yield f"the harness failed: {self.failure}"
-        found = story.chosen(self.results.to_dict())
+        found = explanation.chosen(self.results.to_dict())
         if found is not None:
             clock_error = clock_error_of(RunFolder(self.folder))
             wire = log.read(RunFolder(self.folder).wire)
-            yield from plain_text.lines(story.tell(*found, read(self.history).events, clock_error, wire), width)
+            yield from plain_text.lines(explanation.tell(*found, read(self.history).events, clock_error, wire), width)
         if self.results.coverage_short:
             yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():
             if claim.verdict is Verdict.UNKNOWN and name != COVERAGE:
                 yield f"{name} is unknown: {claim.findings[0].message if claim.findings else 'evidence is missing'}"
         yield from (f"caveat: {caveat}" for caveat in self.caveats)
-        yield f"seed {self.seed}; to see it: {invocation.command(['open', str(self.folder)])}"
-        yield f"again: {invocation.command(['repro', str(self.folder / 'repro.yaml')])}"
+        yield f"seed {self.seed}; to see it: {command_hints.command(['open', str(self.folder)])}"
+        yield f"again: {command_hints.command(['repro', str(self.folder / 'repro.yaml')])}"
 
 
 def run(

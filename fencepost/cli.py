@@ -1,6 +1,6 @@
 """The entry point of `fencepost`. It maps every way of ending to an exit code of `fencepost.exits`.
 
-The commands are imported after `start.ours_first`. Until then there is nothing to heal, so Ctrl-C exits immediately
+The commands are imported after `startup.ours_first`. Until then there is nothing to heal, so Ctrl-C exits immediately
 without a traceback.
 """
 
@@ -18,9 +18,9 @@ import warnings
 from collections.abc import Callable
 from typing import NoReturn
 
-from fencepost import defaults, start
+from fencepost import option_defaults, startup
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 #: How long the interpreter may take to shut down after the command has finished.
 END_S_MAX = 10.0
@@ -32,12 +32,12 @@ def main() -> NoReturn:
     quiet = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if quiet:
         signal.signal(signal.SIGINT, _leave)
-    start.ours_first()
-    start.escape_unencodable_output()
+    startup.ours_first()
+    startup.escape_unencodable_output()
     try:
         from fencepost import commands
 
-        start.silence_logging()
+        startup.silence_logging()
         warnings.formatwarning = _warning
         if quiet:
             signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -47,7 +47,7 @@ def main() -> NoReturn:
     except Exception as problem:  # importing the commands or the error handlers failed
         code = 255
         with contextlib.suppress(Exception):  # keep the exit code even if reporting fails
-            message = start.package_conflict() or f"the harness failed: {type(problem).__name__}: {problem}"
+            message = startup.package_conflict() or f"the harness failed: {type(problem).__name__}: {problem}"
             sys.stderr.write(f"fencepost: {message}\n")
             _as_json(message, code)
     _end_in_time(code)
@@ -103,7 +103,7 @@ def _explain(problem: Exception) -> int:
     """Print the message for an exception, and return the exit code for bad input or a harness failure."""
     from checker import HistoryError, OptionsError
     from cluster.errors import PlaceError
-    from fencepost.scenario.yaml_file import ScenarioError
+    from fencepost.scenario.yaml_document import ScenarioError
 
     match problem:
         case ScenarioError():
@@ -131,7 +131,7 @@ def _complain(message: str, code: Exit) -> Exit:
 
 def _as_json(message: str, code: int) -> int:
     """In JSON mode, print the error as a JSON document on stdout. Return `code`."""
-    if "--json" in sys.argv or defaults.asks_for_json(sys.argv[1:]):
+    if "--json" in sys.argv or option_defaults.asks_for_json(sys.argv[1:]):
         print(json.dumps({"error": message, "exit_code": int(code)}, indent=2))
     return code
 
@@ -139,7 +139,7 @@ def _as_json(message: str, code: int) -> int:
 def _unexpected(problem: Exception) -> str:
     """Write the traceback to a temporary file and return a one-line message that names it."""
     text = "".join(traceback.format_exception(problem))
-    message = start.package_conflict() or f"the harness failed: {type(problem).__name__}: {problem}"
+    message = startup.package_conflict() or f"the harness failed: {type(problem).__name__}: {problem}"
     try:
         with tempfile.NamedTemporaryFile(
             "w", encoding="utf-8", prefix="fencepost-", suffix=".log", delete=False, errors="replace"

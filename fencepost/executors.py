@@ -23,8 +23,8 @@ from importlib import metadata
 from multiprocessing import active_children, get_context
 from typing import Any, Protocol
 
-from checker.jobs import end_with_parent
-from cluster.extras import install_command
+from checker.parallel import end_with_parent
+from cluster.optional_dependencies import install_command
 
 #: Raised by a future whose worker or pool was lost. The work can be submitted to a new pool.
 LOST: tuple[type[BaseException], ...] = (BrokenExecutor, CancelledError)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from junitparser import JUnitXml, TestCase, TestSuite
 
-from fencepost.files import write_text
+from fencepost.atomic_files import write_text
 
 _FORBIDDEN = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 

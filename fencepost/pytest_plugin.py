@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from fencepost.exits import UserError
-from fencepost.own_packages import own_packages
-from fencepost.terminal import harmless
+from fencepost.import_isolation import own_packages
+from fencepost.terminal_escaping import harmless
 
 if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter

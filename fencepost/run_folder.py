@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.subject import Subject
-from fencepost.files import document
+from cluster.code_identity import Subject
+from fencepost.atomic_files import document
 
 
 class RunFolder(msgspec.Struct, frozen=True):

@@ -24,13 +24,13 @@ from typing import Any, Literal, Protocol
 from checker.history import NEMESIS
 from cluster.errors import PlaceError
 from cluster.places.base import Place
+from nemesis.fault_journal import Entry, Ledger
 from nemesis.faults.clocks import EXACT, ClockBound
-from nemesis.faults.injectors import built_in
+from nemesis.faults.registry import built_in
 from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsClientTimeout, SupportsLateEvidence
 from nemesis.kinds import DROPS, MESSAGE_FAULTS
-from nemesis.ledger import Entry, Ledger
+from nemesis.named_events import HEALED, TIMEOUT, Signals
 from nemesis.schedule import Planned
-from nemesis.signals import HEALED, TIMEOUT, Signals
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Moment
 from nemesis.triggers import moment
 

@@ -33,7 +33,7 @@ from nemesis.kinds import (
     Parameter,
     Value,
 )
-from nemesis.signals import STARTED
+from nemesis.named_events import STARTED
 
 __all__ = ["FAULTS", "KILL", "PARTITION", "PAUSE", "FaultSpec", "Moment", "Problem", "first_start_ns", "validate"]
 
@@ -108,7 +108,7 @@ class FaultSpec:
     options: tuple[tuple[str, Value], ...] = ()
     when: Moment | None = None
     # The fields below are not in the repr, which seeds the draws of `random`.
-    #: The name by which steps and other faults wait for this one; see `nemesis.signals`.
+    #: The name by which steps and other faults wait for this one; see `nemesis.named_events`.
     id: str | None = dataclasses.field(default=None, repr=False)
     #: Start when all these signals have been given; `at_ns` then counts from the last of them.
     after: tuple[str, ...] = dataclasses.field(default=(), repr=False)

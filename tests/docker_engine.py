@@ -10,8 +10,8 @@ import pytest
 from docker.models.containers import Container
 
 from cluster.errors import PlaceError
-from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
+from cluster.places.docker import image_build
 
 
 @functools.cache
@@ -23,7 +23,7 @@ def engine() -> docker.DockerClient:
         if os.environ.get("CI"):
             pytest.fail(f"CI must have Docker: {problem}", pytrace=False)
         pytest.skip(str(problem))
-    build.ensure(client, print)
+    image_build.ensure(client, print)
     return client
 
 

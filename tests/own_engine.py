@@ -17,7 +17,7 @@ import docker
 import psutil
 from docker.errors import DockerException
 
-from cluster.places.docker import build
+from cluster.places.docker import image_build
 from tests.docker_engine import engine
 from tests.patience import until
 
@@ -124,7 +124,7 @@ def own_engine(*, remapped: bool = False) -> Iterator[OwnEngine]:
     own = OwnEngine(folder, holder, remapped=remapped)
     try:
         own.start()
-        own.load(build.name())
+        own.load(image_build.name())
         yield own
     finally:
         if own._engine is not None:

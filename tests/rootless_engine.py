@@ -14,7 +14,7 @@ import docker
 import psutil
 from docker.errors import DockerException
 
-from cluster.places.docker import build
+from cluster.places.docker import image_build
 from tests import ordinary_user
 from tests.docker_engine import engine
 from tests.own_engine import START_BUDGET_S, STOP_BUDGET_S
@@ -47,7 +47,7 @@ def missing() -> str | None:
 def rootless_engine() -> Iterator[Path]:
     """Started, with the image loaded, and selected by a context in the folder, which is its user's home; nothing of it
     is left afterwards. Needs root, which becomes `nobody`."""
-    image = engine().images.get(build.name())
+    image = engine().images.get(image_build.name())
     with ordinary_user.folder() as home:
         sockets = home / "run"
         sockets.mkdir()
@@ -72,7 +72,7 @@ def rootless_engine() -> Iterator[Path]:
                 return False
 
             until(answers, "the engine is up", START_BUDGET_S)
-            docker.DockerClient(address).images.load(b"".join(image.save(named=build.name())))
+            docker.DockerClient(address).images.load(b"".join(image.save(named=image_build.name())))
             _select(home, address)
             yield home
         finally:

@@ -21,14 +21,14 @@ from docker.models.networks import Network
 
 from cluster import systems
 from cluster.errors import PlaceError
-from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
-from cluster.places.ssh.hosts import Host
+from cluster.places.docker import image_build
+from cluster.places.ssh.host_config import Host
 from cluster.systems.base import packages
 from tests.patience import until
 
 #: What nodes' images have, what makes a host of it, and a server.
-PACKAGES = (*build.PACKAGES, "openssh-server", "sudo", "tcsh", "redis-server")
+PACKAGES = (*image_build.PACKAGES, "openssh-server", "sudo", "tcsh", "redis-server")
 #: And what makes it one with an init of its own, where users can mount.
 SYSTEMD_PACKAGES = (*PACKAGES, "systemd-sysv", "libpam-systemd", "dbus", "fuse3")
 
@@ -106,7 +106,7 @@ def engine() -> docker.DockerClient:
 def image(*, systemd: bool = False, servers: bool = False) -> str:
     """Made once, and then found by its content."""
     needed = SYSTEMD_PACKAGES if systemd else PACKAGES
-    return build.from_packages_only(engine(), print, (*needed, *(SERVER_PACKAGES if servers else ())))
+    return image_build.from_packages_only(engine(), print, (*needed, *(SERVER_PACKAGES if servers else ())))
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,5 +3,5 @@
 - `spec`: a scenario's workload as data.
 - `kinds`: the workload kinds by name; `kinds.build` creates one.
 - `generator`: the generator protocol. `combinators`, `threads` and `behaviours` build generators.
-- `dispatch`: tracks free threads and process numbers for the `interpreter`.
+- `op_dispatch`: tracks free threads and process numbers for the `interpreter`.
 """

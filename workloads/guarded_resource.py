@@ -4,7 +4,7 @@ A holder writes with its token to a resource that checks tokens, and then writes
 share of the holders (`overrun`) sleeps past its lease before writing, like a paused client. The guard must refuse the
 stale writes, and the twin shows the updates that would have been lost.
 
-The resource belongs to the testbed (`workloads.resource`); only the lock is under test.
+The resource belongs to the testbed (`workloads.protected_register`); only the lock is under test.
 """
 
 from __future__ import annotations

@@ -48,9 +48,9 @@ from cluster.systems.base import (
     SupportsSharedLocks,
     TagsRequests,
 )
-from cluster.systems.contract import SLACK_S, foreign
-from workloads.dispatch import Dispatcher, Invocation, Recorder, WorkloadError
+from cluster.systems.contract_checks import SLACK_S, foreign
 from workloads.generator import CallFault, Generator, Nothing, Op
+from workloads.op_dispatch import Dispatcher, Invocation, Recorder, WorkloadError
 
 #: Opens a client, given a node and a thread number.
 Connect = Callable[[str, int], Awaitable[LockClient]]

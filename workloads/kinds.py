@@ -7,27 +7,27 @@ from dataclasses import dataclass, field
 from functools import partial
 from types import MappingProxyType
 
-from workloads import step_threads
+from workloads import script_thread_mapping
 from workloads.abandoned_locks import Leaves
 from workloads.behaviours import Behaviour, client
 from workloads.combinators import limit, stagger, time_limit
+from workloads.final_generator import recovery
 from workloads.generator import Generator
-from workloads.ghosts import Ghost
+from workloads.ghost_clients import Ghost
 from workloads.guarded_resource import GuardedResource
 from workloads.hedged_releases import Hedged
 from workloads.holder_queries import HolderQueries
 from workloads.interpreter import Call
+from workloads.library_usage import Worker
 from workloads.mixed_leases import LONG_LEASES, MixedLeases
 from workloads.mutex import Mutex
-from workloads.recovery import recovery
-from workloads.resource import Resource
+from workloads.protected_register import Resource
 from workloads.retries import Retries
+from workloads.scripted_steps import Notify, scripted
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
-from workloads.steps import Notify, scripted
 from workloads.thread_combinators import each_thread, groups
 from workloads.waiters import WAITER_LEASES_MAX, Waiters
-from workloads.worker import Worker
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +130,7 @@ def build(
         return stagger(own.split("pace"), spec.rate / spec.clients, paced)
 
     if spec.steps is not None:
-        main = scripted(step_threads.assign(spec), notify)
+        main = scripted(script_thread_mapping.assign(spec), notify)
     elif kind.hedges and spec.clients > 1:
         main = groups([_pair(threads[first : first + 2], one, root) for first in range(0, spec.clients, 2)])
     else:

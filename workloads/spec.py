@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from cluster.trigger_spec import Moment
-from workloads.key_names import ALIKE, PLAIN, alike
+from workloads.similar_keys import ALIKE, PLAIN, alike
 
 
 @dataclass(frozen=True, slots=True)

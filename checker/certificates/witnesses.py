@@ -7,14 +7,14 @@ from collections.abc import Mapping, Sequence
 from itertools import accumulate
 
 from checker.columns import sweep as column_sweep
-from checker.columns.cross_key import Locks
+from checker.columns.cross_key_tokens import Locks
 from checker.columns.reader import read_columns
 from checker.columns.table import UnsupportedHistoryError
 from checker.history import OPEN, Operation
+from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens
-from checker.lock import linked_moments as together
-from checker.lock.key_facts import Facts, TokenEvidence
 from checker.lock.lease_constraints import Timed
+from checker.lock.operation_index import Facts, TokenEvidence
 from checker.lock.sweep import Reach, Sweep
 from checker.verifier import Witness
 

@@ -13,14 +13,15 @@ import msgspec
 from checker import verifier
 from checker.certificates import witnesses
 from checker.check import columns_suit, granted, settles
-from checker.claims import fencing, ghosts, leases, linearizable, mutual_exclusion, resource
+from checker.claims import fencing, ghost_locks, guarded_resource, leases, linearizable, mutual_exclusion
 from checker.history import OPEN, History, read
-from checker.lock.grants import reentries
+from checker.lock.grant_intervals import reentries
 from checker.options import Options
 from checker.promises import seen_in
-from checker.settle import settle
+from checker.unknown_outcomes import settle
 from checker.verdict import ClaimResult, Results, Verdict
-from checker.verifier import Certificate, Promises, Proof, Settled, Split, Witness, holders
+from checker.verifier import Certificate, Promises, Proof, Settled, Split, Witness
+from checker.verifier import mutual_exclusion as holders
 from checker.verifier.cycles import Step
 
 
@@ -120,7 +121,7 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     finding = next(finding for finding in result.findings if finding.verdict is Verdict.INVALID)
     if claim == mutual_exclusion.CLAIM:
         return Proof("invalid", operations=list(finding.data["operations"]))
-    if claim == ghosts.CLAIM:
+    if claim == ghost_locks.CLAIM:
         return Proof("invalid", operations=[finding.operations[-1].index])
     if claim in _PAIRS or finding.data["kind"] == "late":
         # Operations cited between the first and the last are context, not part of the proof.
@@ -137,7 +138,7 @@ def _has_tokens(case: _Case) -> bool:
 
 
 #: Claims that are violated by just the one or two operations that a finding cites.
-_PAIRS = (fencing.CLAIM, resource.CLAIM)
+_PAIRS = (fencing.CLAIM, guarded_resource.CLAIM)
 
 
 def _held(case: _Case) -> dict[str, Witness]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from checker import incidents
+from checker import run_warnings
 from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
 from checker.events import NEMESIS, Event
 from checker.operations import OPEN, STEPPED_DOWN, Operation
@@ -115,7 +115,7 @@ def _contended(operations: Sequence[Operation], clients: int | None, *, expires:
 
 
 def _most_frequent_error(operations: Sequence[Operation], f: str) -> str:
-    errors = incidents.frequent_errors(one for one in operations if one.f == f and one.outcome != "ok")
+    errors = run_warnings.frequent_errors(one for one in operations if one.f == f and one.outcome != "ok")
     return errors[0][0] if errors else f"the workload never called {f}"
 
 
@@ -131,8 +131,8 @@ def _missing_faults(
         return
     effective = _effective_kinds(timeline)
     waived = {kind for name, kinds in FAULT_KINDS.items() if minimums.get(name) == 0 for kind in kinds}
-    skips = incidents.skipped_faults(events)
-    waived |= {kind for _, kind, reason in skips if plan.scripted and reason.endswith(incidents.ALREADY_LEADS)}
+    skips = run_warnings.skipped_faults(events)
+    waived |= {kind for _, kind, reason in skips if plan.scripted and reason.endswith(run_warnings.ALREADY_LEADS)}
     for kind in plan.faults:
         if kind in effective or kind in waived or (kind == ANY_FAULT and effective):
             continue

@@ -23,8 +23,8 @@ from functools import cached_property
 from typing import NamedTuple
 
 from checker.claims.fault_impact import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
-from checker.lock.grants import Terms, uses
-from checker.lock.holds import NEVER, Moment
+from checker.lock.grant_intervals import Terms, uses
+from checker.lock.ordered_exclusion import NEVER, Moment
 from checker.operations import GAVE_UP, LOST, OPEN, Operation
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline

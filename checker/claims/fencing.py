@@ -10,11 +10,11 @@ from collections import Counter
 from collections.abc import Sequence
 from itertools import accumulate
 
-from checker.explain import pair_graph
-from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
+from checker.explain import two_op_cycles
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator, completed_s, invoked_s
 from checker.history import History, Operation
 from checker.lock import precedence
-from checker.lock.grants import reentries
+from checker.lock.grant_intervals import reentries
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "fencing"
@@ -74,7 +74,7 @@ def finding(first: Operation, second: Operation, narrator: Narrator) -> Finding:
             f"asked only at {invoked_s(second):.3f} s and got token {second.token}",
         )
     tokens = [first.token, second.token]
-    cycle = pair_graph.twins(first, second) if kind == "duplicate" else pair_graph.out_of_order(first, second)
+    cycle = two_op_cycles.twins(first, second) if kind == "duplicate" else two_op_cycles.out_of_order(first, second)
     shortest = precedence.shortest_cycle(precedence.build(token_groups=[(first, second)]))
     data = {"kind": kind, "tokens": tokens, "cycle": cycle, "precedence_cycle": shortest}
     operations = list(zip((first, second), roles, strict=True))

@@ -7,7 +7,7 @@ invoked. No operation that completes in that period may show that the grant has 
 holding the key; and, if invoked after the grant completed, an inspect that saw the key free, or a release or renewal of
 the grant that failed with "not-held".
 
-If no single operation shows a loss, `checker.lock.linked_moments` decides exactly whether the key's history is
+If no single operation shows a loss, `checker.lock.cross_grant_constraints` decides exactly whether the key's history is
 linearizable when no acknowledged grant ends early, renewals included. A failure is reported here only if the history is
 linearizable without leases. It is `unknown` if it depends on leases during which a fault broke the clock assumption.
 
@@ -24,11 +24,11 @@ from typing import Any
 
 from checker.claims import linearizable
 from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS, broken_assumption
-from checker.explain import graph, pair_graph
-from checker.explain.narrator import FINDINGS_MAX, Narrator
+from checker.explain import linearizability_cycles, two_op_cycles
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
+from checker.lock.cross_grant_constraints import Refused, Undecided, decide_timed
 from checker.lock.lease_constraints import Timed
-from checker.lock.linked_moments import Refused, Undecided, decide_timed
 from checker.lock.sweep import Refusal, decide
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Finding, Verdict
@@ -121,7 +121,7 @@ def _together(history: History, refused: Refused, timed: Timed, narrator: Narrat
         times = [event.time for event in history.events]
         data["split"] = refused.split.to_dict(lambda moment: timed.clock.placed(moment, times))
     else:
-        cycle = graph.cycle_of(refused.reason, [operation for operation, _ in cited], timed)
+        cycle = linearizability_cycles.cycle_of(refused.reason, [operation for operation, _ in cited], timed)
         data["cycle"] = [edge.to_dict() for edge in cycle]
     verdict = Verdict.UNKNOWN if exempt else Verdict.INVALID
     return narrator.finding(CLAIM, verdict, headline, roles, key=refused.key, data=data)
@@ -233,7 +233,7 @@ def _early(
     verdict = Verdict.UNKNOWN if exempt else Verdict.INVALID
     data: dict[str, Any] = {"kind": ASSUMPTION_BROKEN if exempt else "early", "tokens": [grant.token]}
     if not exempt:
-        data["cycle"] = pair_graph.too_early(grant, observation, shown_before)
+        data["cycle"] = two_op_cycles.too_early(grant, observation, shown_before)
     return narrator.finding(CLAIM, verdict, headline, roles, key=grant.key, data=data)
 
 

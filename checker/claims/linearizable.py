@@ -18,14 +18,14 @@ from typing import Any
 
 import msgspec
 
-from checker.explain import cross_key_graph
-from checker.explain.graph import Edge, cycle_of
-from checker.explain.narrator import FINDINGS_MAX, Narrator, completed_s, invoked_s
+from checker.explain import cross_key_cycles
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator, completed_s, invoked_s
+from checker.explain.linearizability_cycles import Edge, cycle_of
 from checker.history import OPEN, History, Operation
+from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens
-from checker.lock import linked_moments as together
-from checker.lock.grants import PROOFS
-from checker.lock.key_facts import Duplicate
+from checker.lock.grant_intervals import PROOFS
+from checker.lock.operation_index import Duplicate
 from checker.lock.sweep import Later, Reach, Refusal, decide
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -161,12 +161,12 @@ def joint_cycle(joint: together.Refused, decided: Keys) -> list[Edge]:
     """Return the contradiction between several keys as a cycle; empty if it has no such form."""
     reason = joint.reason
     if isinstance(reason, together.Shortage):
-        return cross_key_graph.missing(reason, decided)
+        return cross_key_cycles.missing(reason, decided)
     operations = [operation for operation, _ in cited(reason)]
     steps = _steps(reason) if isinstance(reason, Refusal) else []
     tokens = sorted({token for step in steps for token in step.moments})
     by_bounds = [step.says for step in steps] == ["not-after", "not-before"] and steps[1].operation.outcome == "ok"
-    return cross_key_graph.cycle_of(joint, decided, operations, tokens, by_bounds=by_bounds)
+    return cross_key_cycles.cycle_of(joint, decided, operations, tokens, by_bounds=by_bounds)
 
 
 def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:

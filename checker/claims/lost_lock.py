@@ -10,10 +10,10 @@ final: the answer is false once any grant is known to have followed, whether or 
 
 from __future__ import annotations
 
-from checker.claims.holders import Holders
-from checker.explain.narrator import FINDINGS_MAX, Narrator
+from checker.claims.known_holders import Holders
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
-from checker.lock.grants import Terms
+from checker.lock.grant_intervals import Terms
 from checker.operations import LOST
 from checker.verdict import ClaimResult, Finding, Verdict
 

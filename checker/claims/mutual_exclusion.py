@@ -1,8 +1,8 @@
 """The claim `mutual-exclusion`: the grants of a key can have been in force one at a time.
 
-`checker.lock.grants` defines when a grant is in force. `checker.lock.overlaps` decides whether a sequence exists: in
-token order if the tokens are consistent, otherwise in any order. A token that appears only in a successful release,
-renew or inspect also counts as a grant, with an unknown lease.
+`checker.lock.grant_intervals` defines when a grant is in force. `checker.lock.overlaps` decides whether a sequence
+exists: in token order if the tokens are consistent, otherwise in any order. A token that appears only in a successful
+release, renew or inspect also counts as a grant, with an unknown lease.
 
 A lease's length depends on the declared clock error. An overlap during a fault that breaks this assumption (its
 `breaks` names "clock_error") says nothing about the service, and makes the claim `unknown`. A slow clock is no
@@ -17,12 +17,12 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from checker.claims.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
-from checker.explain import pair_graph
-from checker.explain.narrator import FINDINGS_MAX, Narrator
+from checker.explain import two_op_cycles
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
 from checker.lock import precedence
-from checker.lock.grants import PROOFS, Terms
-from checker.lock.holds import NEVER, Clash, Undecided
+from checker.lock.grant_intervals import PROOFS, Terms
+from checker.lock.ordered_exclusion import NEVER, Clash, Undecided
 from checker.lock.overlaps import clashes
 from checker.operations import is_shared
 from checker.timeline import NANOSECONDS, Timeline
@@ -181,7 +181,7 @@ def finding(
         **({"endless": True} if terms.endless else {}),
     }
     if broken is None and tokens and not clash.waited_for and (first.token or 0) < (second.token or 0):
-        data["cycle"] = pair_graph.too_early(first, second)
+        data["cycle"] = two_op_cycles.too_early(first, second)
     if claim == CLAIM and broken is None:
         graph = precedence.build(successions=[(operations.outlines, (clash.first, clash.second))])
         if shortest := precedence.shortest_cycle(graph):

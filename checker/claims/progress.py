@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, islice, pairwise
 from typing import NamedTuple
 
-from checker.explain.narrator import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
 from checker.history import NEMESIS, History, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Fault, Finding, Verdict

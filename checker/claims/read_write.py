@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from checker.claims.exemptions import Exemptions
-from checker.claims.permits import judge
-from checker.explain.narrator import Narrator
+from checker.claims.semaphore_permits import judge
+from checker.explain.finding_messages import Narrator
 from checker.history import History
 from checker.lock.sharing_policies import ReadersAndWriters
 from checker.verdict import ClaimResult

@@ -1,5 +1,5 @@
 """The claim `recovery`: after healing, the cluster serves again within a bound, and has not changed its leader more
-often than allowed. `checker.claims.reacquire` adds that clients can acquire every key.
+often than allowed. `checker.claims.reacquire_after_heal` adds that clients can acquire every key.
 
 The runner writes the event "ready" once every node has answered a probe, or it has given up. Without that event, as in
 an interrupted run, the claim is `unknown`.

@@ -18,11 +18,11 @@ from collections.abc import Sequence
 from checker.claims.exemptions import Exemptions
 from checker.claims.fault_impact import CLOCKS, DROPS, HOLD_UPS
 from checker.claims.fault_windows import Calm
-from checker.claims.holders import Holders
-from checker.explain.narrator import FINDINGS_MAX, Narrator
+from checker.claims.known_holders import Holders
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
 from checker.history import History, Operation
-from checker.lock.grants import Terms
-from checker.lock.holds import NEVER, Hold
+from checker.lock.grant_intervals import Terms
+from checker.lock.ordered_exclusion import NEVER, Hold
 from checker.operations import LOST
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict

@@ -12,11 +12,11 @@ from functools import partial
 
 import numpy as np
 
-from checker import incidents
-from checker.claims import coverage, coverage_floor, fencing, linearizable, mutual_exclusion, recovery, resource
+from checker import run_warnings
+from checker.claims import coverage, coverage_floor, fencing, guarded_resource, linearizable, mutual_exclusion, recovery
 from checker.columns import sweep as column_sweep
-from checker.columns.cross_key import Locks
-from checker.columns.many_keys import SHORT, suspects
+from checker.columns.cross_key_tokens import Locks
+from checker.columns.key_batches import SHORT, suspects
 from checker.columns.table import (
     ACQUIRE,
     FAIL,
@@ -34,13 +34,13 @@ from checker.columns.table import (
     Mask,
     UnsupportedHistoryError,
 )
-from checker.explain.narrator import FINDINGS_MAX, Narrator
-from checker.jobs import in_processes
-from checker.lock import linked_moments as together
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.lock import cross_grant_constraints as together
 from checker.lock import overlaps, sweep
-from checker.lock.grants import Terms
+from checker.lock.grant_intervals import Terms
 from checker.operations import OPEN, Operation
 from checker.options import Options
+from checker.parallel import in_processes
 from checker.timeline import Timeline
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 
@@ -75,7 +75,7 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
             columns, narrator, timeline, clock_error=options.clock_error
         ),
         fencing.CLAIM: lambda: check_fencing(columns, narrator, tokens_span_keys=options.tokens_span_keys),
-        resource.CLAIM: lambda: check_resource(columns, narrator),
+        guarded_resource.CLAIM: lambda: check_resource(columns, narrator),
         recovery.CLAIM: lambda: recovery.check(
             timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
         ),
@@ -88,7 +88,7 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
     warnings = columns.warnings
     if options.plan is not None:
         unexplained = np.flatnonzero((columns.outcome != OK) & (columns.error == 0))
-        warnings += (*incidents.skipped(columns.others), *incidents.exceptions(columns.operations(unexplained)))
+        warnings += (*run_warnings.skipped(columns.others), *run_warnings.exceptions(columns.operations(unexplained)))
     return Results(claims, outcomes, found, 0.0, warnings)
 
 
@@ -236,10 +236,10 @@ def check_resource(columns: Columns, narrator: Narrator) -> ClaimResult:
             for first, late in _stale(columns, shown[~columns.unguarded[shown]]):
                 violations += 1
                 if len(findings) < FINDINGS_MAX:
-                    findings.append(resource.finding(*_pair(columns, first, late), narrator))
+                    findings.append(guarded_resource.finding(*_pair(columns, first, late), narrator))
     guarded_writes, unguarded_writes = (int((writes & mask).sum()) for mask in (~columns.unguarded, columns.unguarded))
-    judged = resource.result(findings, violations, guarded_writes, int(refused.sum()), unguarded_writes, lost)
-    return replace(judged, judged=int(touches.sum())) if touches.any() else resource.untouched(judged)
+    judged = guarded_resource.result(findings, violations, guarded_writes, int(refused.sum()), unguarded_writes, lost)
+    return replace(judged, judged=int(touches.sum())) if touches.any() else guarded_resource.untouched(judged)
 
 
 def _nothing_stale_or_unissued(columns: Columns, rows: Ints, accepted: Mask) -> bool:
@@ -286,7 +286,7 @@ def _whole(columns: Columns, rows: Ints, place: int) -> Operation:
 
 
 def _one_after_the_other(columns: Columns, rows: Ints, clock_error: float) -> bool:
-    """Return True if a key's grants certainly did not overlap, by the rule of `checker.lock.holds.in_order`.
+    """Return True if a key's grants certainly did not overlap, by the rule of `ordered_exclusion.in_order`.
 
     Most grants are released before their lease can expire, whenever it began, and are handled by a running maximum.
     Only the others are visited one by one. Any unusual case returns False, which leaves it to the Python engine.

@@ -21,7 +21,7 @@ from checker.columns.table import (
 )
 from checker.events import Event
 from checker.history import BOM, UNREADABLE, cut_warning
-from checker.jobs import in_processes
+from checker.parallel import in_processes
 
 #: The parts of the file per process. Several parts each let the processes finish at about the same time.
 PARTS_PER_PROCESS = 3

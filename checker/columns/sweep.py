@@ -37,7 +37,7 @@ from checker.columns.table import (
     Columns,
     Ints,
 )
-from checker.lock.key_facts import Duplicate, TokenEvidence
+from checker.lock.operation_index import Duplicate, TokenEvidence
 from checker.lock.sweep import Bound, Reach, Refusal, UnknownAcquires
 from checker.operations import OPEN, Operation
 

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+from checker.formats.call_pairing import calls, named_for
 from checker.formats.detection import Format, detect
 from checker.formats.export import Target, export
-from checker.formats.files import plain
-from checker.formats.layout import Layout
+from checker.formats.input_decoding import plain
 from checker.formats.mapping import Names, Suspicion, lint, numbered, to_events
-from checker.formats.reading import read_file, read_records
+from checker.formats.normalization import Layout
+from checker.formats.reader import read_file, read_records
 from checker.formats.records import Record
-from checker.formats.search_calls import calls, named_for
 
 __all__ = [
     "Format",

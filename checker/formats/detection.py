@@ -16,7 +16,7 @@ from enum import StrEnum
 from pathlib import Path
 
 from checker.events import HistoryError
-from checker.formats.layout import is_operation
+from checker.formats.normalization import is_operation
 
 
 class Format(StrEnum):

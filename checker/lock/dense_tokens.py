@@ -23,7 +23,7 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from checker.lock.key_facts import Duplicate, Facts, Observations, TokenEvidence
+from checker.lock.operation_index import Duplicate, Facts, Observations, TokenEvidence
 from checker.lock.sweep import Reach, Refusal, Sweep, advance, keep
 from checker.operations import OPEN, Operation
 

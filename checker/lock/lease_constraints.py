@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from checker.lock.key_facts import Facts
+from checker.lock.operation_index import Facts
 from checker.operations import OPEN, Operation
 
 #: A bound that no moment satisfies.

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.lock import precedence
-from checker.lock.any_order import in_any_order
-from checker.lock.grants import Terms, by_time, by_token
-from checker.lock.holds import Clash, Hold, Undecided, in_order
+from checker.lock.grant_intervals import Terms, by_time, by_token
+from checker.lock.ordered_exclusion import Clash, Hold, Undecided, in_order
+from checker.lock.tokenless_exclusion import in_any_order
 from checker.operations import Operation
 
 #: A key with more grants is left to the sweep, which needs a fraction of the graph's time and memory.

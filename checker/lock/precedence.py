@@ -28,7 +28,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import TYPE_CHECKING
 
-from checker.lock.holds import NEVER, START, Clash, Hold, Moment
+from checker.lock.ordered_exclusion import NEVER, START, Clash, Hold, Moment
 from checker.operations import Operation
 
 if TYPE_CHECKING:

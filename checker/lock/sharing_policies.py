@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple, Protocol
 
-from checker.lock.holds import START, Clash, Hold, Moment
+from checker.lock.ordered_exclusion import START, Clash, Hold, Moment
 
 
 class Slot(NamedTuple):

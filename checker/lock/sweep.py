@@ -87,7 +87,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from checker.lock.key_facts import Duplicate, Exit, Facts, Observations, TokenEvidence
+from checker.lock.operation_index import Duplicate, Exit, Facts, Observations, TokenEvidence
 from checker.operations import OPEN, Operation
 
 #: Before the first event: every key starts free.

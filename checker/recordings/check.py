@@ -7,20 +7,20 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 
 from checker.check import check as check_history
-from checker.claims import available, mutual_exclusion, release_answers
-from checker.explain.narrator import FINDINGS_MAX, Narrator
+from checker.claims import availability, mutual_exclusion, release_answers
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
 from checker.history import Event, History, Operation
-from checker.lock.grants import Terms
+from checker.lock.grant_intervals import Terms
 from checker.options import Options, OptionsError
-from checker.recordings import alone, hosts
+from checker.recordings import clock_offsets, overlapping_work
 from checker.recordings.calls import Recording
 from checker.recordings.merge import Joined, join
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 
 #: These need every client: a refusal may be due to a holder that was not recorded.
-COMPLETE = (available.CLAIM, release_answers.CLAIM)
-CLAIMS = (alone.CLAIM, mutual_exclusion.CLAIM, *COMPLETE)
+COMPLETE = (availability.CLAIM, release_answers.CLAIM)
+CLAIMS = (overlapping_work.CLAIM, mutual_exclusion.CLAIM, *COMPLETE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ def check(
         return _nothing_followed(recording, wanted), ()
     joined = join(recording)
     judges: dict[str, Callable[[], ClaimResult]] = {
-        alone.CLAIM: lambda: _alone(joined, recording, assumptions),
+        overlapping_work.CLAIM: lambda: _alone(joined, recording, assumptions),
         mutual_exclusion.CLAIM: lambda: _exclusion(joined, recording, assumptions),
     }
     results = {
@@ -71,8 +71,8 @@ def _nothing_followed(recording: Recording, claims: Sequence[str]) -> Results:
 
 def _alone(joined: Joined, recording: Recording, assumptions: Assumptions) -> ClaimResult:
     narrator = Narrator(Timeline.of(()))
-    result = alone.check(joined, recording, narrator, assumptions.apart_ns, assumptions.clock_error)
-    doubt = hosts.doubt(joined.work, recording) if assumptions.apart_ns is None else None
+    result = overlapping_work.check(joined, recording, narrator, assumptions.apart_ns, assumptions.clock_error)
+    doubt = clock_offsets.doubt(joined.work, recording) if assumptions.apart_ns is None else None
     return result if doubt is None else replace(result, findings=(*result.findings, doubt))
 
 
@@ -140,5 +140,5 @@ def _complete(claim: str, recording: Recording, assumptions: Assumptions) -> Cla
 
 def _warnings(recording: Recording) -> Iterable[str]:
     for clock in recording.clocks.values():
-        if len(recording.clocks) > 1 and clock.unsure > alone.MARGIN_NS:
+        if len(recording.clocks) > 1 and clock.unsure > overlapping_work.MARGIN_NS:
             yield f"the wall clock of {clock.host} was adjusted by up to {clock.unsure / 1e9:.3f} s"

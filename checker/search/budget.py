@@ -23,7 +23,7 @@ from checker.search import rules
 from checker.search.calls import Call, by_key
 from checker.search.findings import of_contradiction, of_search, undecided
 from checker.search.models import MODELS, Model, ModelError, create
-from checker.search.rounds import Report, in_turns
+from checker.search.round_robin import Report, in_turns
 from checker.search.wgl import Found
 from checker.verdict import ClaimResult, Finding, Verdict
 

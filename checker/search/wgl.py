@@ -25,9 +25,9 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from checker.search.call_preconditions import demands
 from checker.search.calls import OPEN, Call
 from checker.search.models import Model
-from checker.search.state_pruning import demands
 
 #: The steps per batch of an uninterrupted search.
 STEPS = 1 << 16

@@ -10,7 +10,7 @@ from multiprocessing.connection import Connection
 
 from checker.search.findings import Shown
 from checker.search.models import ModelError, create
-from checker.search.rounds import Report, in_turns
+from checker.search.round_robin import Report, in_turns
 
 
 def main() -> None:

@@ -4,10 +4,10 @@ A certificate lets a reader confirm a verdict without trusting the checker. It h
 
 - `linearizable`: the intervals in which each key was held, which are replayed (`witness`); or a precedence cycle, which
   is verified edge by edge (`cycles`, `joint_cycles`). If it depends on the number of unknown acquires, the count is
-  repeated (`counting`), case by case if necessary (`cases`).
-- `leases`: the same, with times (`clock`); or two operations that show how long a lock outlived its lease.
+  repeated (`reference_sweep`), case by case if necessary (`case_splits`).
+- `leases`: the same, with times (`lease_timing`); or two operations that show how long a lock outlived its lease.
 - `fencing`, `resource`, `mutual-exclusion`, `ghosts`: a few operations that break a rule; or nothing, because one pass
-  confirms that none do (`pairs`, `holders`, `ghosts`).
+  confirms that none do (`token_order`, `mutual_exclusion`, `ghost_locks`).
 
 One digest binds the certificate to its history and another seals it, so any change to either file is detected, even one
 that would turn a proof into another valid proof.
@@ -22,7 +22,7 @@ from dataclasses import replace
 import msgspec
 
 from checker.history import OPEN, Event, History, Operation, read
-from checker.verifier import ghosts, holders, leases, linearizable, pairs
+from checker.verifier import ghost_locks, leases, linearizable, mutual_exclusion, token_order
 from checker.verifier.certificate_format import (
     FORMAT,
     Certificate,
@@ -58,10 +58,10 @@ __all__ = [
 CLAIMS: dict[str, Callable[[History, Promises, Proof], None]] = {
     "linearizable": linearizable.verify,
     "leases": leases.verify,
-    "fencing": pairs.verify_fencing,
-    "resource": pairs.verify_resource,
-    "mutual-exclusion": holders.verify,
-    "ghosts": ghosts.verify,
+    "fencing": token_order.verify_fencing,
+    "resource": token_order.verify_resource,
+    "mutual-exclusion": mutual_exclusion.verify,
+    "ghosts": ghost_locks.verify,
 }
 
 

@@ -15,10 +15,10 @@ from itertools import pairwise
 
 from checker.history import OPEN, History, Operation
 from checker.verifier import cycles, witness
-from checker.verifier.cases import Cases
+from checker.verifier.case_splits import Cases
 from checker.verifier.certificate_format import Promises, Proof, Rejected, Witness
-from checker.verifier.clock import Clock, Lease, leases, unreliable
 from checker.verifier.cycles import shows
+from checker.verifier.lease_timing import Clock, Lease, leases, unreliable
 from checker.verifier.reference_sweep import Lock, count
 
 NANOSECONDS = 1_000_000_000

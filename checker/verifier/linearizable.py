@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from checker.history import History, Operation
 from checker.verifier import cross_key_cycles, cycles, witness
-from checker.verifier.cases import Cases
+from checker.verifier.case_splits import Cases
 from checker.verifier.certificate_format import Promises, Proof, Rejected
 from checker.verifier.reference_sweep import Lock, count
 

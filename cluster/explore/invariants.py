@@ -22,7 +22,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster.node.core import Applied
-from cluster.node.locks import LockTable
+from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Command, Expire, Expired, Granted, Released, Result
 from cluster.node.raftlog import Entry
 

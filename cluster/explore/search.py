@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
 from cluster.explore.invariants import InvariantError
-from cluster.explore.space import Event, Space, State
+from cluster.explore.state_space import Event, Space, State
 from cluster.plurals import counted
 
 

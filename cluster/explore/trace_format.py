@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from cluster.explore.invariants import InvariantError
-from cluster.explore.space import Event, Space, State
+from cluster.explore.state_space import Event, Space, State
 from cluster.node.message_base import Message
 from cluster.node.messages import Append, AppendReply, TimeoutNow, VoteReply, VoteRequest
 from cluster.node.protocol import Deliver, Forward, PeerMessage

@@ -8,13 +8,13 @@ from pathlib import Path
 import typer
 
 from cluster.faulty.control import ControlFile
-from cluster.faulty.files import FaultyFiles
+from cluster.faulty.file_system import FaultyFiles
 from cluster.mutants import MUTANTS, names
 from cluster.node.cli import main
 from cluster.node.core import Core
 from cluster.node.exits import EXIT_USAGE
 from cluster.node.file_system import Files
-from cluster.node.serve import add_serve
+from cluster.node.serve_command import add_serve
 from cluster.node.storage import Storage
 
 USAGE = f"usage: python -m cluster.faulty CONTROL [MUTANT] serve ...; MUTANT is one of: {', '.join(names())}"

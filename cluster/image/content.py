@@ -22,7 +22,7 @@ from cluster.venvs.installer import InstallError, uv
 #: The parts of `cluster` that run only in the testbed, so nodes do not need their imports. The agent is under `places`
 #: but uses only the standard library.
 NOT_FOR_NODES = frozenset(
-    {"image", "libraries", "mounted", "places", "systems", "wire", "requirements.py", "subject.py", "venvs"}
+    {"image", "libraries", "fuse_disk", "places", "systems", "wire", "pip_requirements.py", "code_identity.py", "venvs"}
 )
 
 #: How many digits of the digest name an image.

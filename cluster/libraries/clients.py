@@ -25,21 +25,21 @@ from typing import Any
 
 import psutil
 
-from cluster import requirements, venvs
+from cluster import pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.libraries import launcher, process_tree
-from cluster.libraries.adapter import SECOND_RELEASE, Adapter
+from cluster.libraries.adapter_metadata import SECOND_RELEASE, Adapter
+from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
-from cluster.libraries.process import CHANNEL, ClientGoneError, ClientProcess, Spawn
-from cluster.libraries.program import Program, prepare
-from cluster.places import ownership
+from cluster.libraries.program_adapter import Program, prepare
+from cluster.places import ownership_markers
 from cluster.places.base import HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
-from cluster.systems.access import Access
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
+from cluster.systems.credentials import Access
 
-DRIVER = Path(__file__).with_name("driver.py")
+DRIVER = Path(__file__).with_name("client_main.py")
 #: The time that an adapter may take to connect on a busy machine.
 OPEN_BUDGET_S = 60.0
 
@@ -96,9 +96,9 @@ class LibraryClients:
         """Return the installed version of the first package, or None if there is none or it is a local directory."""
         if self.adapter.program is not None:
             return prepare(self.adapter.program, logger.info).version
-        if not self.adapter.packages or requirements.is_folder(self.adapter.packages[0]):
+        if not self.adapter.packages or pip_requirements.is_folder(self.adapter.packages[0]):
             return None
-        return venvs.installed(self._python).get(requirements.bare(self.adapter.packages[0]))
+        return venvs.installed(self._python).get(pip_requirements.bare(self.adapter.packages[0]))
 
     async def start(self, servers: Mapping[str, Server], place: Place | None = None) -> None:
         """Start a process for each named client, on its own host if the place offers hosts. Raises PlaceError."""
@@ -196,7 +196,7 @@ class LibraryClients:
         inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "PYTHONHOME")}
         if venvs.is_own(self._python) and (path := os.environ.get(venvs.PATH_VARIABLE)):
             inherited["PYTHONPATH"] = path
-        return {**inherited, **ownership.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
+        return {**inherited, **ownership_markers.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
 
     def _watch(self, process: psutil.Process) -> None:
         try:

@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any
 
-from cluster.libraries.process import CLIENT_VARIABLE, START_BUDGET_S
+from cluster.libraries.client_process import CLIENT_VARIABLE, START_BUDGET_S
 from cluster.places.base import Process
 from cluster.places.networks.namespaces import pidfd_open
 from cluster.places.processes.reaper import Reaper

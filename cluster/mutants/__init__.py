@@ -10,16 +10,16 @@ from typing import NamedTuple
 
 from cluster.mutants import (
     clients,
-    countdowns,
     delayed_requests,
     elections,
     grants,
     keys,
-    logs,
+    lease_timers,
+    lock_removal,
     membership,
-    orphans,
+    orphaned_locks,
+    raft_log,
     reads,
-    removals,
     snapshots,
     tokens,
 )
@@ -69,34 +69,36 @@ MUTANTS = {
     ),
     # releases and expiries
     "expire-ignores-token": Mutant(
-        "countdowns outlive their locks, and an expiry removes whatever holds the key", removals.ExpireIgnoresToken
+        "countdowns outlive their locks, and an expiry removes whatever holds the key", lock_removal.ExpireIgnoresToken
     ),
     "ghost-clean-up-any-holder": Mutant(
-        "ghost clean-up releases the key regardless of its current holder", removals.CleansUpAnyHolder
+        "ghost clean-up releases the key regardless of its current holder", lock_removal.CleansUpAnyHolder
     ),
-    "no-ghost-clean-up": Mutant("a disconnected client's grant stays until its lease expires", removals.NoGhostCleanUp),
+    "no-ghost-clean-up": Mutant(
+        "a disconnected client's grant stays until its lease expires", lock_removal.NoGhostCleanUp
+    ),
     "orphans-of-dead-leaders": Mutant(
-        "a grant that a dead leader never announced stays until its lease expires", orphans.LeavesOrphans
+        "a grant that a dead leader never announced stays until its lease expires", orphaned_locks.LeavesOrphans
     ),
-    "release-ignores-token": Mutant("a release removes whatever holds the key", removals.ReleaseIgnoresToken),
+    "release-ignores-token": Mutant("a release removes whatever holds the key", lock_removal.ReleaseIgnoresToken),
     "release-on-applied-state": Mutant(
-        "a release is judged on the applied state instead of the projected one", removals.ReleaseOnAppliedState
+        "a release is judged on the applied state instead of the projected one", lock_removal.ReleaseOnAppliedState
     ),
     # leases
-    "follower-removes": Mutant("a follower drops a lock when its own countdown is over", countdowns.FollowerRemoves),
+    "follower-removes": Mutant("a follower drops a lock when its own countdown is over", lease_timers.FollowerRemoves),
     "countdown-ended-by-key": Mutant(
         "a lock granted in the same batch that ends the key's previous lock never expires",
-        countdowns.EndsByKey,
+        lease_timers.EndsByKey,
     ),
-    "lease-from-queueing": Mutant("a waiter's lease counts from when it queued", countdowns.FromQueueing),
-    "lease-in-16-bits": Mutant("a lease of more than 65,535 ms ends too early", countdowns.In16Bits),
-    "lease-on-wall-clock": Mutant("leases are counted down by the wall clock", countdowns.OnWallClock),
-    "lease-restarted-by-leader": Mutant("every new leader restarts all leases", countdowns.RestartedByLeader),
+    "lease-from-queueing": Mutant("a waiter's lease counts from when it queued", lease_timers.FromQueueing),
+    "lease-in-16-bits": Mutant("a lease of more than 65,535 ms ends too early", lease_timers.In16Bits),
+    "lease-on-wall-clock": Mutant("leases are counted down by the wall clock", lease_timers.OnWallClock),
+    "lease-restarted-by-leader": Mutant("every new leader restarts all leases", lease_timers.RestartedByLeader),
     "short-lease-behind-long": Mutant(
-        "leases expire in start order, so a short one waits for earlier long ones", countdowns.ShortBehindLong
+        "leases expire in start order, so a short one waits for earlier long ones", lease_timers.ShortBehindLong
     ),
     "timers-not-armed": Mutant(
-        "locks that a node knows from its log or a snapshot have no countdown", countdowns.OnlyOfOwnGrants
+        "locks that a node knows from its log or a snapshot have no countdown", lease_timers.OnlyOfOwnGrants
     ),
     # reads
     "held-from-memory": Mutant(
@@ -141,21 +143,23 @@ MUTANTS = {
         membership.DoneBeforeCommit,
     ),
     # log, snapshots, disk
-    "answers-before-fsync": Mutant("a node answers before its log is on disk", logs.AnswersBeforeFsync),
-    "applies-twice": Mutant("a restarted node reapplies entries that its snapshot already contains", logs.AppliesTwice),
+    "answers-before-fsync": Mutant("a node answers before its log is on disk", raft_log.AnswersBeforeFsync),
+    "applies-twice": Mutant(
+        "a restarted node reapplies entries that its snapshot already contains", raft_log.AppliesTwice
+    ),
     "cuts-at-damage": Mutant(
-        "a damaged record and everything after it are discarded as a torn write", Core, logs.CutsAtDamage
+        "a damaged record and everything after it are discarded as a torn write", Core, raft_log.CutsAtDamage
     ),
     "cuts-behind-appends": Mutant(
-        "a late duplicate of an append truncates the entries after it", logs.CutsBehindAppends
+        "a late duplicate of an append truncates the entries after it", raft_log.CutsBehindAppends
     ),
-    "keeps-conflicts": Mutant("a follower keeps entries that the leader's log contradicts", logs.KeepsConflicts),
-    "keeps-torn-tail": Mutant("a record torn by a crash stays in the log", Core, logs.KeepsTornTail),
-    "merges-snapshots": Mutant("a snapshot is added to the state instead of replacing it", logs.MergesSnapshots),
+    "keeps-conflicts": Mutant("a follower keeps entries that the leader's log contradicts", raft_log.KeepsConflicts),
+    "keeps-torn-tail": Mutant("a record torn by a crash stays in the log", Core, raft_log.KeepsTornTail),
+    "merges-snapshots": Mutant("a snapshot is added to the state instead of replacing it", raft_log.MergesSnapshots),
     "mixes-snapshots": Mutant(
         "a snapshot that one leader began to send is completed with another one's", snapshots.MixesSnapshots
     ),
-    "no-consistency-check": Mutant("a follower appends whatever it gets", logs.NoConsistencyCheck),
+    "no-consistency-check": Mutant("a follower appends whatever it gets", raft_log.NoConsistencyCheck),
     "owners-not-in-snapshot": Mutant(
         "snapshots omit lock owners, so orphaned grants are not released", snapshots.OwnersNotInSnapshot
     ),

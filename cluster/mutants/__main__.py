@@ -9,7 +9,7 @@ import typer
 from cluster.mutants import MUTANTS, names
 from cluster.node.cli import main
 from cluster.node.exits import EXIT_USAGE
-from cluster.node.serve import add_serve
+from cluster.node.serve_command import add_serve
 
 if len(sys.argv) < 2 or sys.argv[1] not in MUTANTS:
     print(f"usage: python -m cluster.mutants NAME serve ...; NAME is one of: {', '.join(names())}", file=sys.stderr)

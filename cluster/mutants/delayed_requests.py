@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from cluster.node.core import Core
 from cluster.node.protocol import Forward, LockRequest
+from cluster.node.request_handler import RequestHandler
 from cluster.node.request_origins import Session
-from cluster.node.requests import RequestHandler
 
 
 class ServesEarlierTerms(Core):

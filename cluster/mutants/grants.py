@@ -7,13 +7,13 @@ from typing import Any
 
 from cluster.node.core import Core
 from cluster.node.leases import MS
-from cluster.node.locks import Hold, LockTable
+from cluster.node.lock_table import Hold, LockTable
 from cluster.node.log_commands import Grant, Granted, Result
 from cluster.node.members import Members
 from cluster.node.protocol import Acquire, Answer, Confirmed, LockRequest, Refused
 from cluster.node.raftlog import Entry
+from cluster.node.request_handler import Caller, RequestHandler, Waiter
 from cluster.node.request_origins import Session
-from cluster.node.requests import Caller, RequestHandler, Waiter
 
 #: The deadline of a disconnected waiter.
 NEVER = 1 << 62

@@ -10,7 +10,7 @@ from cluster.node.members import Members
 from cluster.node.protocol import Done
 from cluster.node.raft import Raft
 from cluster.node.raftlog import Entry
-from cluster.node.requests import Caller, RequestHandler
+from cluster.node.request_handler import Caller, RequestHandler
 
 
 class OverlappingChanges(Core):

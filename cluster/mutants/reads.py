@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from cluster.node.core import Core
 from cluster.node.protocol import Answer, Refused
-from cluster.node.requests import Caller, RequestHandler
+from cluster.node.request_handler import Caller, RequestHandler
 
 
 class ReadsWithoutQuorum(Core):

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any
 
 from cluster.node.core import Core
-from cluster.node.locks import LockTable
+from cluster.node.lock_table import LockTable
 
 
 class TokenFromWallClock(Core):

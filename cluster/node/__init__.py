@@ -1,7 +1,7 @@
 """`lockd`: a Raft-replicated lock service with leases and fencing tokens.
 
 The core is pure and deterministic: `core.Core` takes the time and one input after another and returns outputs; `raft`,
-`raftlog`, `locks`, `leases`, `requests` and `commands` are its parts.
-The shell around it (`server`, `transport`, `disk`, `storage`, `wire`) owns sockets, the disk and the clock. `client` is
-the asyncio library, `cli` the console script.
+`raftlog`, `lock_table`, `leases`, `request_handler` and `log_commands` are its parts.
+The shell around it (`server`, `transport`, `group_commit`, `storage`, `wire`) owns sockets, the disk and the clock.
+`client` is the asyncio library, `cli` the console script.
 """

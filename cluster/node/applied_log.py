@@ -20,7 +20,7 @@ import msgspec
 
 from cluster.node.core import Applied
 from cluster.node.log_commands import Command, Result
-from cluster.node.requests import Proposed
+from cluster.node.request_handler import Proposed
 
 
 class Began(msgspec.Struct, frozen=True, gc=False):

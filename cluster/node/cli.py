@@ -16,10 +16,10 @@ from typing import Annotated, Any, NoReturn, TypeVar
 
 import typer
 
-from cluster.command_line import program
-from cluster.node import dump
+from cluster.cli_common import program
+from cluster.node import log_dump
 from cluster.node.address import join_address
-from cluster.node.arguments import (
+from cluster.node.cli_arguments import (
     Json,
     Node,
     SecretFile,
@@ -32,7 +32,7 @@ from cluster.node.arguments import (
 )
 from cluster.node.client import Client, Reply, connect
 from cluster.node.exits import EXIT_FAILED, EXIT_REFUSED, EXIT_UNKNOWN, EXIT_USAGE, fail, report_json
-from cluster.node.serve import add_serve
+from cluster.node.serve_command import add_serve
 from cluster.node.storage import StorageError
 
 T = TypeVar("T")
@@ -112,9 +112,9 @@ def _dump_app(of: str, text: str) -> None:
 
     @dumps.command("dump", help=text)
     def dump_one(data: Annotated[Path, typer.Argument(metavar="DIR", help="The node's data directory.")]) -> None:
-        lines = dump.log_lines if of == "log" else dump.snapshot_lines
+        lines = log_dump.log_lines if of == "log" else log_dump.snapshot_lines
         try:
-            for line in lines(dump.read(data)):
+            for line in lines(log_dump.read(data)):
                 print(json.dumps(line))
         except StorageError as error:
             fail(str(error))

@@ -20,10 +20,11 @@ import msgspec
 
 from cluster.node.follower_progress import USUAL_SIZES, Sizes
 from cluster.node.leases import Leases
-from cluster.node.locks import LockTable
+from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Command, Expire, Expired, Grant, Granted, Release, Released, Result
 from cluster.node.members import Members
 from cluster.node.messages import Append, AppendReply, Batch
+from cluster.node.pending_requests import Client, Sessions
 from cluster.node.protocol import (
     Ack,
     Answer,
@@ -43,9 +44,8 @@ from cluster.node.protocol import (
 )
 from cluster.node.raft import LEADER, Persistent, Raft, Timing
 from cluster.node.raftlog import Entry
+from cluster.node.request_handler import Proposed, RequestHandler
 from cluster.node.request_origins import Owners, Session
-from cluster.node.requests import Proposed, RequestHandler
-from cluster.node.sessions import Client, Sessions
 from cluster.node.snapshots import SNAPSHOT_EVERY, pack_state, unpack_owners, unpack_state
 
 LOG_COUNTERS = ("grants", "releases", "expiries")

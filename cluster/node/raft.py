@@ -37,11 +37,11 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.node.configurations import Configurations
 from cluster.node.follower_progress import USUAL_SIZES, Progress, Sizes
 from cluster.node.leases import MS
 from cluster.node.log_commands import Command, Configure, Noop
 from cluster.node.members import Member, Members
+from cluster.node.membership_log import Configurations
 from cluster.node.messages import (
     Append,
     AppendReply,

@@ -19,9 +19,9 @@ from cluster.node.address import split_address
 from cluster.node.applied_log import Record
 from cluster.node.config import Config
 from cluster.node.core import Core, Outputs
-from cluster.node.disk import Disk, Written
+from cluster.node.group_commit import Disk, Written
 from cluster.node.handshake_queue import AT_ONCE
-from cluster.node.inbound import CONNECTIONS_MAX, Connection, Connections
+from cluster.node.inbound_connections import CONNECTIONS_MAX, Connection, Connections
 from cluster.node.members import Members
 from cluster.node.protocol import (
     Hello,
@@ -33,7 +33,7 @@ from cluster.node.storage import DamageError, Storage, StorageError
 from cluster.node.transport import PeerLink
 
 if TYPE_CHECKING:
-    from cluster.node.admin import AdminServer
+    from cluster.node.admin_http import AdminServer
 
 log = logging.getLogger("lockd")
 
@@ -137,7 +137,7 @@ class Server:
 
     def _serve_admin(self, host: str, port: int) -> AdminServer:
         # Few nodes use the admin port, and this import takes a third of the start-up time.
-        from cluster.node.admin import AdminServer
+        from cluster.node.admin_http import AdminServer
 
         try:
             return AdminServer(host, port, self.status)

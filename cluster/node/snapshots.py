@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.node.locks import Hold, LockTable
+from cluster.node.lock_table import Hold, LockTable
 from cluster.node.message_base import Message
 from cluster.node.messages import Snapshot, SnapshotChunk
 from cluster.node.request_origins import Owned, Owners

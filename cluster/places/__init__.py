@@ -9,10 +9,10 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Protocol, runtime_checkable
 
-from cluster.deployment import Deployment
+from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
 from cluster.places.base import Capability, Place, PlaceFactory
-from cluster.places.ssh.hosts import Host
+from cluster.places.ssh.host_config import Host
 from cluster.registry import UnknownNameError, resolve
 from cluster.systems.base import Address, System
 
@@ -21,7 +21,7 @@ _BUILTIN = MappingProxyType(
         "local": "cluster.places.local:LocalPlace",
         "docker": "cluster.places.docker.place:DockerPlace",
         "ssh": "cluster.places.ssh.place:SshPlace",
-        "existing": "cluster.places.existing:ExistingPlace",
+        "existing": "cluster.places.existing_servers:ExistingPlace",
         "sim": "cluster.places.sim:SimPlace",
     }
 )

@@ -21,11 +21,11 @@ from pathlib import Path
 from typing import Any
 
 from cluster.errors import PlaceError
-from cluster.extras import install_command
+from cluster.optional_dependencies import install_command
 from cluster.places import host_script
 from cluster.places.networks import privileges as namespaces
-from cluster.places.networks.process import TalkingProcess, talking_process
-from cluster.places.ownership import Harness, environment
+from cluster.places.networks.host_process import TalkingProcess, talking_process
+from cluster.places.ownership_markers import Harness, environment
 from cluster.systems.base import python_here
 
 FUSE_TYPE = "fuse.fencepost"
@@ -102,7 +102,7 @@ class Mount:
         python = python_here()
         with self._log.open("ab") as log:
             self._process = await self._start(
-                *(*python.command, "cluster.mounted", str(self._control), str(behind), str(self._data), name),
+                *(*python.command, "cluster.fuse_disk", str(self._control), str(behind), str(self._data), name),
                 stderr=log,
                 env={**os.environ, **python.env, **environment(run)},
                 start_new_session=True,

@@ -19,9 +19,9 @@ import psutil
 
 from cluster.errors import PlaceError
 from cluster.places import fuse_mount
-from cluster.places.ownership import FOLDER_VARIABLE, HARNESS_VARIABLE, Harness
-from cluster.places.ssh import resources
-from cluster.places.ssh.hosts import Host
+from cluster.places.ownership_markers import FOLDER_VARIABLE, HARNESS_VARIABLE, Harness
+from cluster.places.ssh import cleanup_records
+from cluster.places.ssh.host_config import Host
 from cluster.plurals import counted
 
 #: SIGKILL acts within milliseconds, unless the process is in an uninterruptible system call.
@@ -50,7 +50,7 @@ class Leftover:
 def find(folder: Path | None = None) -> tuple[list[Leftover], str | None]:
     """Return the resources of all runs, including live ones, and any error from querying Docker. For SSH hosts, use the
     records of this user's runs and of the run in `folder`."""
-    found = [*_processes(), *_mounts(), *map(_on_hosts, resources.find(folder))]
+    found = [*_processes(), *_mounts(), *map(_on_hosts, cleanup_records.find(folder))]
     try:
         found += _containers()
     except PlaceError as problem:
@@ -117,13 +117,13 @@ def _lives(process: psutil.Process) -> bool:
         return False
 
 
-def _on_hosts(left: resources.RunResources) -> Leftover:
-    return Leftover("ssh", left.what, left.harness, left.folder, functools.partial(resources.remove, left))
+def _on_hosts(left: cleanup_records.RunResources) -> Leftover:
+    return Leftover("ssh", left.what, left.harness, left.folder, functools.partial(cleanup_records.remove, left))
 
 
 def find_on(hosts: Sequence[Host]) -> tuple[list[Leftover], list[str]]:
     """Return all runs' resources on these hosts, whoever started them, and the errors from querying hosts."""
-    found, problems = resources.left_on(hosts)
+    found, problems = cleanup_records.left_on(hosts)
     return [_on_hosts(left) for left in found], problems
 
 

@@ -19,7 +19,7 @@ from typing import Any
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
-from cluster.places import fuse_mount, ownership
+from cluster.places import fuse_mount, ownership_markers
 from cluster.places.base import (
     Capability,
     Clock,
@@ -37,7 +37,7 @@ from cluster.places.base import (
 from cluster.places.fuse_mount import Mount
 from cluster.places.links import Linked, Links
 from cluster.places.networks.base import Network
-from cluster.places.networks.choice import PROXIES, choose
+from cluster.places.networks.selection import PROXIES, choose
 from cluster.places.processes import data_folder, faketime, vdso
 from cluster.places.processes.control_files import Controls
 from cluster.places.processes.node_log import NodeLog
@@ -58,8 +58,8 @@ class _Node:
 class LocalPlace(Linked):
     """Runs a cluster as local processes; see `cluster.places.base.Place`.
 
-    `network` is one of `cluster.places.networks.choice.NAMES`, or None for the best available. `outside` lists external
-    servers that nodes and clients must reach.
+    `network` is one of `cluster.places.networks.selection.NAMES`, or None for the best available. `outside` lists
+    external servers that nodes and clients must reach.
     """
 
     name = "local"
@@ -196,7 +196,7 @@ class LocalPlace(Linked):
 
     async def start_node(self, node: str) -> None:
         entry = self._node(node)
-        environment = {**os.environ, **ownership.environment(self._folder)}
+        environment = {**os.environ, **ownership_markers.environment(self._folder)}
         await entry.process.start(lambda: self.system.launch(entry.view), environment)
 
     async def kill_node(self, node: str) -> None:

@@ -26,8 +26,8 @@ from cluster.errors import PlaceError
 from cluster.node.address import is_loopback
 from cluster.redaction import redact_bytes
 from cluster.systems import conda
-from cluster.systems.access import Access, tls_context
 from cluster.systems.base import Address, Launch, LockClient, NodeCounts, NodeStatus, NodeUnreachable, NodeView
+from cluster.systems.credentials import Access, tls_context
 
 #: Searched after PATH: Debian keeps servers outside the PATH of ordinary users.
 SERVERS_PATH = ("/usr/sbin", "/usr/local/sbin")

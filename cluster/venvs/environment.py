@@ -17,9 +17,9 @@ from urllib.parse import unquote, urlsplit
 
 from packaging.version import Version
 
-from cluster import subject
-from cluster.requirements import INSTALLED, bare, is_folder, project, split_extras
-from cluster.subject import Subject
+from cluster import code_identity
+from cluster.code_identity import Subject
+from cluster.pip_requirements import INSTALLED, bare, is_folder, project, split_extras
 from cluster.venvs import interpreters, resolution, wheels
 from cluster.venvs.cache import cache_folder, key, locked, publish
 from cluster.venvs.installer import InstallError, uv
@@ -54,7 +54,9 @@ class Environment:
         if origin.get("dir_info", {}).get("editable") and source.is_dir():
             return Subject.of_path("folder", source, bare(package), found.version)
         files = {str(file): Path(file.locate()) for file in found.files or () if wheels.is_code(str(file))}
-        code = subject.combined((name, subject.digest(path)) for name, path in files.items() if path.is_file())
+        code = code_identity.combined(
+            (name, code_identity.digest(path)) for name, path in files.items() if path.is_file()
+        )
         commit = origin.get("vcs_info", {}).get("commit_id")
         return Subject("package", bare(package), found.version, code, commit, code_sha256=code)
 

@@ -10,8 +10,8 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from cluster import subject
-from cluster.requirements import bare, located
+from cluster import code_identity
+from cluster.pip_requirements import bare, located
 from cluster.venvs import interpreters
 from cluster.venvs.cache import key, locked, publish
 from cluster.venvs.installer import InstallError, index_settings, uv
@@ -69,7 +69,7 @@ def contents(resolved: Sequence[str], python: Interpreter, cache: Path) -> list[
     digests = []
     for line in resolved:
         if " @ file:" in line and cache.as_uri() not in line:
-            digests.append(subject.digest(Path(located(line.partition(" @ ")[2], cache))))
+            digests.append(code_identity.digest(Path(located(line.partition(" @ ")[2], cache))))
         elif re.search(r" @ https?://", line) and "#sha256=" not in line:
             digests.append(_downloaded(line, python))
     return digests

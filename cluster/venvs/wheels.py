@@ -17,8 +17,8 @@ from pathlib import Path
 
 from packaging.utils import parse_wheel_filename
 
-from cluster import subject
-from cluster.subject import Subject
+from cluster import code_identity
+from cluster.code_identity import Subject
 from cluster.venvs.cache import key, locked, publish
 from cluster.venvs.installer import InstallError, uv
 from cluster.venvs.interpreters import Interpreter
@@ -41,10 +41,10 @@ def of(source: Path, python: Interpreter, cache: Path, say: Callable[[str], obje
     """Return the wheel for the current content of a folder, sdist or wheel. Raises InstallError, OSError."""
     if not source.exists():
         raise InstallError(f"{source} could not be installed: no such file or directory")
-    digest = subject.digest(source)
-    commit, modified = subject.commit_of(source)
+    digest = code_identity.digest(source)
+    commit, modified = code_identity.commit_of(source)
     # Build backends may derive the version from the commit and its tags.
-    tag = subject.git(source, "describe", "--tags", "--always") if source.is_dir() else ""
+    tag = code_identity.git(source, "describe", "--tags", "--always") if source.is_dir() else ""
     entry = cache / "builds" / key(source.name, digest, tag, python)
     with locked(cache / "builds" / key(source)), locked(entry):
         if not entry.exists() or not (cache / entry.read_text("utf-8")).is_file():
@@ -54,10 +54,10 @@ def of(source: Path, python: Interpreter, cache: Path, say: Callable[[str], obje
         file = cache / entry.read_text("utf-8")
     name, version, _, _ = parse_wheel_filename(file.name)
     members = _members(file)
-    code = subject.combined(item for item in members.items() if is_code(item[0]))
-    kind: subject.Kind = "folder" if source.is_dir() else "wheel" if source.suffix == ".whl" else "sdist"
+    code = code_identity.combined(item for item in members.items() if is_code(item[0]))
+    kind: code_identity.Kind = "folder" if source.is_dir() else "wheel" if source.suffix == ".whl" else "sdist"
     # A folder is identified by what it builds, so that unrelated files in it do not make it another release.
-    identity = subject.combined(members.items()) if source.is_dir() else digest
+    identity = code_identity.combined(members.items()) if source.is_dir() else digest
     return Wheel(file, Subject(kind, str(name), str(version), identity, commit, modified, code))
 
 
@@ -97,7 +97,7 @@ def _build(source: Path, python: Interpreter, scratch: Path, say: Callable[[str]
             raise
     copy = scratch / "copy" / source.name
     copy.mkdir(parents=True)
-    for name in (file.relative_to(source) for file in subject.source_files(source)):
+    for name in (file.relative_to(source) for file in code_identity.source_files(source)):
         if name.parts[0] not in stores:
             (copy / name).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(source / name, copy / name)
@@ -110,7 +110,7 @@ def _stores(project: Path) -> set[str]:
     """Return the names of the project's top-level directories that hold runs or audits, and no modules."""
     runs = (file for depth in (3, 4, 5) for file in project.glob(f"{'*/' * depth}harness.log"))
     names = {file.relative_to(project).parts[0] for file in runs}
-    return {name for name in names if all(file.suffix != ".py" for file in subject.source_files(project / name))}
+    return {name for name in names if all(file.suffix != ".py" for file in code_identity.source_files(project / name))}
 
 
 def _run_backend(source: Path, python: Interpreter, scratch: Path, original: Path) -> Path:
@@ -131,10 +131,10 @@ def _store(built: Path, source: Path, cache: Path) -> Path:
     """Move a wheel into the cache and return its relative path. Builds with equal content share one file."""
     try:
         parse_wheel_filename(built.name)
-        content = subject.combined(_members(built).items())
+        content = code_identity.combined(_members(built).items())
     except (ValueError, zipfile.BadZipFile) as problem:
         raise InstallError(f"{source} is not a valid wheel: {problem}") from None
-    relative = Path("wheels", key(content, subject.digest(built) if source.suffix == ".whl" else ""), built.name)
+    relative = Path("wheels", key(content, code_identity.digest(built) if source.suffix == ".whl" else ""), built.name)
     if not (cache / relative).exists():
         (cache / relative).parent.mkdir(parents=True, exist_ok=True)
         built.replace(cache / relative)

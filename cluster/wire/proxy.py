@@ -16,8 +16,8 @@ from functools import partial
 from cluster.errors import PlaceError
 from cluster.places.proxies.streams import Connection, Gate, ProxyListener
 from cluster.systems.base import Address
-from cluster.wire.detection import AutoDecoder
 from cluster.wire.log import Kind, Record, WireLog
+from cluster.wire.protocol_detection import AutoDecoder
 
 #: Older unanswered requests of a connection are forgotten.
 OPEN_REQUESTS_MAX = 1000

@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.subject import digest
-from fencepost.files import write_text
+from cluster.code_identity import digest
+from fencepost.atomic_files import write_text
 
 PAGE, STATEMENT, SUMS, RUNS = "audit.html", "statement.json", "SHA256SUMS", "runs"
 SIGNATURE = f"{STATEMENT}.sig"

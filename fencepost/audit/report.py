@@ -9,12 +9,12 @@ from typing import Any
 
 import jinja2
 
-from cluster.subject import Subject
+from cluster.code_identity import Subject
 from fencepost import version
 from fencepost.audit.evidence import SUMS
 from fencepost.audit.result import Result
 from fencepost.suites.comparison import Change, Row
-from fencepost.suites.suite import Summary
+from fencepost.suites.entries import Summary
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
 PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"

@@ -12,20 +12,21 @@ from rich.console import Console
 
 import checker
 from checker.history import HistoryError
-from cluster.subject import Subject
+from cluster.code_identity import Subject
+from fencepost.atomic_files import write_json, write_text
 from fencepost.audit import evidence, gaps, signing
 from fencepost.audit.report import Audit
 from fencepost.audit.result import AuditedRun, Result
 from fencepost.exits import UserError
-from fencepost.files import write_json, write_text
 from fencepost.histories import certificates
 from fencepost.run_folder import RunFolder
 from fencepost.runs.result_entry import Entry
 from fencepost.runs.stored_run import StoredRun
-from fencepost.scenario import Scenario, ScenarioError, artefacts
+from fencepost.scenario import Scenario, ScenarioError, release_artefacts
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import index
-from fencepost.suites import comparison, runner, suite
+from fencepost.suites import comparison, runner
+from fencepost.suites import entries as suite
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
 
@@ -46,7 +47,7 @@ def run(
         raise UserError(f"{out}: already exists; an audit needs a new or empty directory")
     if key is not None and not (key.is_file() and shutil.which("ssh-keygen")):
         raise UserError(f"--sign: {key} must be an SSH key file, and ssh-keygen must be installed")
-    subject, reference = artefacts.identify(artefact)
+    subject, reference = release_artefacts.identify(artefact)
     before = [] if baseline is None else _baseline(baseline)
     # A planted bug may be an old, broken release, which the subject must not replace.
     planned = [one if one.planted else replace(one, subject=reference) for one in suite.collect(paths, seed)]

@@ -17,10 +17,10 @@ import checker
 from checker import verifier
 from checker.certificates.write import seal
 from checker.history import HistoryError
+from fencepost.atomic_files import document
 from fencepost.audit import evidence, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
 from fencepost.exits import UserError
-from fencepost.files import document
 from fencepost.locktest import result as lock_test
 from fencepost.locktest.result import LockTestResult, State
 from fencepost.run_folder import RunFolder
@@ -29,7 +29,7 @@ from fencepost.runs.result_entry import Entry
 from fencepost.runs.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from fencepost.store import index
-from fencepost.suites.suite import entry_of
+from fencepost.suites.entries import entry_of
 
 
 class _Resource(msgspec.Struct):

@@ -14,12 +14,12 @@ import jinja2
 import yaml
 
 from cluster import systems
-from cluster.subject import git, repository_of, source_files
-from fencepost import invocation
+from cluster.code_identity import git, repository_of, source_files
+from fencepost import command_hints
 from fencepost.ci import install_source
 from fencepost.exits import UserError
 from fencepost.scenario import Scenario, ScenarioError, adapters, load, suite_file
-from fencepost.scenario.yaml_file import open_yaml
+from fencepost.scenario.yaml_document import open_yaml
 
 SUITE = Path("ci/fencepost.yaml")
 WORKFLOWS = {"github": Path(".github/workflows/fencepost.yml"), "gitlab": Path(".gitlab-ci.yml")}
@@ -52,7 +52,7 @@ def write(provider: str | None, folder: Path) -> list[str]:
         raise UserError(f"new ci: {problem.filename}: {problem.strerror}") from None
     if ignored := [str(name) for name in files if _is_ignored(root, name)]:
         notes.append(f"Git ignores {', '.join(ignored)}, which the job needs: use `git add --force`")
-    command = invocation.command(["suite", os.path.relpath(root / SUITE)])
+    command = command_hints.command(["suite", os.path.relpath(root / SUITE)])
     written = ", ".join(os.path.relpath(root / name) for name in files)
     return [f"wrote {written}", *notes, "try the suite, then commit these files:", f"  {command}"]
 

@@ -16,8 +16,8 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
-from cluster.command_line import program
-from fencepost.commands.catalog import LazyGroup
+from cluster.cli_common import program
+from fencepost.commands.command_groups import LazyGroup
 from fencepost.exits import UserError
 
 EPILOG = (

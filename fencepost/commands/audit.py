@@ -12,9 +12,9 @@ from typer.core import TyperGroup
 from fencepost.audit import evidence, runner, verification
 from fencepost.commands.app import EPILOG, make_console
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.scenario import artefacts
+from fencepost.scenario import release_artefacts
 from fencepost.suites import tables
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 
 class _DefaultToRun(TyperGroup):
@@ -35,7 +35,7 @@ app.add_typer(audit_app, name="audit")
 def audit_run(
     scenarios: Annotated[list[Path], typer.Argument(metavar="SUITE...", help="Suites, scenarios or folders of them.")],
     subject: Annotated[
-        str, typer.Option(metavar=artefacts.METAVAR, help="The wheel, sdist, folder, program or image to test.")
+        str, typer.Option(metavar=release_artefacts.METAVAR, help="The wheel, sdist, folder, program or image to test.")
     ],
     out: Annotated[Path, typer.Option(metavar="DIR", help="A new directory for the page, statement and evidence.")],
     baseline: Annotated[

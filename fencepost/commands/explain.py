@@ -13,16 +13,17 @@ import typer
 import checker
 from checker.history import Event
 from cluster.wire import log
+from fencepost.atomic_files import document
 from fencepost.commands.app import JsonOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.files import document
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
 from fencepost.locktest import result
-from fencepost.report import picture, plain_text, story
+from fencepost.report import explanation as story
+from fencepost.report import plain_text, timeline_drawing
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.reader import clock_error_of
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 app = typer.Typer()
 
@@ -58,7 +59,7 @@ def explain(
     console = make_console(False)
     console.print(harmless(explanation.headline), style="bold red", highlight=False, markup=False)
     console.print()
-    for line in picture.lines(explanation, min(console.width, 120)):
+    for line in timeline_drawing.lines(explanation, min(console.width, 120)):
         console.print(line, no_wrap=True, crop=True)
     for step_text in plain_text.steps(explanation):
         console.print(step_text, highlight=False, markup=False)

@@ -10,6 +10,7 @@ from typing import Annotated, Any
 import typer
 
 from cluster.explore import Bounds, Explored, InvariantError, lines, mermaid
+from fencepost.atomic_files import write_text
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
@@ -21,7 +22,6 @@ from fencepost.commands.app import (
 )
 from fencepost.commands.search_options import known_mutant, seconds
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.files import write_text
 from fencepost.runs.interrupts import terminable
 from fencepost.search import model_checking
 

@@ -17,6 +17,7 @@ from cluster import places, systems
 from cluster.plurals import counted
 from fencepost import executors
 from fencepost import scenario as scenarios
+from fencepost.atomic_files import write_text
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
@@ -29,7 +30,6 @@ from fencepost.commands.app import (
 )
 from fencepost.commands.search_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.files import write_text
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
@@ -38,8 +38,8 @@ from fencepost.search import fuzz as fuzzing
 from fencepost.search import library_fuzz, scenario_schedule, variants
 from fencepost.search.fuzz import Ran, Tally
 from fencepost.search.library_fuzz import Search
-from fencepost.store import folders
-from fencepost.suites import workers
+from fencepost.store import layout
+from fencepost.suites import local_workers
 
 app = typer.Typer()
 
@@ -171,7 +171,7 @@ def _libraries(search: Search, jobs: int | None, console: Console, folder: Path,
         line = f"{kind:<12}{ran.scenario}, seed {ran.seed}: {ran.message}  {where}"
         console.print(line, markup=False, highlight=False, soft_wrap=True)
 
-    tally = search.run(jobs or workers.WAITING_PER_CORE * (os.cpu_count() or 1), folder, told)
+    tally = search.run(jobs or local_workers.WAITING_PER_CORE * (os.cpu_count() or 1), folder, told)
     _show_gaps(tally, console)
     if as_json:
         print_json({**tally.to_dict(), "folders": folders})
@@ -218,7 +218,7 @@ class _Reporter:
         self._say(tally.words())
 
     def _write(self, plan: Scenario) -> None:
-        file = self._folder / folders.folder_name(plan.name) / f"seed-{plan.seed}.yaml"
+        file = self._folder / layout.folder_name(plan.name) / f"seed-{plan.seed}.yaml"
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
             write_text(file, scenarios.dump(plan))

@@ -18,8 +18,8 @@ from fencepost.console import verdicts
 from fencepost.exits import Exit, Finished, UserError, worst
 from fencepost.histories import certificates, external_formats, recordings
 from fencepost.histories import check as checking
-from fencepost.histories.request import Request
-from fencepost.terminal import harmless
+from fencepost.histories.check_options import Request
+from fencepost.terminal_escaping import harmless
 
 app = typer.Typer()
 

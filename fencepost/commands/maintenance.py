@@ -9,8 +9,8 @@ from typing import Annotated, NoReturn
 import typer
 
 from cluster import places
-from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
+from cluster.places.docker import image_build
 from fencepost.commands.app import EPILOG, AcceptOption, JsonOption, VerboseOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.maintenance import cleanup as upkeep
@@ -102,7 +102,7 @@ def build_image(
     base is built from Debian packages, with a notice.
     """
     client = docker_engine.connect()
-    image = build.build(client, print, from_packages=True) if from_packages else build.ensure(client, print)
+    image = image_build.build(client, print, from_packages=True) if from_packages else image_build.ensure(client, print)
     print(f"the image is {image}")
     raise Finished(Exit.VALID)
 

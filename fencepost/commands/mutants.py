@@ -14,12 +14,12 @@ import typer
 from rich.console import Console
 
 from cluster.mutants import MUTANTS
-from fencepost import invocation
+from fencepost import command_hints
 from fencepost import scenario as scenario_files
+from fencepost.atomic_files import write_json, write_text
 from fencepost.commands.app import JsonOption, QuietOption, StoreOption, expect_writable, make_console, print_json
 from fencepost.commands.search_options import JobsOption, engine_named, known_mutant, with_mutant
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.files import write_json, write_text
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
@@ -83,7 +83,7 @@ def mutants_run(
         if hunt.found and place == "sim":
             path = next(one.path for one in hunted if one.name == hunt.scenario)
             again = ["fuzz", str(path), "--mutant", name, "--seeds", f"{hunt.last_seed}..{hunt.last_seed}"]
-            print(f"again       {invocation.command(again)}")
+            print(f"again       {command_hints.command(again)}")
     raise Finished(Exit.VIOLATED if hunt.found else Exit.VALID)
 
 

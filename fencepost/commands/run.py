@@ -9,8 +9,8 @@ from typing import Annotated
 
 import typer
 
-from cluster.places.ownership import Harness
-from fencepost import launch
+from cluster.places.ownership_markers import Harness
+from fencepost import run_or_test
 from fencepost.commands.app import (
     EPILOG,
     AcceptOption,
@@ -28,9 +28,9 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs import provenance, runner, tables
 from fencepost.runs.outcome import Outcome
 from fencepost.runs.repetition import Repetition
-from fencepost.scenario import adapters, artefacts
+from fencepost.scenario import adapters, release_artefacts
 from fencepost.store import index
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 app = typer.Typer()
 
@@ -71,7 +71,7 @@ def run(
     plan = runner.load(
         scenario, place=place, hosts=hosts, network=network, seed=seed, nodes=nodes, time_limit=time_limit
     )
-    outcome = launch.run(
+    outcome = run_or_test.run(
         plan,
         folder,
         make_console(as_json, quiet=quiet, verbose=verbose),
@@ -115,7 +115,7 @@ def repro(
     file = RunFolder(scenario).repro if RunFolder(scenario).repro.is_file() else scenario
     plan = runner.load(file, place=place, network=network)
     if subject is not None:
-        plan = artefacts.substituted(plan, artefacts.identify(subject)[1])
+        plan = release_artefacts.substituted(plan, release_artefacts.identify(subject)[1])
     if bisect and adapters.uses_stored_code(plan):
         print(f"{file} would test its stored code, not this commit; add --subject .", file=sys.stderr)
         raise Finished(BISECT_SKIP)
@@ -125,7 +125,7 @@ def repro(
         if times > 1:
             console.rule(f"{number + 1} of {times}", style="dim")
         try:
-            outcomes.append(launch.run(plan, folder, console))
+            outcomes.append(run_or_test.run(plan, folder, console))
         except UserError as problem:
             if not outcomes:
                 raise

@@ -15,11 +15,11 @@ from checker import CLAIMS
 from cluster import places, systems
 from fencepost import executors
 from fencepost import scenario as scenarios
+from fencepost.atomic_files import write_text
 from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
 from fencepost.commands.search_options import JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.files import write_text
-from fencepost.report import sequence, story
+from fencepost.report import explanation, sequence_diagram
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import adapters
@@ -66,7 +66,7 @@ def shrink(
     if claim is not None and claim not in CLAIMS:
         raise UserError(f"--claim: found {claim!r}; there are {', '.join(CLAIMS)}")
     target = out or Path(f"{scenario.stem}.min.yaml")
-    pictures = {".mmd": sequence.mermaid, ".svg": sequence.svg}
+    pictures = {".mmd": sequence_diagram.mermaid, ".svg": sequence_diagram.svg}
     if target.suffix in pictures:
         raise UserError(f"--out: found {out}, which is a diagram's name; expected a YAML file, such as small.yaml")
     expect_writable(target)
@@ -89,10 +89,12 @@ def shrink(
         logging.disable(logging.CRITICAL)
         where = engine_named(None, jobs)
         pool = where.open()
-        shrinker = shrinking.Shrinker(claim, observe, budget_s, pool, where.width(pool), rank=story.rank)
+        shrinker = shrinking.Shrinker(claim, observe, budget_s, pool, where.width(pool), rank=explanation.rank)
         shrink_it = partial(shrinker.shrink, plan)
     else:
-        shrinker = shrinking.Shrinker(claim, observe, budget_s * SHRINKING, try_out=trials.attempt, rank=story.rank)
+        shrinker = shrinking.Shrinker(
+            claim, observe, budget_s * SHRINKING, try_out=trials.attempt, rank=explanation.rank
+        )
         shrink_it = partial(trials.shrink, shrinker, plan)
     try:
         with terminable():

@@ -9,6 +9,7 @@ from typing import Annotated, Literal
 import typer
 
 from cluster.quantities import parse_duration_ns
+from fencepost.atomic_files import write_json, write_text
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
@@ -24,13 +25,12 @@ from fencepost.commands.app import (
 from fencepost.commands.search_options import EngineOption, engine_named
 from fencepost.executors import EngineError
 from fencepost.exits import Finished, UserError
-from fencepost.files import write_json, write_text
 from fencepost.findings import accepted as accepted_file
-from fencepost.suites import conclusion, latest_releases, runner, tables, workers
+from fencepost.suites import entries as suites
+from fencepost.suites import findings_update, latest_releases, local_workers, runner, tables
 from fencepost.suites import junit as junit_xml
 from fencepost.suites import markdown as markdown_page
 from fencepost.suites import metrics as open_metrics
-from fencepost.suites import suite as suites
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
 
@@ -117,15 +117,15 @@ def suite(
     journal = interrupted or Journal.begin(folder, name, drawn, _seconds(budget))
     budget_s = journal.budget_s if budget is None else _seconds(budget)
     plan = Plan(
-        planned, seed=journal.seed, budget_s=budget_s, shard=_shard(shard), red=conclusion.recently_failing(where)
+        planned, seed=journal.seed, budget_s=budget_s, shard=_shard(shard), red=findings_update.recently_failing(where)
     )
-    width = jobs or workers.default_width(planned)
+    width = jobs or local_workers.default_width(planned)
     progress.print(f"seed        {journal.seed}", markup=False, highlight=False)
     try:
         entries = runner.run(plan, journal, folder, progress, width, cluster)
     except EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
-    result, found = conclusion.conclude(
+    result, found = findings_update.conclude(
         name, entries, where, decided, journal.name, only_new=fail_on == "new", announce=on_new is not None
     )
     journal.end(result.exit)
@@ -143,7 +143,7 @@ def suite(
     if metrics is not None:
         write_file(metrics, lambda path: write_text(path, open_metrics.page(result, found)))
     if on_new is not None:
-        for warning in conclusion.announce(on_new, found, where):
+        for warning in findings_update.announce(on_new, found, where):
             console.print(f"warning     {warning}", style="yellow", markup=False)
     if as_json:
         print_json(result.to_dict())

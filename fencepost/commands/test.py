@@ -8,9 +8,10 @@ from typing import Annotated
 import msgspec
 import typer
 
+from cluster.pip_requirements import INSTALLED
 from cluster.quantities import NS_PER_MS, parse_duration_ns
 from cluster.registry import UnknownNameError
-from cluster.requirements import INSTALLED
+from fencepost.atomic_files import write_text
 from fencepost.commands.app import (
     EPILOG,
     JsonOption,
@@ -23,8 +24,7 @@ from fencepost.commands.app import (
     write_file,
 )
 from fencepost.exits import Finished, UserError
-from fencepost.files import write_text
-from fencepost.locktest import junit, page, runner
+from fencepost.locktest import html_report, junit, runner
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import A_LEASE, LEASE_MS, LEASES_MS, LockTestSpec
 from fencepost.scenario.reader import for_test, override
@@ -96,7 +96,7 @@ def run_test(
     if junit_file is not None:
         write_file(junit_file, lambda path: junit.write(path, result))
     if html_file is not None:
-        write_file(html_file, lambda path: write_text(path, page.render(result, path.parent)))
+        write_file(html_file, lambda path: write_text(path, html_report.render(result, path.parent)))
     raise Finished(result.exit_code)
 
 

@@ -11,10 +11,10 @@ import typer
 from fencepost import scenario as scenarios
 from fencepost.commands.app import EPILOG, JsonOption, print_json
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.runs.plan import describe_fault
+from fencepost.runs.plan_display import describe_fault
 from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
-from fencepost.scenario.yaml_file import open_yaml
-from fencepost.terminal import harmless
+from fencepost.scenario.yaml_document import open_yaml
+from fencepost.terminal_escaping import harmless
 
 app = typer.Typer()
 

@@ -13,10 +13,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import typer
 
-from checker.settle import SETTLED_NUMBERS
+from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
 from fencepost.exits import Exit
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 #: The number of findings printed per claim. The report shows more.
 FINDINGS_MAX = 3

@@ -13,7 +13,7 @@ from typing import Any
 
 from cluster.plurals import counted
 from fencepost.findings.signature import Signature
-from fencepost.report.story import Step
+from fencepost.report.explanation import Step
 
 #: The confidence needed to call a finding resolved.
 CONFIDENCE = 0.95

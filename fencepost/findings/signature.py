@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from fencepost.report import story
+from fencepost.report import explanation
 
 #: Claims that one run violates usually have one cause. But a lock that is granted too often, and at another time
 #: cannot be acquired, has two bugs, and knowing the first must not hide the second.
@@ -24,10 +24,10 @@ def separate_bugs(results: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
     A liveness violation beside a mutual exclusion violation counts as a second bug.
     """
-    main = story.chosen(results)
+    main = explanation.chosen(results)
     claims = results.get("claims") or {}
     stuck = {**results, "claims": {name: claim for name, claim in claims.items() if name in _LIVENESS}}
-    return [results, stuck] if main is not None and main[0] in _EXCLUSION and story.chosen(stuck) else [results]
+    return [results, stuck] if main is not None and main[0] in _EXCLUSION and explanation.chosen(stuck) else [results]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class Signature:
     @staticmethod
     def of(results: Mapping[str, Any], system: str, library: str = "") -> Signature | None:
         """Return the signature of a run's main violation, or None if it has none."""
-        found = story.chosen(results)
+        found = explanation.chosen(results)
         if found is None:
             return None
         claim, finding = found

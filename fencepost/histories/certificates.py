@@ -13,7 +13,7 @@ from checker.certificates import write as certificates
 from checker.verifier import Certificate
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 
 def write(history: Path, path: Path, results: checker.Results, options: checker.Options) -> Certificate:

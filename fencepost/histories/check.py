@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING
 import msgspec
 
 import checker
-from checker import subhistory
-from checker.explain import drawing
+from checker import minimal_counterexample
+from checker.explain import svg_drawing
 from checker.history import Event
 from fencepost.exits import UserError
 from fencepost.histories import external_formats, recordings
+from fencepost.histories.check_options import Reading, Request
 from fencepost.histories.recordings import parse_share
-from fencepost.histories.request import Reading, Request
 from fencepost.run_folder import RunFolder
 
 # Scenarios and reports are imported on demand: they pull in every place and system, and Jinja.
@@ -63,9 +63,9 @@ def request(
     )
     if not path.is_dir():
         return found
-    from fencepost.histories import run_directory
+    from fencepost.histories import options_from_run
 
-    return run_directory.as_run(found, claims, own_error=clock_error is not None, settle=settle)
+    return options_from_run.as_run(found, claims, own_error=clock_error is not None, settle=settle)
 
 
 def of_recording(recorded: recordings.Recorded, claims: Sequence[str] | None) -> Request:
@@ -81,9 +81,9 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
     UserError.
     """
     results, events = _check(request, events_wanted)
-    small = sum(results.operations.values()) <= subhistory.OPERATIONS_MAX_FOR_PARTS
+    small = sum(results.operations.values()) <= minimal_counterexample.OPERATIONS_MAX_FOR_PARTS
     if "linearizable" in results.violated and request.reading.model is None and small:
-        results = subhistory.with_parts(results, _history(request, events), request.options)
+        results = minimal_counterexample.with_parts(results, _history(request, events), request.options)
     return replace(results, warnings=(*results.warnings, *request.warnings)), events
 
 
@@ -97,14 +97,14 @@ def write_parts(results: checker.Results, request: Request, events: Sequence[Eve
     """Write the smallest invalid sub-history of each `linearizable` finding, and return the paths. Raises UserError."""
 
     history = _history(request, events)
-    results = subhistory.with_parts(results, history, request.options)
-    judged = subhistory.judged_history(history, request.options)
+    results = minimal_counterexample.with_parts(results, history, request.options)
+    judged = minimal_counterexample.judged_history(history, request.options)
     findings = results.claims["linearizable"].findings if "linearizable" in results.claims else ()
     written = []
     try:
         folder.mkdir(parents=True, exist_ok=True)
         for number, finding in enumerate(findings, 1):
-            part = subhistory.of_finding(finding, judged)
+            part = minimal_counterexample.of_finding(finding, judged)
             if part:
                 path = folder / f"linearizable-{number}.jsonl"
                 path.write_bytes(msgspec.json.Encoder().encode_lines(part))
@@ -164,7 +164,7 @@ def draw(results: checker.Results, folder: Path) -> list[Path]:
         for claim, result in results.claims.items():
             for number, finding in enumerate((found for found in result.findings if found.operations), 1):
                 path = folder / f"{claim}-{number}.svg"
-                path.write_text(drawing.draw(finding), encoding="utf-8")
+                path.write_text(svg_drawing.draw(finding), encoding="utf-8")
                 written.append(path)
     except OSError as problem:
         raise UserError(f"{folder}: cannot be written: {problem.strerror or problem}") from None

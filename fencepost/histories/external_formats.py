@@ -9,14 +9,14 @@ from typing import Any
 
 import checker
 from checker import formats
-from checker.formats import Format, Target, conventions, detect
+from checker.formats import Format, Target, detect, key_and_client_inference
 from checker.formats.edn import read_all
-from checker.formats.files import plain_text
+from checker.formats.input_decoding import plain_text
 from checker.formats.mapping import own_events
 from checker.history import Event, History, HistoryError
 from fencepost.exits import UserError
-from fencepost.histories import models
-from fencepost.histories.request import Reading
+from fencepost.histories import model_search
+from fencepost.histories.check_options import Reading
 from fencepost.run_folder import RunFolder
 
 
@@ -47,7 +47,7 @@ def reading(
         if settings and model is None:
             raise UserError("--initial and --nil-unknown are for --model register and cas-register")
         if model is not None:
-            models.validate(model, settings, seconds, megabytes)
+            model_search.validate(model, settings, seconds, megabytes)
         return Reading(_format(format), names, model, independent, seconds, megabytes, settings, layout)
     except HistoryError as problem:
         raise UserError(str(problem)) from None
@@ -109,7 +109,7 @@ def check(
     Raises HistoryError, UserError.
     """
     if how.model is not None:
-        return models.check(path, how, options), ()
+        return model_search.check(path, how, options), ()
     records, odd = formats.read_file(path, how.format, how.layout)
     warnings = (*odd, *(suspicion.words() for suspicion in formats.lint(records)))
     history = _history(path, records, how, warnings)
@@ -124,8 +124,8 @@ def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnin
     if rewritten and how.names == formats.Names() and (own := own_events(records)):
         with suppress(HistoryError):  # the general reading below fills in what is missing, or reports it
             return History.of(own, warnings)
-    records, named = formats.numbered(conventions.with_clients(records))
-    records, guesses = conventions.with_locks_in_values(records, how.names, tokens=True)
+    records, named = formats.numbered(key_and_client_inference.with_clients(records))
+    records, guesses = key_and_client_inference.with_locks_in_values(records, how.names, tokens=True)
     try:
         events = formats.to_events(records, how.names)
     except HistoryError as problem:

@@ -21,8 +21,8 @@ from checker.recordings.logs.field_map import (
     Source,
 )
 from fencepost.exits import UserError
-from fencepost.scenario import values
-from fencepost.scenario.yaml_file import InvalidValueError, Item, Problem, ScenarioError, one_of, open_yaml
+from fencepost.scenario import value_parsers
+from fencepost.scenario.yaml_document import InvalidValueError, Item, Problem, ScenarioError, one_of, open_yaml
 
 T = TypeVar("T")
 
@@ -62,8 +62,8 @@ def load(path: Path) -> Meaning:
         raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
     nowhere: Source = ""
     found = Meaning(
-        time=fields.get("time", values.text(_A_FIELD), DATE),
-        event=fields.get("event", values.text(_A_FIELD), MESSAGE),
+        time=fields.get("time", value_parsers.text(_A_FIELD), DATE),
+        event=fields.get("event", value_parsers.text(_A_FIELD), MESSAGE),
         events=fields.need("events", _events, {}, f"rules for some of {', '.join(EVENTS)}"),
         key=fields.need("key", _source, nowhere, _A_SOURCE),
         process=fields.need(
@@ -71,10 +71,10 @@ def load(path: Path) -> Meaning:
         ),
         host=fields.get("host", _source, None),
         lease=fields.get("lease", _lease, None),
-        late_ns=fields.get("late", values.time_ns, LATE_NS),
+        late_ns=fields.get("late", value_parsers.time_ns, LATE_NS),
         patterns=fields.get("pattern", _one_or_more(_regex), ()),
         optional=fields.get("optional", _one_or_more(one_of(EVENTS)), ()),
-        time_format=fields.get("time_format", values.text("a strptime format"), None),
+        time_format=fields.get("time_format", value_parsers.text("a strptime format"), None),
         reentrant=fields.get("reentrant", Item.boolean, False),
         timezone=fields.get("timezone", _timezone, None),
     )

@@ -10,7 +10,7 @@ import msgspec
 from checker import Results
 from checker.events import Event
 from checker.history import paused_collector
-from checker.recordings import PATTERN, files, logs, watched
+from checker.recordings import PATTERN, files, logs, watch_reader
 from checker.recordings import check as judging
 from checker.recordings.calls import Recording
 from checker.recordings.check import Assumptions
@@ -41,7 +41,7 @@ class Recorded(msgspec.Struct, frozen=True):
 
             found = [file for path in self.paths for file in (_logs(path, self.fields) if path.is_dir() else [path])]
             return logs.read(found, field_map.load(self.fields))
-        return watched.read([file for path in self.paths for file in _files(path)])
+        return watch_reader.read([file for path in self.paths for file in _files(path)])
 
 
 def _files(path: Path) -> list[Path]:

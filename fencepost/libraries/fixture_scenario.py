@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster.requirements import INSTALLED
+from cluster.pip_requirements import INSTALLED
 from cluster.venvs import PATH_VARIABLE
 from fencepost.exits import UserError
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from junitparser import Error, Failure, Skipped, TestCase
 
-from fencepost import invocation
+from fencepost import command_hints
 from fencepost.junit_file import plain, write_suite
 from fencepost.locktest.result import CaseResult, LockTestResult, State
 
@@ -31,6 +31,6 @@ def _element(case: CaseResult, result: LockTestResult) -> TestCase:
     if case.state in _ELEMENTS:
         element.result = [_ELEMENTS[case.state](message=plain(f"{case.title}: {case.reason}"), type_=case.state.value)]
     if case.folder is not None:
-        again = invocation.command(["repro", str(Path(result.folder, case.folder, "repro.yaml"))])
+        again = command_hints.command(["repro", str(Path(result.folder, case.folder, "repro.yaml"))])
         element.system_out = plain("\n".join([case.title, *case.caveats, again]))
     return element

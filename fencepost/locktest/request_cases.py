@@ -10,12 +10,12 @@ import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
+from fencepost.locktest.baseline_cases import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
 from fencepost.locktest.baseline_requests import Request
-from fencepost.locktest.script import CALL_S, EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
-from fencepost.locktest.situations import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
-from fencepost.locktest.subject import Subject
+from fencepost.locktest.case_builder import CALL_S, EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
+from fencepost.locktest.lock_under_test import Subject
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
-from nemesis.signals import HEALED, TIMEOUT
+from nemesis.named_events import HEALED, TIMEOUT
 
 #: A grant that a lost message orphans must live long enough for the checker to see the lock stuck, on a busy machine.
 ORPHAN_LEASE_S = 9.0

@@ -71,7 +71,7 @@ class LockTestResult(msgspec.Struct, frozen=True):
     """The result of `fencepost test`.
 
     `guarantees` maps fault to claim to state. `protocol` lists the requests that the client sent in each situation
-    (`fencepost.locktest.situations`), and `problems` says why the test is incomplete.
+    (`fencepost.locktest.baseline_cases`), and `problems` says why the test is incomplete.
     """
 
     library: str

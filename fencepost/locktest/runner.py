@@ -17,22 +17,22 @@ from cluster import systems, venvs
 from cluster.errors import PlaceError
 from cluster.libraries.launcher import shared_launcher
 from cluster.systems.server import missing
+from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
-from fencepost.files import unwritable, write_json, write_text
-from fencepost.locktest import evidence, page, result, summary, terminal
-from fencepost.locktest.execution import Executor, started
-from fencepost.locktest.outcome import merged
+from fencepost.locktest import case_directories, html_report, result, summary, terminal
+from fencepost.locktest.case_executor import Executor, started
+from fencepost.locktest.lock_under_test import Subject, subject_of
+from fencepost.locktest.merged_outcome import merged
 from fencepost.locktest.result import LockTestResult, State
 from fencepost.locktest.scheduler import Findings, Scheduler
-from fencepost.locktest.subject import Subject, subject_of
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
-from fencepost.runs.budgets import PhaseError
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
 from fencepost.runs.outcome import Outcome
-from fencepost.runs.service import Service
+from fencepost.runs.service_under_test import Service
+from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario, adapters, dump
-from fencepost.store import folders
+from fencepost.store import layout
 
 #: Cases mostly wait. Forked clients share their memory; others, such as JVMs, do not.
 JOBS_PER_CORE, UNFORKED_JOBS_PER_CORE, JOBS_MAX = 20, 5, 64
@@ -55,15 +55,15 @@ def _run(
         raise UserError(lacking)
     try:
         adapters.environment(base, lambda line: console.print(Text(line, style="dim"), soft_wrap=True))
-        folder = folders.create(store, base.name)
-    except (venvs.InstallError, folders.StoreError) as problem:
+        folder = layout.create(store, base.name)
+    except (venvs.InstallError, layout.StoreError) as problem:
         raise UserError(str(problem)) from problem
     import resource  # POSIX only; simulated runs import this module too
 
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
     test = _Test(subject, folder, jobs)
-    with folders.logging_to(folder.log), terminable():
+    with layout.logging_to(folder.log), terminable():
         end_with_caller()
         try:
             write_text(folder.scenario, dump(scenario))
@@ -114,7 +114,7 @@ class _Test:
             started(replace(subject.base, workload=workload), self._folder) as server,
         ):
             self._server = server
-            evidence.record_subject(subject.base, self._folder, server)
+            case_directories.record_subject(subject.base, self._folder, server)
             executor = Executor(subject, self._folder, server)
             await Scheduler(subject, executor, self._findings, jobs).run()
 
@@ -122,11 +122,11 @@ class _Test:
         findings, folder = self._findings, self._folder
         server = (self._server and self._server.serving) or self._subject.base.system
         for cause, attempts in findings.by_cause.items():
-            evidence.write_reports(findings.confirmed.get(cause, attempts[0]).outcome)
+            case_directories.write_reports(findings.confirmed.get(cause, attempts[0]).outcome)
         seconds = time.monotonic() - self._began
         done = summary.summarize(self._subject, findings, folder.path, server, seconds, self._ended)
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
-        write_text(folder.report, page.render(done, folder.path))
+        write_text(folder.report, html_report.render(done, folder.path))
         results = merged(done, [one.outcome.results for one in findings.attempts if one.outcome.results is not None])
         errors = [*(case.reason for case in done.cases if case.state is State.ERROR), *done.problems]
         failure = errors[0] if done.exit_code == Exit.HARNESS else None

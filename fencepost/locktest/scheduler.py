@@ -17,15 +17,22 @@ from cluster.libraries.launcher import shared_launcher
 from cluster.plurals import counted
 from cluster.wire import log
 from fencepost.libraries.adapter_checks import Answer, Mark
-from fencepost.locktest import baseline_requests, causes, request_cases, server_cases, situations, standard_cases
+from fencepost.locktest import (
+    baseline_cases,
+    baseline_requests,
+    request_cases,
+    root_causes,
+    server_cases,
+    standard_cases,
+)
+from fencepost.locktest.baseline_cases import Situation
 from fencepost.locktest.baseline_requests import Request
-from fencepost.locktest.causes import Cause
-from fencepost.locktest.execution import Attempt, Executor
+from fencepost.locktest.case_builder import Case
+from fencepost.locktest.case_executor import Attempt, Executor
+from fencepost.locktest.guarantee_states import EXCLUSION, state_of
+from fencepost.locktest.lock_under_test import Subject
 from fencepost.locktest.result import State
-from fencepost.locktest.script import Case
-from fencepost.locktest.situations import Situation
-from fencepost.locktest.subject import Subject
-from fencepost.locktest.verdicts import EXCLUSION, state_of
+from fencepost.locktest.root_causes import Cause
 
 #: Runs to confirm a violation: per case, and per cause. Those of one cause run one after another.
 CONFIRMATIONS_MAX, CAUSE_CONFIRMATIONS_MAX = 2, 4
@@ -78,7 +85,7 @@ class Scheduler:
         subject = self._subject
         untraced = [*standard_cases.cases(subject), *server_cases.cases(subject)]
         async with self._group:
-            self._traces = {one.name: self._start(one.traced(subject)) for one in situations.of(subject)}
+            self._traces = {one.name: self._start(one.traced(subject)) for one in baseline_cases.of(subject)}
             if (reason := await self._unusable()) is not None:
                 self._findings.unusable = f"the lock does not work without faults: {reason}"
                 return
@@ -86,15 +93,15 @@ class Scheduler:
                 self._findings.selected += 1
                 self._spawn(self._basics())
             self._start_all(untraced)
-            for situation in situations.of(subject):
+            for situation in baseline_cases.of(subject):
                 self._spawn(self._enumerate(situation))
 
     async def _unusable(self) -> str | None:
         """Return why further cases are pointless, or None: the lock already fails in the fault-free runs."""
-        state, reason = state_of(await self._traces[situations.ACQUIRE.name])
+        state, reason = state_of(await self._traces[baseline_cases.ACQUIRE.name])
         if state in (State.NOT_EXERCISED, State.ERROR, State.BROKEN):
             return reason
-        contended = await self._traces.get(situations.REFUSED.name, self._traces[situations.WAIT.name])
+        contended = await self._traces.get(baseline_cases.REFUSED.name, self._traces[baseline_cases.WAIT.name])
         return None if set(contended.violated).isdisjoint(EXCLUSION) else state_of(contended)[1]
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
@@ -123,9 +130,9 @@ class Scheduler:
             return  # every fault would be blamed for what is broken without one
         if situation.contended and not situation.blocks and not self._subject.thorough:
             # Until it gives up, such a call sends what a waiter sends.
-            waiting = {one.name for one in await self._requests(situations.WAIT) if not one.woken}
+            waiting = {one.name for one in await self._requests(baseline_cases.WAIT) if not one.woken}
             requests = [one for one in requests if one.name not in waiting]
-        free = {one.label for one in await self._requests(situations.ACQUIRE)}
+        free = {one.label for one in await self._requests(baseline_cases.ACQUIRE)}
         for request in requests:
             marked = replace(request, contended=situation.contended and request.label not in free)
             self._start_all(request_cases.cases(self._subject, situation, marked))
@@ -137,8 +144,8 @@ class Scheduler:
                 attempt = await self._executor.run(case)
         self._findings.attempts.append(attempt)
         if attempt.violated:
-            cause = causes.of(attempt)
-            faultless = cause._replace(origin=situations.NO_FAULT, late=None)
+            cause = root_causes.of(attempt)
+            faultless = cause._replace(origin=baseline_cases.NO_FAULT, late=None)
             if cause.late is None and faultless in self._findings.by_cause:
                 cause = faultless  # what breaks without a fault breaks with one too
             self._findings.by_cause[cause].append(attempt)

@@ -9,14 +9,14 @@ from cluster.places.base import Capability
 from cluster.places.networks import privileges
 from cluster.systems.base import node_counts, roles
 from cluster.systems.server import Server
-from fencepost.locktest.isolation import needs_namespaces
-from fencepost.locktest.script import OTHER_KEY, RIVAL, VICTIM, Case, Script
-from fencepost.locktest.situations import OWN
+from fencepost.locktest.baseline_cases import OWN
+from fencepost.locktest.case_builder import OTHER_KEY, RIVAL, VICTIM, Case, Script
+from fencepost.locktest.case_subprocess import needs_namespaces
+from fencepost.locktest.lock_under_test import Subject, with_nodes
 from fencepost.locktest.standard_cases import JUMPS_NS, holding
-from fencepost.locktest.subject import Subject, with_nodes
 from fencepost.scenario import fault_plan
 from nemesis.kinds import CLOCK, KILL, PARTITION
-from nemesis.signals import HEALED
+from nemesis.named_events import HEALED
 
 ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clock jumps"
 #: The grant has to outlast a restart or an election.

@@ -4,13 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from fencepost.locktest.baseline_cases import BLOCKER, CALL, NO_FAULT, OWN, QUEUE_S
+from fencepost.locktest.case_builder import (
+    EXPIRY_SLACK_S,
+    KEY,
+    OTHER_KEY,
+    RIVAL,
+    STUCK_S,
+    VICTIM,
+    WITNESS,
+    Case,
+    Script,
+)
+from fencepost.locktest.lock_under_test import Subject
 from fencepost.locktest.request_cases import STALLED, THOROUGH_TIMEOUT_S, TIMEOUT_S
-from fencepost.locktest.script import EXPIRY_SLACK_S, KEY, OTHER_KEY, RIVAL, STUCK_S, VICTIM, WITNESS, Case, Script
-from fencepost.locktest.situations import BLOCKER, CALL, NO_FAULT, OWN, QUEUE_S
-from fencepost.locktest.subject import Subject
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, DROP_REQUEST, HOLD_REPLY
-from nemesis.signals import HEALED
-from workloads import usage_cases
+from nemesis.named_events import HEALED
+from workloads import usage_patterns
 
 KILLED = "client killed"
 PAUSED = "client paused"
@@ -260,7 +270,7 @@ def _clocks(subject: Subject) -> Iterator[Case]:
 def _usage(subject: Subject) -> Iterator[Case]:
     adapter = subject.adapter
     lease_s = max(LATE_S, subject.lease_s)
-    for usage in usage_cases.cases(adapter.usages(), adapter.safe_for, KEY, round(lease_s * 1000)):
+    for usage in usage_patterns.cases(adapter.usages(), adapter.safe_for, KEY, round(lease_s * 1000)):
         script = Script(subject, lease_s)
         for step in usage.steps:
             script.add(step)

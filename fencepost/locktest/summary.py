@@ -8,19 +8,26 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from checker import Verdict
-from cluster.libraries.adapter import SECOND_RELEASE
+from cluster.libraries.adapter_metadata import SECOND_RELEASE
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.libraries.adapter_checks import Mark
-from fencepost.locktest import causes, request_cases, server_cases, situations, standard_cases, verdicts
-from fencepost.locktest.execution import Attempt
+from fencepost.locktest import (
+    baseline_cases,
+    guarantee_states,
+    request_cases,
+    root_causes,
+    server_cases,
+    standard_cases,
+)
+from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.lock_under_test import Subject
 from fencepost.locktest.result import BASICS, CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.scheduler import Findings, starved
-from fencepost.locktest.subject import Subject
 from fencepost.runs.caveats import caveats
 
 _REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
-_ROWS = (situations.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
+_ROWS = (baseline_cases.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
 _EXITS = {State.BROKEN: Exit.VIOLATED, State.ERROR: Exit.HARNESS, State.UNKNOWN: Exit.UNKNOWN}
 _UNCONFIRMED = "seen once, but not again with separately started clients (if forking is the cause, use --no-fork)"
 
@@ -54,7 +61,7 @@ def summarize(
         notes=list(_notes(findings)),
         protocol={
             one.title: [request.name for request in findings.protocol[one]]
-            for one in situations.of(subject)
+            for one in baseline_cases.of(subject)
             if one in findings.protocol
         },
         cases=cases,
@@ -62,8 +69,8 @@ def summarize(
 
 
 def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
-    state, reason = verdicts.state_of(attempt)
-    guarantees = verdicts.guarantees(attempt)
+    state, reason = guarantee_states.state_of(attempt)
+    guarantees = guarantee_states.guarantees(attempt)
     if state is State.BROKEN and not findings.is_confirmed(attempt):
         state, reason = State.UNKNOWN, f"{reason}; {_UNCONFIRMED}"
         guarantees = {name: State.UNKNOWN if one is State.BROKEN else one for name, one in guarantees.items()}
@@ -85,17 +92,19 @@ def _merged(failures: Iterable[Failure]) -> list[Failure]:
 
 
 def _failures(findings: Findings, folder: Path) -> Iterator[Failure]:
-    for cause in sorted(findings.confirmed, key=lambda one: (causes.severity(one.claim), one.late is None, one.origin)):
+    for cause in sorted(
+        findings.confirmed, key=lambda one: (root_causes.severity(one.claim), one.late is None, one.origin)
+    ):
         attempt = findings.confirmed[cause]
-        labels = {one.label for one in map(causes.suspect, findings.by_cause[cause]) if one is not None}
+        labels = {one.label for one in map(root_causes.suspect, findings.by_cause[cause]) if one is not None}
         traces = ([request.label for request in requests] for requests in findings.protocol.values())
         sent = next((trace for trace in traces if labels.issubset(trace)), [])
         ordered = [label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels]
         yield Failure(
             cause.claim,
             f"{' and '.join(ordered)} in {cause.origin}" if ordered else None,
-            attempt.case.title + " (this fault did not take effect)" * causes.missed_fault(attempt),
-            verdicts.headline(causes.finding_of(attempt, cause.claim)),
+            attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt),
+            guarantee_states.headline(root_causes.finding_of(attempt, cause.claim)),
             tuple(sorted(one.case.name for one in findings.by_cause[cause])),
             _relative(attempt, folder),
         )
@@ -111,7 +120,7 @@ def _table(subject: Subject, cases: Sequence[CaseResult]) -> dict[str, dict[str,
             return State.NOT_PROMISED
         return State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
 
-    claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE}, key=causes.severity)
+    claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE}, key=root_causes.severity)
     rows = dict.fromkeys([*_ROWS, *(case.fault for case in cases if case.fault != BASICS)])
     return {row: {claim: cell(row, claim) for claim in claims} for row in rows}
 
@@ -120,7 +129,7 @@ def _gaps(subject: Subject, findings: Findings, cases: Sequence[CaseResult]) -> 
     """Yield the reasons why a test without failures still proves too little."""
     if findings.unusable is not None:
         yield findings.unusable
-    elif not findings.protocol.get(situations.ACQUIRE) and subject.networked:
+    elif not findings.protocol.get(baseline_cases.ACQUIRE) and subject.networked:
         yield "an acquire sent nothing to the server address that the adapter was given, so no request was tested"
     elif not findings.selected:
         yield "no case matches -k"

@@ -14,9 +14,9 @@ from rich.table import Table
 from rich.text import Text
 
 from cluster.plurals import counted
-from fencepost import invocation
+from fencepost import command_hints
 from fencepost.locktest.result import LockTestResult, State
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 #: How often progress is shown in a terminal, and in a log.
 LIVE_INTERVAL_S, LOG_INTERVAL_S = 0.5, 15.0
@@ -71,10 +71,10 @@ def details(result: LockTestResult) -> Iterator[str]:
         yield f"   when  {failure.title}"
         yield f"   then  {failure.message}"
         if failure.folder is None:
-            yield f"   {invocation.command(['try', result.library])}"
+            yield f"   {command_hints.command(['try', result.library])}"
         else:
-            yield f"   {invocation.command(['explain', str(folder / failure.folder)])}"
-            yield f"   {invocation.command(['repro', str(folder / failure.folder / 'repro.yaml')])}"
+            yield f"   {command_hints.command(['explain', str(folder / failure.folder)])}"
+            yield f"   {command_hints.command(['repro', str(folder / failure.folder / 'repro.yaml')])}"
         yield ""
     for state, heading in _HEADINGS.items():
         by_reason: dict[str, list[str]] = {}

@@ -12,14 +12,14 @@ import msgspec
 
 from cluster.errors import PlaceError
 from cluster.places import leftovers
-from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
+from cluster.places.docker import image_build
 from cluster.places.leftovers import Leftover
-from cluster.places.ownership import Harness
-from cluster.places.ssh.hosts import Host
+from cluster.places.ownership_markers import Harness
+from cluster.places.ssh.host_config import Host
 from fencepost.exits import Exit, UserError
 from fencepost.run_folder import RunFolder
-from nemesis.ledger import Entry, Ledger, unfinished
+from nemesis.fault_journal import Entry, Ledger, unfinished
 
 Say = Callable[[str], object]
 
@@ -125,7 +125,7 @@ def _remove(leftover: Leftover, report: Report, say: Say) -> None:
 def _remove_images(report: Report, say: Say) -> None:
     try:
         client = docker_engine.connect()
-        for image in build.outdated(client):
+        for image in image_build.outdated(client):
             _remove_image(client, image, report, say)
     except PlaceError as problem:
         _fail(report, say, str(problem))

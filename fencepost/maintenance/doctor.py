@@ -25,15 +25,15 @@ from rich.text import Text
 import workloads
 from cluster import systems
 from cluster.errors import PlaceError
-from cluster.extras import install_command
+from cluster.optional_dependencies import install_command
 from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
-from cluster.places.docker import build
 from cluster.places.docker import engine as docker_engine
+from cluster.places.docker import image_build
 from cluster.places.networks import privileges
 from cluster.places.processes import faketime, vdso
-from cluster.places.ssh import inspection
-from cluster.places.ssh.hosts import Host
+from cluster.places.ssh import preflight
+from cluster.places.ssh.host_config import Host
 from cluster.systems import conda
 from cluster.systems.base import packages
 from cluster.systems.server import Server, missing
@@ -173,10 +173,10 @@ def _image() -> Check:
     use = "nodes in Docker"
     try:
         client = docker_engine.connect()
-        name = build.name()
+        name = image_build.name()
         if docker_engine.has_image(client, name):
             return Check("image", True, f"{name} is built", use)
-        bases = build.bases(client)
+        bases = image_build.bases(client)
     except PlaceError as problem:
         return Check("image", False, str(problem), use, "Docker")
     if bases:
@@ -285,17 +285,17 @@ def _hosts(hosts: Sequence[Host], accept_new: bool) -> list[Check]:
     """Return a check per host, or a single failed check if none can be examined."""
     use = "a node of the place ssh"
     try:
-        looks = inspection.look(hosts, accept_new=accept_new)
+        looks = preflight.look(hosts, accept_new=accept_new)
     except PlaceError as problem:
         return [Check(HOSTS_CHECK, False, str(problem), use, "paramiko")]
     checks = []
     for host, found in zip(hosts, looks, strict=True):
         if isinstance(found, str):
             checks.append(Check(HOST_CHECK, False, found, use, "`fencepost docs ssh` says what a host needs"))
-        elif problems := inspection.lacks(host, found, root=True):
-            checks.append(Check(HOST_CHECK, False, f"{host}: {inspection.describe(found)}", use, "; ".join(problems)))
+        elif problems := preflight.lacks(host, found, root=True):
+            checks.append(Check(HOST_CHECK, False, f"{host}: {preflight.describe(found)}", use, "; ".join(problems)))
         else:
-            checks.append(Check(HOST_CHECK, True, f"{host}: {inspection.describe(found)}", use))
+            checks.append(Check(HOST_CHECK, True, f"{host}: {preflight.describe(found)}", use))
     return checks
 
 

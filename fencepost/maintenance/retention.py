@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from fencepost.store.folders import STAMP
 from fencepost.store.index import Run
+from fencepost.store.layout import STAMP
 
 
 def deletable(runs: Sequence[Run], keep: int, age: timedelta, now: datetime) -> list[Run]:

@@ -20,14 +20,15 @@ from checker.claims.coverage import MINIMUM_KEYS
 from checker.history import Event
 from checker.options import Options
 from cluster.wire.log import Record
-from fencepost.report import clocks, picture, series, story
+from fencepost.report import clocks, plot_data, timeline_drawing
+from fencepost.report import explanation as story
 from fencepost.report.call_pairing import Call, Ending, pair
 from fencepost.report.glossary import CLAIMS, VERDICTS
-from fencepost.report.holds import grants_of
-from fencepost.report.lanes import Lanes, lanes
+from fencepost.report.hold_intervals import grants_of
+from fencepost.report.key_lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
 from fencepost.report.template_cache import Compiled
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 #: The most findings shown per claim, and operations per finding.
 FINDINGS_MAX = 50
@@ -76,8 +77,8 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
     calls = pair(events)
     end = max((event.time for event in events), default=0)
     drawn = lanes(grants_of(events, about.options or Options(about.clock_error)), _named(results))
-    points = series.points(calls)
-    found_faults = series.faults(events)
+    points = plot_data.points(calls)
+    found_faults = plot_data.faults(events)
     clock_offsets = clocks.offsets(events)
     violation = story.chosen(results)
     explanation = None if violation is None else story.tell(*violation, events, about.clock_error, about.wire)
@@ -87,7 +88,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
         .render(
             about=about,
             story=explanation,
-            picture=None if explanation is None else Markup(picture.svg(explanation)),
+            picture=None if explanation is None else Markup(timeline_drawing.svg(explanation)),
             verdict=VERDICTS.get(str(results.get("verdict")), VERDICTS["unknown"]),
             verdicts=VERDICTS,
             claims=_claims(results, {call.invoke.index: call for call in calls}),
@@ -98,7 +99,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
             events=len(events),
             seconds=end / 1e9,
             checked_in=results.get("seconds"),
-            latencies=series.latencies(calls),
+            latencies=plot_data.latencies(calls),
             faults=found_faults,
             lanes=drawn,
             points=points,
@@ -117,11 +118,11 @@ def _plots(
     calls: Sequence[Call],
     end: int,
     drawn: Lanes,
-    points: series.Points,
-    found_faults: Sequence[series.Fault],
+    points: plot_data.Points,
+    found_faults: Sequence[plot_data.Fault],
     explanation: story.Story | None,
 ) -> dict[str, Any]:
-    processes, nodes, endings = series.Names(), series.Names(), series.Names()
+    processes, nodes, endings = plot_data.Names(), plot_data.Names(), plot_data.Names()
     return {
         "end": end / 1e6,
         # The time range that the page initially shows.
@@ -129,11 +130,11 @@ def _plots(
         "cited": [] if explanation is None else list(explanation.cited),
         "calls": len(calls),
         "points": {"columns": points.columns, "names": points.names},
-        "lanes": [series.lane_columns(lane, processes, nodes, endings) for lane in drawn.lanes],
+        "lanes": [plot_data.lane_columns(lane, processes, nodes, endings) for lane in drawn.lanes],
         "processes": processes.list(),
         "nodes": nodes.list(),
         "endings": endings.list(),
-        "rates": series.rates(calls, end),
+        "rates": plot_data.rates(calls, end),
         "faults": [
             {
                 "id": fault.id,
@@ -154,7 +155,7 @@ def _plots(
             for bar in leaders(events, end)
         ],
         "phases": [
-            {"time": time / 1e6, "name": str(value.get("name"))} for time, value in series.marks(events, "phase")
+            {"time": time / 1e6, "name": str(value.get("name"))} for time, value in plot_data.marks(events, "phase")
         ],
     }
 
@@ -213,7 +214,9 @@ def _finding(finding: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[s
         "verdict": str(finding.get("verdict", "unknown")),
         "operations": [_operation(operation, by_index) for operation in operations[:OPERATIONS_MAX]],
         "more": max(0, len(operations) - OPERATIONS_MAX),
-        "faults": [f"{fault.get('kind')} of {series.words(fault.get('targets') or [])}" for fault in finding["faults"]]
+        "faults": [
+            f"{fault.get('kind')} of {plot_data.words(fault.get('targets') or [])}" for fault in finding["faults"]
+        ]
         if finding.get("faults")
         else [],
     }
@@ -227,8 +230,8 @@ def _operation(operation: Mapping[str, Any], by_index: Mapping[int, Call]) -> di
     return {
         **operation,
         "client": operation.get("process") if call is None else call.client,
-        "asked": series.words(invoke.value or {}) if invoke else "",
-        "answer": series.words(completion.value or {}) if completion else "",
+        "asked": plot_data.words(invoke.value or {}) if invoke else "",
+        "answer": plot_data.words(completion.value or {}) if completion else "",
         "type": "open" if end is None else operation.get("type"),
     }
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, TypeGuard
 
 from checker.history import Event
-from fencepost.report.series import marks
+from fencepost.report.plot_data import marks
 
 #: Maps each event field to the clock's name on the page.
 CLOCKS = {"lease_ms": "lease", "wall_ms": "wall"}

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from checker.history import Event
-from fencepost.report import series
+from fencepost.report import plot_data
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +25,7 @@ class Reign:
 
 def leaders(events: Iterable[Event], last: int) -> list[Reign]:
     """Return all observed periods. Two leaders of one term are a bug, so neither ends the other's period."""
-    seen = [(time, str(value.get("node")), value.get("term")) for time, value in series.marks(events, "leader")]
+    seen = [(time, str(value.get("node")), value.get("term")) for time, value in plot_data.marks(events, "leader")]
     ends: list[int] = []
     reigns = []
     for position, (time, node, term) in enumerate(seen):

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from fencepost.report import picture
-from fencepost.report.story import Story
-from fencepost.terminal import harmless
+from fencepost.report import timeline_drawing
+from fencepost.report.explanation import Story
+from fencepost.terminal_escaping import harmless
 
 
 def lines(story: Story, width: int) -> Iterator[str]:
     """Yield the headline, the timeline, the steps, the recorded requests and the meaning."""
     yield harmless(story.headline)
     yield ""
-    yield from (line.plain.rstrip()[:width] for line in picture.lines(story, width))
+    yield from (line.plain.rstrip()[:width] for line in timeline_drawing.lines(story, width))
     yield from steps(story)
     yield from requests(story)
     yield ""

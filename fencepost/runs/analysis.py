@@ -10,8 +10,8 @@ import checker
 from checker.history import Event
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log as wire_log
-from fencepost import invocation, report
-from fencepost.files import write_text
+from fencepost import command_hints, report
+from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Outcome
 from fencepost.scenario import Scenario, adapters
@@ -28,7 +28,7 @@ def replay_command(scenario: Scenario, folder: RunFolder) -> str:
     A scenario without a file is repeated from its copy in the run directory.
     """
     if scenario.path is None:
-        return invocation.command(["repro", str(folder.scenario)])
+        return command_hints.command(["repro", str(folder.scenario)])
     arguments = ["run", str(scenario.path), "--place", scenario.place]
     if scenario.hosts is not None:
         arguments += ["--hosts", scenario.hosts]
@@ -36,7 +36,7 @@ def replay_command(scenario: Scenario, folder: RunFolder) -> str:
         arguments += ["--network", scenario.network]
     arguments += ["--seed", str(scenario.seed), "--nodes", str(scenario.nodes)]
     arguments += ["--time-limit", f"{scenario.time_limit_ns / 1e9:g}s"]
-    return invocation.command(arguments)
+    return command_hints.command(arguments)
 
 
 def options(scenario: Scenario, tokens_span_keys: bool, evidence: checker.Evidence | None = None) -> checker.Options:
@@ -114,7 +114,7 @@ def about(outcome: Outcome) -> report.About:
     return report.About(
         title=scenario.name,
         facts=facts,
-        command=invocation.command(["repro", str(outcome.folder.repro)]),
+        command=command_hints.command(["repro", str(outcome.folder.repro)]),
         repro=outcome.folder.repro.read_text("utf-8") if outcome.folder.repro.exists() else None,
         notices=notices,
         expectation=_expectation(outcome),

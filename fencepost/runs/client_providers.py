@@ -9,16 +9,16 @@ from typing import Any
 
 from cluster import venvs
 from cluster.libraries import cpu_contention
-from cluster.libraries.adapter import Adapter
+from cluster.libraries.adapter_metadata import Adapter
 from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import Place
 from cluster.systems.base import Address, LockClient, System, client_nodes
 from cluster.systems.server import access_of
-from fencepost.runs.budgets import LIBRARY_BUDGET_S, PhaseError, bounded
 from fencepost.runs.provenance import Provenance
+from fencepost.runs.time_budgets import LIBRARY_BUDGET_S, PhaseError, bounded
 from fencepost.scenario import Scenario, adapters
+from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S
 from nemesis.faults.clients import client_name
-from nemesis.monitor import INTERVAL_S, LONE_INTERVAL_S
 
 logger = logging.getLogger(__name__)
 

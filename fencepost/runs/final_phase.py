@@ -1,9 +1,9 @@
 """The final phase of a run: every client, and then a fresh one, acquires and releases every key.
 
 Clients take turns on each key, so a healthy lock is never contended and the phase takes a few round trips. A client
-that is not served retries until `checker.claims.reacquire` can tell a slow lock from a broken one, and the phase then
-ends. A client whose release raises takes its turn again, for the same reason. A slow handover soon after a fault is
-repeated once that fault can no longer explain it.
+that is not served retries until `checker.claims.reacquire_after_heal` can tell a slow lock from a broken one, and the
+phase then ends. A client whose release raises takes its turn again, for the same reason. A slow handover soon after a
+fault is repeated once that fault can no longer explain it.
 """
 
 from __future__ import annotations
@@ -15,20 +15,20 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from checker import Options, Promises
-from checker.claims.occupancy import refused
-from checker.claims.reacquire import FAILURES_MIN, patience_ns
-from checker.claims.timely import RAISED
+from checker.claims.acquire_timeouts import RAISED
+from checker.claims.possible_holds import refused
+from checker.claims.reacquire_after_heal import FAILURES_MIN, patience_ns
 from checker.history import Event
 from checker.operations import Operation, operation_of
 from cluster.libraries.clients import LibraryClients
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
-from workloads import kinds, step_threads
+from workloads import kinds, script_thread_mapping
 from workloads.behaviours import Step, names
+from workloads.final_generator import PATIENCE_MS, turns
 from workloads.generator import Generator
 from workloads.interpreter import Interpreter
-from workloads.recovery import PATIENCE_MS, turns
 
 #: Above this many pairs of client and key, each client takes only some keys; the first and last rounds take all.
 PAIRS_MAX = 500
@@ -165,7 +165,9 @@ class FinalPhase:
                 continue
             caller: dict[str, Any] = {name: grant.value[name] for name in ("thread", "child") if name in grant.value}
             release = Step("release", grant.key, {**(names(grant.completion) or {}), **caller})
-            await clients.run(turns([(grant.process % (self._spec.clients * step_threads.count(self._spec)), release)]))
+            await clients.run(
+                turns([(grant.process % (self._spec.clients * script_thread_mapping.count(self._spec)), release)])
+            )
 
     async def _round(self, clients: Interpreter, takers: Mapping[str, int], *, released: bool = True) -> bool:
         """Have each key acquired and released by its thread in `takers`. Return whether to run further rounds."""

@@ -19,8 +19,8 @@ from collections.abc import Coroutine, Iterator
 from pathlib import Path
 from typing import Any
 
+from fencepost.command_hints import CALLED
 from fencepost.exits import Exit
-from fencepost.invocation import CALLED
 
 SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
 

@@ -1,7 +1,7 @@
 """Checks a history while it is recorded, so that a run can stop at the first violation.
 
 In simulated time each event is checked in-process, so the same seed stops at the same event. In real time a subprocess
-follows the growing history file (`checker.live.follow`), so checking does not slow the run.
+follows the growing history file (`checker.live.history_tail`), so checking does not slow the run.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from checker.events import Event
-from checker.live.online import Alarm, Monitor
+from checker.live.safety_monitor import Alarm, Monitor
 from cluster.systems.base import python_here
 
 #: How long the subprocess may take at the end to catch up with the history.
@@ -70,7 +70,7 @@ class SubprocessMonitor:
             return
         python = python_here()
         self._process = subprocess.Popen(
-            [*python.command, "checker.live.follow", *self._command],
+            [*python.command, "checker.live.history_tail", *self._command],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from cluster import registry, systems
 from cluster.places.networks import privileges
-from cluster.places.networks.choice import PROXIES
+from cluster.places.networks.selection import PROXIES
 from cluster.systems.server import Server
 from fencepost.runs.outcome import Outcome
 from fencepost.scenario import Scenario, ScenarioError, override

@@ -34,7 +34,7 @@ from cluster.node.log_commands import (
     Release,
     Result,
 )
-from cluster.node.requests import Proposed
+from cluster.node.request_handler import Proposed
 from fencepost.exits import UserError
 
 APPLIED = "applied.jsonl"

@@ -11,9 +11,9 @@ from typing import Any
 
 from checker.history import NEMESIS
 from checker.verdict import Results, Verdict
-from cluster.places.ownership import Harness
+from cluster.places.ownership_markers import Harness
+from fencepost.atomic_files import document
 from fencepost.exits import Exit
-from fencepost.files import document
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
 

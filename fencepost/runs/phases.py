@@ -27,12 +27,12 @@ from checker.history import Event, EventType, HistoryWriter, Recorder
 from cluster.errors import PlaceError
 from fencepost.run_folder import RunFolder
 from fencepost.runs import node_evidence
-from fencepost.runs.budgets import PhaseError, stop_budget_s
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.recorded_phases import Record, Recording
-from fencepost.runs.service import Service
+from fencepost.runs.service_under_test import Service
+from fencepost.runs.time_budgets import PhaseError, stop_budget_s
 from fencepost.scenario import Scenario
-from nemesis.ledger import Ledger
+from nemesis.fault_journal import Ledger
 from nemesis.spec import FaultSpec
 
 

@@ -15,18 +15,18 @@ from pathlib import Path
 from typing import Any
 
 import cluster.node
-from cluster import registry, subject, venvs
-from cluster.libraries.adapter import Adapter
-from cluster.libraries.program import Program, prepare
-from cluster.requirements import is_folder
-from cluster.subject import Subject, SupportsSubjects
+from cluster import code_identity, registry, venvs
+from cluster.code_identity import Subject, SupportsSubjects
+from cluster.libraries.adapter_metadata import Adapter
+from cluster.libraries.program_adapter import Program, prepare
+from cluster.pip_requirements import is_folder
 from cluster.systems.base import Launch, NodeView
 from cluster.systems.server import Server
-from fencepost.files import write_text
+from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs import sources
-from fencepost.scenario import Scenario, adapters, artefacts, replayed_code
-from fencepost.scenario.replayed_code import LIBRARY, SYSTEM
+from fencepost.runs import source_files
+from fencepost.scenario import Scenario, adapters, release_artefacts, replay_sources
+from fencepost.scenario.replay_sources import LIBRARY, SYSTEM
 
 #: A program's sources are copied into each run directory only up to this size.
 PROGRAM_BYTES_MAX = 20_000_000
@@ -56,7 +56,7 @@ class Provenance:
         stored = {}
         for source, wheel in environment.wheels.items():
             # Not "wheels", which the usual .gitignore for Python would leave out of a committed finding.
-            sources.copy([wheel.file], wheel.file.parent, self.folder.code / "built")
+            source_files.copy([wheel.file], wheel.file.parent, self.folder.code / "built")
             stored[source] = f"./{self.folder.code.name}/built/{wheel.file.name}{wheel.extras}"
             self._clients.append(wheel.subject)
         lines = [_without_credentials(pin) for pin in environment.pins]
@@ -64,7 +64,9 @@ class Provenance:
         built = {one.name for one in self._clients}
         published = (environment.subject(package) for package in adapter.packages if not is_folder(package))
         self._clients += [one for one in published if one is not None and one.name not in built]
-        self._clients += self._store(LIBRARY, sources.of_module(adapter.file, adapter.root, installed), adapter.root)
+        self._clients += self._store(
+            LIBRARY, source_files.of_module(adapter.file, adapter.root, installed), adapter.root
+        )
         substitute = stored.get(adapters.substitute(self.scenario) or "")
         return {
             "name": adapter.name,
@@ -85,8 +87,8 @@ class Provenance:
         files = [file for file in local if "/." not in f"/{file.relative_to(adapter.root)}"]
         if sum(file.stat().st_size for file in files) > PROGRAM_BYTES_MAX:
             files = [adapter.file]
-        sources.copy(files, adapter.root, self.folder.code / LIBRARY)
-        self._locations[LIBRARY] = replayed_code.location(adapter.root)
+        source_files.copy(files, adapter.root, self.folder.code / LIBRARY)
+        self._locations[LIBRARY] = replay_sources.location(adapter.root)
         self._clients.append(identity)
         return {
             "name": adapter.name,
@@ -103,7 +105,7 @@ class Provenance:
         root = registry.home(name.partition(":")[0]) if registry.is_own(name) else None
         if root is not None and not root.name.endswith("-packages"):
             file = Path(inspect.getfile(inspect.getmodule(type(system)) or type(system))).resolve()
-            self._system_files = self._store(SYSTEM, sources.of_module(file, root, ("cluster", "checker")), root)
+            self._system_files = self._store(SYSTEM, source_files.of_module(file, root, ("cluster", "checker")), root)
         if isinstance(system, Server) and self.scenario.place == "local":
             if (program := shutil.which(system.installed() or "")) is not None:
                 # A program given by its path is the user's own build; one found by name or version is only context.
@@ -112,11 +114,11 @@ class Provenance:
                     if root is not None and self.scenario.server_version:
                         self._watch_launches(system)
                 else:
-                    self._program = Subject("server", name, sha256=subject.digest(Path(program)))
+                    self._program = Subject("server", name, sha256=code_identity.digest(Path(program)))
         elif name == "lockd":
-            self._program = Subject("server", name, sha256=subject.digest(Path(cluster.node.__file__).parent))
+            self._program = Subject("server", name, sha256=code_identity.digest(Path(cluster.node.__file__).parent))
         elif self._system_files:
-            code = subject.combined((one.name, one.sha256 or "") for one in self._system_files)
+            code = code_identity.combined((one.name, one.sha256 or "") for one in self._system_files)
             self._program = replace(self._system_files[0], kind="server", name=name, sha256=code)
 
     def to_dict(self, server_version: str, place: object) -> dict[str, Any]:
@@ -144,10 +146,10 @@ class Provenance:
         system.launch = watched  # type: ignore[method-assign]
 
     def _store(self, part: str, files: Sequence[Path], root: Path) -> list[Subject]:
-        sources.copy(files, root, self.folder.code / part)
-        self._locations[part] = replayed_code.location(root)
+        source_files.copy(files, root, self.folder.code / part)
+        self._locations[part] = replay_sources.location(root)
         first, *others = files
-        helpers = [Subject("file", str(file.relative_to(root)), sha256=subject.digest(file)) for file in others]
+        helpers = [Subject("file", str(file.relative_to(root)), sha256=code_identity.digest(file)) for file in others]
         return [Subject.of_path("file", first), *helpers]
 
     def _as_first_recorded(self, component: Subject) -> Subject:
@@ -162,7 +164,7 @@ class Provenance:
 def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     """Yield a warning for each way in which this run's code differs from that of the run it repeats."""
     if scenario.subject is not None and not folder.section(LIBRARY).get("substitute"):
-        wanted, _ = artefacts.identify(scenario.subject)
+        wanted, _ = release_artefacts.identify(scenario.subject)
         if all(one.sha256 != wanted.sha256 for one in folder.components()):
             yield f"--subject did not run: the scenario uses nothing that {wanted.name} can replace"
     earlier = adapters.replayed(scenario)

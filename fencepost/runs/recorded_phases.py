@@ -16,7 +16,9 @@ from cluster.places.base import EmitsNotices
 from cluster.quantities import NS_PER_MS
 from cluster.systems.base import client_nodes
 from fencepost.runs import final_phase, place_health, quorum_recovery, step_triggers
-from fencepost.runs.budgets import (
+from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.service_under_test import Service
+from fencepost.runs.time_budgets import (
     COUNTERS_BUDGET_S,
     DRAIN_S,
     HEAL_BUDGET_S,
@@ -27,22 +29,20 @@ from fencepost.runs.budgets import (
     main_budget_s,
     readiness,
 )
-from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.service import Service
 from fencepost.scenario import Scenario, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM
+from nemesis.cluster_monitor import Monitor
+from nemesis.fault_journal import Ledger
 from nemesis.faults.client_processes import ClientClocks, ClientKills
 from nemesis.faults.clients import ClientPauses
 from nemesis.faults.clocks import ClockBound
 from nemesis.faults.lost_replies import LostReplies
-from nemesis.ledger import Ledger
-from nemesis.monitor import Monitor
+from nemesis.named_events import Signals
 from nemesis.nemesis import Nemesis
-from nemesis.signals import Signals
 from nemesis.spec import FaultSpec
-from workloads import kinds, step_threads
+from workloads import kinds, script_thread_mapping
 from workloads.interpreter import HarnessError, Interpreter
-from workloads.steps import SIGNAL
+from workloads.scripted_steps import SIGNAL
 
 logger = logging.getLogger(__name__)
 
@@ -79,7 +79,7 @@ class Recording:
             connect=service.connect,
             nodes=client_nodes(place.system, place.nodes),
             threads=scenario.workload.clients,
-            lanes=step_threads.count(scenario.workload),
+            lanes=script_thread_mapping.count(scenario.workload),
             record=record if self._rounds is None else self._rounds.record,
             clock=clock,
             calls=self._workload.calls,

@@ -18,37 +18,37 @@ from rich.text import Text
 
 import checker
 from checker.history import Event, HistoryError
-from checker.live.online import Alarm, Monitor
-from checker.subhistory import OPERATIONS_MAX_FOR_PARTS, with_parts
+from checker.live.safety_monitor import Alarm, Monitor
+from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
 from cluster import places, registry, systems, venvs
 from cluster.errors import PlaceError
 from cluster.quantities import parse_duration_ns
 from cluster.registry import UnknownNameError
 from fencepost import scenario as scenarios
+from fencepost.atomic_files import NO_ROOM, unwritable, write_json, write_text
 from fencepost.console.progress import Progress, shown
 from fencepost.exits import UserError
-from fencepost.files import NO_ROOM, unwritable, write_json, write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs import (
     analysis,
-    budgets,
+    bug_report,
     event_loop,
-    issue_text,
     loopback_fallback,
     node_evidence,
     phases,
-    plan,
+    plan_display,
     tables,
+    time_budgets,
     userns_fork,
 )
+from fencepost.runs.event_loop_stalls import StallWatch
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.outcome import Outcome
 from fencepost.runs.provenance import Provenance, differences
-from fencepost.runs.stalls import StallWatch
 from fencepost.runs.versions import versions
 from fencepost.scenario import Scenario, adapters, deployments, hosts_file, shipped
-from fencepost.store import folders
+from fencepost.store import layout
 from nemesis.spec import FaultSpec
 
 #: The time allowed for checking and reporting, in addition to the budgets of the phases.
@@ -125,13 +125,13 @@ def _run_here(
     scenario: Scenario, store_folder: Path, console: Console, stop_at_first: bool, accept_new_host_keys: bool
 ) -> Outcome:
     try:
-        folder = folders.create(store_folder, scenario.name)
-    except folders.StoreError as problem:
+        folder = layout.create(store_folder, scenario.name)
+    except layout.StoreError as problem:
         raise UserError(str(problem)) from problem
     with _log(folder), terminable():
         end_with_caller()
         try:
-            plan.show(scenario, folder, console)
+            plan_display.show(scenario, folder, console)
             _store_scenario(scenario, folder)
             failure = _prepare_place(scenario, console, accept_new_host_keys)
             if failure:
@@ -159,7 +159,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
     clock = None if _is_simulated(scenario) else time.monotonic
     progress = Progress(scenario.name, scenario.time_limit_ns / 1e9, clock)
     with shown(progress, console), contextlib.ExitStack() as analysing:
-        with watchdog(budgets.budget_s(scenario), folder.log):
+        with watchdog(time_budgets.budget_s(scenario), folder.log):
             end = _drive(scenario, folder, progress, stop_at_first)
         analysing.enter_context(watchdog(ANALYSIS_BUDGET_S, folder.log))
         with _best_effort("repro.yaml could not be written"):
@@ -196,7 +196,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         progress.enter("drawing")
         try:
             with _best_effort("issue.md could not be written"):
-                issue_text.write(folder, outcome.to_dict(), history.events, scenario.clock_error)
+                bug_report.write(folder, outcome.to_dict(), history.events, scenario.clock_error)
             warning = analysis.write_report(folder.report, history.events, outcome.to_dict(), analysis.about(outcome))
         except KeyboardInterrupt as signal:
             outcome = replace(outcome, late_signal=str(signal) or "SIGINT")
@@ -210,7 +210,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
 def _log(folder: RunFolder) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         try:
-            stack.enter_context(folders.logging_to(folder.log))
+            stack.enter_context(layout.logging_to(folder.log))
         except OSError as problem:
             raise UserError(unwritable(folder.path, problem)) from problem
         yield
@@ -354,7 +354,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
             node_evidence.collect(folder.path, run.service.place, run.origin_ns)
     except asyncio.CancelledError:
         failure = NOT_ANALYSED
-    except (budgets.PhaseError, PlaceError, UnknownNameError) as problem:
+    except (time_budgets.PhaseError, PlaceError, UnknownNameError) as problem:
         failure = str(problem)
     except OSError as problem:
         # The error for a full disk names no file.

@@ -11,8 +11,8 @@ from cluster.places.base import Place
 from cluster.trigger_spec import Moment
 from nemesis.injector import Skipped
 from nemesis.triggers import moment
+from workloads.scripted_steps import MOMENT
 from workloads.spec import Step
-from workloads.steps import MOMENT
 
 
 async def await_triggers(

@@ -10,11 +10,11 @@ from rich.table import Table
 from rich.text import Text
 
 from checker.verdict import Verdict
-from fencepost import invocation
+from fencepost import command_hints
 from fencepost.console import verdicts
 from fencepost.runs.outcome import Outcome
 from fencepost.store.index import Run
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 _STYLES = {
     Verdict.VALID: "bold green",
@@ -55,7 +55,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
     if outcome.folder.report.exists():
         parts.append(row("report", str(outcome.folder.report)))
     if outcome.folder.repro.exists():
-        parts.append(row("again", invocation.command(["repro", str(outcome.folder.repro)])))
+        parts.append(row("again", command_hints.command(["repro", str(outcome.folder.repro)])))
     if outcome.failure is not None:
         parts.append(Text(harmless(f"the harness failed: {outcome.failure}"), style="bold magenta"))
         parts.append(row("log", str(outcome.folder.log)))

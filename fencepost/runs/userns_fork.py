@@ -18,7 +18,7 @@ from typing import Any, NoReturn, TypeVar
 
 from cluster.errors import PlaceError
 from cluster.places.networks import namespaces, privileges
-from cluster.places.networks.choice import PROXIES
+from cluster.places.networks.selection import PROXIES
 from fencepost.runs.interrupts import SIGNALS
 from fencepost.scenario import Scenario
 

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Mapping
 from typing import Any
 
-from cluster.places.ownership import Harness
+from cluster.places.ownership_markers import Harness
 from fencepost import version
 
 #: The libraries whose versions can change what a run does or finds.

@@ -11,6 +11,6 @@ from fencepost.scenario.model import Expectation, Scenario
 from fencepost.scenario.reader import load, override, read
 from fencepost.scenario.validation import resolved
 from fencepost.scenario.writer import dump
-from fencepost.scenario.yaml_file import Problem, ScenarioError
+from fencepost.scenario.yaml_document import Problem, ScenarioError
 
 __all__ = ["Expectation", "Problem", "Scenario", "ScenarioError", "dump", "load", "override", "read", "resolved"]

@@ -12,27 +12,27 @@ from typing import NamedTuple
 import workloads
 from checker import DEFAULT_CLAIMS, PromiseError, Promises
 from checker.claims import (
-    available,
+    acquire_timeouts,
+    availability,
     fencing,
+    guarded_resource,
     lost_lock,
     mutual_exclusion,
-    permits,
     read_write,
     release_answers,
-    resource,
-    timely,
+    semaphore_permits,
 )
 from checker.promises import missing
 from cluster import systems, venvs
-from cluster.libraries import adapter, program
-from cluster.libraries.adapter import Adapter
+from cluster.libraries import adapter_metadata, program_adapter
+from cluster.libraries.adapter_metadata import Adapter
+from cluster.pip_requirements import INSTALLED, is_folder, located
 from cluster.registry import UnknownNameError
-from cluster.requirements import INSTALLED, is_folder, located
 from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
 from cluster.venvs.wheels import is_distribution
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import program_file, replayed_code
+from fencepost.scenario import program_adapter_file, replay_sources
 from fencepost.scenario.model import Scenario
 
 #: The directory of the shipped adapters.
@@ -110,7 +110,7 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
     found, earlier = of(scenario), replayed(scenario)
     assert found is not None
     if found.program is not None:
-        if scenario.version not in (None, INSTALLED, version := program.prepare(found.program, say).version):
+        if scenario.version not in (None, INSTALLED, version := program_adapter.prepare(found.program, say).version):
             has = f"has version {version}" if version else "reports no version"
             raise venvs.InstallError(f"version {scenario.version} cannot be installed: the program {found.name} {has}")
         return venvs.build((), say)
@@ -118,7 +118,7 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
     if (
         scenario.python is None
         and earlier is not None
-        and (used := earlier.section(replayed_code.LIBRARY).get("python"))
+        and (used := earlier.section(replay_sources.LIBRARY).get("python"))
     ):
         minor = str(used).rpartition(".")[0]
         allowed = None if python is None else interpreters.specifier(python)
@@ -127,14 +127,14 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
             python = minor if allowed is None or available in allowed else python
     replacement = substitute(scenario)
     wanted = found.packages if replacement and found.packages and scenario.version == INSTALLED else packages(scenario)
-    pins = () if earlier is None else replayed_code.pins(earlier)
+    pins = () if earlier is None else replay_sources.pins(earlier)
     return venvs.build(wanted, say, python=python, pins=pins, substitute=replacement)
 
 
 def replayed(scenario: Scenario) -> RunFolder | None:
     """Return the run directory or finding that the scenario was read from, or None for an ordinary scenario file."""
     run = None if scenario.path is None else RunFolder(scenario.path.parent)
-    return run if run is not None and run.section(replayed_code.SYSTEM) else None
+    return run if run is not None and run.section(replay_sources.SYSTEM) else None
 
 
 def substitute(scenario: Scenario) -> str | None:
@@ -144,7 +144,7 @@ def substitute(scenario: Scenario) -> str | None:
         project = any((path / name).is_file() for name in ("pyproject.toml", "setup.py"))
         return scenario.subject if project or is_distribution(path) else None
     earlier = replayed(scenario)
-    stored = earlier and earlier.section(replayed_code.LIBRARY).get("substitute")
+    stored = earlier and earlier.section(replay_sources.LIBRARY).get("substitute")
     return located(stored, earlier.path) if earlier and isinstance(stored, str) else None
 
 
@@ -153,40 +153,40 @@ def uses_stored_code(scenario: Scenario) -> bool:
     found = of(scenario)
     if found is None or scenario.subject is not None:
         return False
-    return substitute(scenario) is not None or replayed_code.run_containing(found.root) is not None
+    return substitute(scenario) is not None or replay_sources.run_containing(found.root) is not None
 
 
 def packages(scenario: Scenario) -> tuple[str, ...]:
     """Return the requirements to install for the scenario's library. Raises UnknownNameError."""
     found = of(scenario)
-    return () if found is None else adapter.packages(found, scenario.version)
+    return () if found is None else adapter_metadata.packages(found, scenario.version)
 
 
 def find(name: str, scenario: Path | None) -> Adapter:
     """Look for an adapter beside the scenario, in the current directory and among the shipped ones.
 
-    `fencepost.scenario.replayed_code` has the rules for a scenario in a run directory. Raises UnknownNameError.
+    `fencepost.scenario.replay_sources` has the rules for a scenario in a run directory. Raises UnknownNameError.
     """
     folders = [Path.cwd(), SHIPPED]
     if scenario is not None:
         run = RunFolder(scenario.parent)
-        recorded = run.section(replayed_code.LIBRARY)
-        earlier = [run.path, *replayed_code.source_folders(run, replayed_code.LIBRARY)]
+        recorded = run.section(replay_sources.LIBRARY)
+        earlier = [run.path, *replay_sources.source_folders(run, replay_sources.LIBRARY)]
         if recorded.get("name") == name and "adapter" in recorded:
             for folder in [SHIPPED, *earlier] if recorded.get("shipped") else earlier:
                 with contextlib.suppress(UnknownNameError):  # an unrelated file can have the same name
                     return _with_stored_wheels(
-                        replace(program_file.find(str(recorded["adapter"]), [folder]), name=name)
+                        replace(program_adapter_file.find(str(recorded["adapter"]), [folder]), name=name)
                     )
         folders[:0] = earlier
     try:
-        return _with_stored_wheels(program_file.find(name, folders))
-    except adapter.NoSuchAdapterError:
+        return _with_stored_wheels(program_adapter_file.find(name, folders))
+    except adapter_metadata.NoSuchAdapterError:
         module, _, class_name = name.partition(":")
         if (merged := MERGED.get(module.replace("_", "-"))) is None:
             raise
         wanted = f"{merged.partition(':')[0]}:{class_name}" if class_name else merged
-        return replace(program_file.find(wanted, [SHIPPED]), name=name)
+        return replace(program_adapter_file.find(wanted, [SHIPPED]), name=name)
 
 
 def moved(scenario: Scenario, target: Path) -> Scenario:
@@ -200,17 +200,17 @@ def moved(scenario: Scenario, target: Path) -> Scenario:
 
 def _with_stored_wheels(found: Adapter) -> Adapter:
     """Point a stored adapter's local packages at the wheels that were stored with it."""
-    if (run := replayed_code.run_containing(found.root)) is None:
+    if (run := replay_sources.run_containing(found.root)) is None:
         return found
-    wheels = iter(run.section(replayed_code.LIBRARY).get("wheels") or ())
+    wheels = iter(run.section(replay_sources.LIBRARY).get("wheels") or ())
     stored = (located(next(wheels, None) or one, run.path) if is_folder(one) else one for one in found.packages)
     return replace(found, packages=tuple(stored))
 
 
 #: The claims checked for a library. Replies are judged separately, because many releases do not report a lost lock.
 CLAIMS = (
-    *(mutual_exclusion.CLAIM, permits.CLAIM, read_write.CLAIM, fencing.CLAIM, resource.CLAIM),
-    *(available.CLAIM, lost_lock.CLAIM, release_answers.CLAIM, timely.CLAIM),
+    *(mutual_exclusion.CLAIM, semaphore_permits.CLAIM, read_write.CLAIM, fencing.CLAIM, guarded_resource.CLAIM),
+    *(availability.CLAIM, lost_lock.CLAIM, release_answers.CLAIM, acquire_timeouts.CLAIM),
 )
 
 
@@ -218,7 +218,7 @@ def unjudged(claim: str, found: Adapter, declared: Promises) -> str | None:
     """Return why a claim does not apply to this library, or None if it applies."""
     if claim in found.unpromised:
         return "the adapter lists it as `unpromised`"
-    if claim == timely.CLAIM and found.makes_locks:
+    if claim == acquire_timeouts.CLAIM and found.makes_locks:
         return "the lock does not accept a wait timeout"
     if claim == lost_lock.CLAIM and found.can.isdisjoint(("held", "renew")) and not found.may_have_more:
         return "the adapter has neither `held` nor `renew`, so a holder cannot learn that it lost the lock"

@@ -15,12 +15,12 @@ from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from cluster import redaction
 from cluster.node.address import split_address
-from cluster.systems.access import Access, Tls, tls_context
 from cluster.systems.base import Address
+from cluster.systems.credentials import Access, Tls, tls_context
 from cluster.systems.server import Server
-from fencepost.scenario import values
-from fencepost.scenario.yaml_file import InvalidValueError, Item
-from fencepost.scenario.yaml_text import text_of
+from fencepost.scenario import value_parsers
+from fencepost.scenario.yaml_decoding import text_of
+from fencepost.scenario.yaml_document import InvalidValueError, Item
 
 A_SERVER = "HOST:PORT, such as 127.0.0.1:6379, or a URL, such as redis://:$PASSWORD@127.0.0.1:6379/0"
 A_REFERENCE = "$VARIABLE, or `password_file` in `auth`: scenarios are copied into stored runs"
@@ -54,8 +54,10 @@ def read_auth(item: Item, folder: Path) -> Auth:
     fields = item.fields(("user", "password", "password_file"))
     if "password" in fields and "password_file" in fields:
         raise InvalidValueError("both password and password_file", "one of them")
-    user = fields.get("user", values.text("a user name"), None)
-    return Auth(user, fields.get("password", reference, None), fields.get("password_file", values.path(folder), None))
+    user = fields.get("user", value_parsers.text("a user name"), None)
+    return Auth(
+        user, fields.get("password", reference, None), fields.get("password_file", value_parsers.path(folder), None)
+    )
 
 
 def read_tls(item: Item, folder: Path) -> Tls | None:
@@ -64,8 +66,8 @@ def read_tls(item: Item, folder: Path) -> Tls | None:
     fields = item.fields(("ca", "cert", "key", "name"))
     if "key" in fields and "cert" not in fields:
         raise InvalidValueError("a key without cert", "both")
-    ca, cert, key = (fields.get(name, values.path(folder), None) for name in ("ca", "cert", "key"))
-    return Tls(ca, cert, key, fields.get("name", values.text("the name in the server's certificate"), None))
+    ca, cert, key = (fields.get(name, value_parsers.path(folder), None) for name in ("ca", "cert", "key"))
+    return Tls(ca, cert, key, fields.get("name", value_parsers.text("the name in the server's certificate"), None))
 
 
 def read_server(item: Item) -> str:

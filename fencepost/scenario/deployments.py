@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from cluster import redaction, systems
-from cluster.deployment import Deployment
+from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
 from cluster.quantities import format_duration
-from fencepost.scenario import credentials, values
+from fencepost.scenario import credentials, value_parsers
 from fencepost.scenario.credentials import Auth, CredentialError
 from fencepost.scenario.model import Scenario
-from fencepost.scenario.yaml_file import Document, Fields, InvalidValueError, Item
+from fencepost.scenario.yaml_document import Document, Fields, InvalidValueError, Item
 
 _AN_IMAGE = "an image, such as redis:7.2"
 _A_SERVICE = "a service's name, or NAME:PORT"
@@ -35,7 +35,9 @@ def _compose(item: Item, folder: Path) -> Deployment:
     def files(paths: Item) -> tuple[str, ...]:
         if paths.is_empty():
             raise InvalidValueError(paths.found(), "the path of a Compose file")
-        return paths.each("paths", values.path(folder)) if paths.is_list() else (values.path(folder)(paths),)
+        return (
+            paths.each("paths", value_parsers.path(folder)) if paths.is_list() else (value_parsers.path(folder)(paths),)
+        )
 
     if not item.is_mapping():
         return Deployment(files(item))
@@ -76,7 +78,7 @@ def _service(item: Item) -> str:
 
 def _command(item: Item) -> tuple[str, ...]:
     if item.is_list():
-        return item.each("arguments", values.text("an argument"))
+        return item.each("arguments", value_parsers.text("an argument"))
     try:
         return tuple(shlex.split(item.text("a command")))
     except ValueError:
@@ -88,7 +90,7 @@ def _environment(item: Item) -> tuple[tuple[str, str], ...]:
         entries = ((Item(item.document, "", key), Item(item.document, "", value)) for key, value in item.node.value)
         pairs = tuple((key.text("a name"), value.text("a value for each variable")) for key, value in entries)
     else:
-        parts = (entry.partition("=") for entry in item.each("NAME=VALUE", values.text("NAME=VALUE")))
+        parts = (entry.partition("=") for entry in item.each("NAME=VALUE", value_parsers.text("NAME=VALUE")))
         pairs = tuple((name, value if equals else f"${name}") for name, equals, value in parts)
     for name, value in pairs:
         if redaction.is_secret(name, value) and "$" not in value:

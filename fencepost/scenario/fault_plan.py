@@ -9,7 +9,7 @@ from cluster.places.base import Capability, lacking, usable
 from cluster.systems.base import MAIN_PORT, Feature, data_files, other_ports
 from cluster.systems.base import roles as system_roles
 from fencepost.scenario.model import Scenario
-from nemesis import kinds, schedule, swarm
+from nemesis import kinds, random_faults, schedule
 from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
 
@@ -53,7 +53,7 @@ def roles(scenario: Scenario) -> Sequence[str]:
 
 def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
     """Return the scenario's faults, with `random` expanded from the seed. Raises UnknownNameError."""
-    return swarm.expand(
+    return random_faults.expand(
         scenario.nemesis,
         scenario.seed,
         scenario.node_names(),

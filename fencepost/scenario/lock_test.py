@@ -7,8 +7,8 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from cluster.quantities import NS_PER_MS, format_duration
-from fencepost.scenario import values
-from fencepost.scenario.yaml_file import InvalidValueError, Item, one_of
+from fencepost.scenario import value_parsers
+from fencepost.scenario.yaml_document import InvalidValueError, Item, one_of
 
 FIELDS = ("thorough", "lease", "only", "fork")
 #: The scenario's fields that each case sets for itself.
@@ -53,12 +53,12 @@ def read(item: Item) -> LockTestSpec:
     return LockTestSpec(
         fields.get("thorough", Item.boolean, False),
         fields.get("lease", _lease_ms, LEASE_MS),
-        fields.get("only", lambda names: names.each("names of cases", values.text("part of a case's name")), ()),
+        fields.get("only", lambda names: names.each("names of cases", value_parsers.text("part of a case's name")), ()),
         fields.get("fork", Item.boolean, True),
     )
 
 
 def _lease_ms(item: Item) -> int:
-    if (lease_ms := values.lease_ms(item)) not in LEASES_MS:
+    if (lease_ms := value_parsers.lease_ms(item)) not in LEASES_MS:
         raise InvalidValueError(item.found(), A_LEASE)
     return lease_ms

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
-from cluster.deployment import Deployment
+from cluster.container_spec import Deployment
 from cluster.node.address import split_address
 from cluster.places import node_names
 from cluster.places.simulation_options import USUAL, SimulationOptions
-from cluster.systems.access import Tls
 from cluster.systems.base import Address
+from cluster.systems.credentials import Tls
 from fencepost.scenario.credentials import Auth
 from fencepost.scenario.lock_test import LockTestSpec
 from nemesis.spec import FaultSpec

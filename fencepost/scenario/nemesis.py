@@ -10,12 +10,12 @@ from cluster import quantities
 from cluster.places.base import Clock
 from cluster.quantities import tidy
 from cluster.trigger_spec import Moment
-from fencepost.scenario import values
-from fencepost.scenario.values import COUNT_MAX
-from fencepost.scenario.yaml_file import Fields, InvalidValueError, Item, choice, folded, one_of
+from fencepost.scenario import value_parsers
+from fencepost.scenario.value_parsers import COUNT_MAX
+from fencepost.scenario.yaml_document import Fields, InvalidValueError, Item, choice, folded, one_of
 from nemesis.kinds import DROPS, KINDS, RANDOM, Aim, Form, Value, parameters
+from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import CLIENT, CLIENT_TARGETS, FOR_NS_MIN, ROLES, SHAPES, TARGETS, FaultSpec
-from nemesis.swarm import RANDOM_THROUGHOUT
 
 FAULT_FIELDS = ("fault", "target", "shape", "cuts", "at", "every", "for", "when", "id", "after", "until", "step")
 MOMENT_FIELDS = ("log", "counter", "grows", "after")
@@ -41,23 +41,23 @@ def _fault(item: Item) -> FaultSpec:
         fault=kind,
         target=fields.get("target", _client_target if _hits_clients(kind) else _target, None),
         shape=fields.get("shape", one_of(tuple(SHAPES)), None),
-        at_ns=fields.get("at", values.time_ns, None),
-        every_ns=fields.get("every", values.duration_ns, None),
-        for_ns=fields.get("for", values.duration_ns, FOR_NS_MIN)
+        at_ns=fields.get("at", value_parsers.time_ns, None),
+        every_ns=fields.get("every", value_parsers.duration_ns, None),
+        for_ns=fields.get("for", value_parsers.duration_ns, FOR_NS_MIN)
         if kind in DROPS
-        else fields.need("for", values.duration_ns, 0, f"how long the fault lasts: {quantities.A_DURATION}"),
+        else fields.need("for", value_parsers.duration_ns, 0, f"how long the fault lasts: {quantities.A_DURATION}"),
         cuts=fields.get("cuts", lambda cuts: cuts.each("links, such as [n1, n2]", _cut), None),
         options=tuple(_options(fields, kind)),
         when=fields.get("when", read_moment, None),
-        id=fields.get("id", values.text("a name for the fault"), None),
+        id=fields.get("id", value_parsers.text("a name for the fault"), None),
         after=fields.get("after", read_signals, ()),
         until=fields.get("until", read_signals, ()),
-        step=fields.get("step", values.text("the id of a step"), None),
+        step=fields.get("step", value_parsers.text("the id of a step"), None),
     )
 
 
 def read_signals(item: Item) -> tuple[str, ...]:
-    return item.each("ids of steps or faults", values.text("the id of a step or fault"))
+    return item.each("ids of steps or faults", value_parsers.text("the id of a step or fault"))
 
 
 def _hits_clients(kind: str) -> bool:
@@ -72,7 +72,7 @@ def _options(fields: Fields, kind: str) -> Iterator[tuple[str, Value]]:
         if name in known:
             read = _FORMS[known[name].form]
             if known[name].form is Form.CHOICE:
-                read = values.known(known[name].choices, "a word")
+                read = value_parsers.known(known[name].choices, "a word")
             value: Value | None = fields.get(name, read, None)
             if value is not None:
                 yield name, value
@@ -84,10 +84,10 @@ def _options(fields: Fields, kind: str) -> Iterator[tuple[str, Value]]:
 def read_moment(item: Item) -> Moment:
     fields = item.fields(MOMENT_FIELDS)
     return Moment(
-        log=fields.get("log", values.text("a regular expression"), None),
-        counter=fields.get("counter", values.text("the name of a counter, such as grants"), None),
+        log=fields.get("log", value_parsers.text("a regular expression"), None),
+        counter=fields.get("counter", value_parsers.text("the name of a counter, such as grants"), None),
         grows=fields.get("grows", lambda number: number.integer(1, COUNT_MAX), 1),
-        after_ns=fields.get("after", values.duration_ns, 0),
+        after_ns=fields.get("after", value_parsers.duration_ns, 0),
     )
 
 
@@ -126,18 +126,18 @@ def _cut(item: Item) -> tuple[str, str]:
 
 _FORMS: Mapping[Form, Callable[[Item], Value]] = MappingProxyType(
     {
-        Form.SPAN: values.range_ms,
-        Form.STEP: lambda item: values.parsed(item, quantities.parse_step_ns, quantities.A_STEP),
-        Form.FACTOR: values.factor,
-        Form.SPEED: lambda item: values.parsed(item, quantities.parse_speed, quantities.A_SPEED),
+        Form.SPAN: value_parsers.range_ms,
+        Form.STEP: lambda item: value_parsers.parsed(item, quantities.parse_step_ns, quantities.A_STEP),
+        Form.FACTOR: value_parsers.factor,
+        Form.SPEED: lambda item: value_parsers.parsed(item, quantities.parse_speed, quantities.A_SPEED),
         Form.SIZE: lambda item: item.integer(1, COUNT_MAX),
-        Form.SHARE: lambda item: values.share(item),
-        Form.MEMORY: lambda item: values.parsed(item, quantities.parse_size, quantities.A_SIZE),
-        Form.PORT: values.text("the name of a port"),
-        Form.CLOCK: values.known(tuple(Clock), "lease or wall"),
-        Form.CHOICE: values.text("a word"),
-        Form.PATTERN: values.text("a file's name, or a pattern such as *.log"),
-        Form.LABEL: values.text(Form.LABEL),
+        Form.SHARE: lambda item: value_parsers.share(item),
+        Form.MEMORY: lambda item: value_parsers.parsed(item, quantities.parse_size, quantities.A_SIZE),
+        Form.PORT: value_parsers.text("the name of a port"),
+        Form.CLOCK: value_parsers.known(tuple(Clock), "lease or wall"),
+        Form.CHOICE: value_parsers.text("a word"),
+        Form.PATTERN: value_parsers.text("a file's name, or a pattern such as *.log"),
+        Form.LABEL: value_parsers.text(Form.LABEL),
         Form.ORDINAL: lambda item: item.integer(1, COUNT_MAX),
         Form.KINDS: lambda item: item.each("faults", one_of(tuple(KINDS))),
     }

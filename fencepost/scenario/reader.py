@@ -14,12 +14,12 @@ from checker.claims.coverage import MINIMUM_KEYS
 from cluster import mutants, places, quantities, registry, systems
 from cluster.node.address import split_address
 from cluster.node.follower_progress import USUAL_SIZES
-from cluster.places.networks.choice import NAMES as NETWORKS
+from cluster.places.networks.selection import NAMES as NETWORKS
 from cluster.places.simulation_options import USUAL, SimulationOptions
 from cluster.plurals import counted
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, credentials, deployments, hosts_file, lock_test, replayed_code, values
+from fencepost.scenario import adapters, credentials, deployments, hosts_file, lock_test, replay_sources, value_parsers
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
     OVERTAKING_NS,
@@ -34,9 +34,9 @@ from fencepost.scenario.model import (
 from fencepost.scenario.nemesis import read_nemesis
 from fencepost.scenario.time_limit import in_less_time
 from fencepost.scenario.validation import complaints
-from fencepost.scenario.values import COUNT_MAX, SEED_MAX
+from fencepost.scenario.value_parsers import COUNT_MAX, SEED_MAX
 from fencepost.scenario.workload import LIBRARY_STAND_IN, STAND_IN, WORKLOAD_FIELDS, read_workload
-from fencepost.scenario.yaml_file import (
+from fencepost.scenario.yaml_document import (
     Document,
     InvalidValueError,
     Item,
@@ -123,7 +123,7 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     scenario, document = _read(path)
     if registry.is_own(scenario.system) or registry.is_own(scenario.place):
         registry.look_in(
-            path.parent, Path.cwd(), *replayed_code.source_folders(RunFolder(path.parent), replayed_code.SYSTEM)
+            path.parent, Path.cwd(), *replay_sources.source_folders(RunFolder(path.parent), replay_sources.SYSTEM)
         )
     scenario = _with_node_count(deployments.completed(scenario, document))
     _validate(scenario, document, with_hosts=with_hosts)
@@ -266,7 +266,7 @@ def _validate_hosts(scenario: Scenario, document: Document) -> None:
 
 def _scenario(root: Item, path: Path) -> Scenario:
     fields = root.fields(FIELDS)
-    library = fields.get("library", values.text("the name of a library's adapter, such as redis-py"), None)
+    library = fields.get("library", value_parsers.text("the name of a library's adapter, such as redis-py"), None)
     usual = STAND_IN if library is None else LIBRARY_STAND_IN
     test = fields.get("test", lock_test.read, LockTestSpec()) if "test" in fields else None
     for name in lock_test.GENERATED:
@@ -288,13 +288,13 @@ def _scenario(root: Item, path: Path) -> Scenario:
         defaults = defaults._replace(system=systems.GENERIC)
     return Scenario(
         name=fields.get("name", _name, path.stem),
-        system=fields.get("system", values.known(systems.names(), "the name of a system"), defaults.system),
+        system=fields.get("system", value_parsers.known(systems.names(), "the name of a system"), defaults.system),
         library=library,
         version=versions.library,
         server_version=versions.server,
         python=fields.get("python", lambda item: _python(item, library), None),
         mutant=fields.get("mutant", _mutant, None),
-        place=fields.get("place", values.known(places.names(), "the name of a place"), anywhere),
+        place=fields.get("place", value_parsers.known(places.names(), "the name of a place"), anywhere),
         servers=fields.get("servers", lambda item: item.each("addresses", credentials.read_server), ()),
         deployment=deployment,
         auth=fields.get("auth", lambda item: credentials.read_auth(item, path.parent), credentials.Auth()),
@@ -335,9 +335,11 @@ def _python(item: Item, library: str | None) -> str:
 
 def _versions(item: Item) -> _Versions:
     if not item.is_mapping():
-        return _Versions(values.text("the system's version, or {library: ..., server: ...}")(item))
+        return _Versions(value_parsers.text("the system's version, or {library: ..., server: ...}")(item))
     fields = item.fields(("library", "server"))
-    return _Versions(*(fields.get(name, values.text(f"the {name}'s version"), None) for name in ("library", "server")))
+    return _Versions(
+        *(fields.get(name, value_parsers.text(f"the {name}'s version"), None) for name in ("library", "server"))
+    )
 
 
 def _server(item: Item) -> str:
@@ -356,7 +358,7 @@ def _default_claims(workload: WorkloadSpec, claims: Sequence[str]) -> tuple[str,
 
 def _assumptions(item: Item) -> _Assumptions:
     def parse(error: Item) -> float:
-        share = values.share(error)
+        share = value_parsers.share(error)
         if share >= 1:
             raise InvalidValueError(error.found(), "less than 100%")
         return share
@@ -364,22 +366,22 @@ def _assumptions(item: Item) -> _Assumptions:
     fields = item.fields(("clock_error", "late", "leader_changes", "progress", "overtaking", "settle"))
     return _Assumptions(
         fields.get("clock_error", parse, 0.01),
-        fields.get("late", values.duration_ns, None),
+        fields.get("late", value_parsers.duration_ns, None),
         fields.get("settle", one_of((SETTLE_FROM_LOG, SETTLE_NOTHING)), SETTLE_FROM_LOG),
         fields.get("leader_changes", lambda changes: changes.integer(0, COUNT_MAX), None),
-        fields.get("progress", values.duration_ns, PROGRESS_NS),
-        fields.get("overtaking", values.duration_ns, OVERTAKING_NS),
+        fields.get("progress", value_parsers.duration_ns, PROGRESS_NS),
+        fields.get("overtaking", value_parsers.duration_ns, OVERTAKING_NS),
     )
 
 
 def _simulation(item: Item) -> SimulationOptions:
     fields = item.fields(("late", "election", "chunk", "entries", "batch"))
     return SimulationOptions(
-        late=fields.get("late", values.share, USUAL.late),
-        election_ms=fields.get("election", values.lease_ms, None),
+        late=fields.get("late", value_parsers.share, USUAL.late),
+        election_ms=fields.get("election", value_parsers.lease_ms, None),
         chunk_bytes=fields.get("chunk", lambda size: size.integer(1, USUAL_SIZES.chunk_bytes), None),
         append_entries=fields.get("entries", lambda size: size.integer(1, USUAL_SIZES.append_entries), None),
-        batch_ms=fields.get("batch", values.duration_ms, USUAL.batch_ms),
+        batch_ms=fields.get("batch", value_parsers.duration_ms, USUAL.batch_ms),
     )
 
 
@@ -426,7 +428,7 @@ def _hosts(item: Item, folder: Path) -> str:
 
 
 def _time_limit_ns(item: Item) -> int:
-    ns = values.duration_ns(item)
+    ns = value_parsers.duration_ns(item)
     if ns > TIME_LIMIT_NS_MAX:
         raise InvalidValueError(item.found(), _A_TIME_LIMIT)
     return ns

@@ -11,7 +11,7 @@ from typing import Any
 from checker import CLAIMS
 from checker.claims.coverage import MINIMUM_KEYS
 from cluster import mutants, places, quantities, systems
-from cluster.places.networks.choice import NAMES as NETWORKS
+from cluster.places.networks.selection import NAMES as NETWORKS
 from fencepost.scenario.nemesis import FAULT_FIELDS, FAULT_OPTIONS
 from fencepost.scenario.reader import FIELDS
 from fencepost.scenario.workload import RESOURCE_FIELDS, WORKLOAD_FIELDS

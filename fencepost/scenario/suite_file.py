@@ -21,14 +21,14 @@ from pathlib import Path
 from typing import Any
 
 from cluster import places
-from cluster.places.networks.choice import NAMES as NETWORKS
+from cluster.places.networks.selection import NAMES as NETWORKS
 from cluster.quantities import A_DURATION, A_RANGE, parse_duration_ns, parse_numbers
 from fencepost import scenario as scenarios
-from fencepost.scenario import artefacts, shipped, values
+from fencepost.scenario import release_artefacts, shipped, value_parsers
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import NODES_MAX, for_test
-from fencepost.scenario.values import SEED_MAX
-from fencepost.scenario.yaml_file import InvalidValueError, Item, one_of, open_yaml
+from fencepost.scenario.value_parsers import SEED_MAX
+from fencepost.scenario.yaml_document import InvalidValueError, Item, one_of, open_yaml
 
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit", "server_version")
@@ -80,7 +80,7 @@ class SuiteEntry:
             version=self.version,
             server_version=self.server_version,
         )
-        return artefacts.substituted(scenario, self.subject)
+        return release_artefacts.substituted(scenario, self.subject)
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +148,7 @@ def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
 
 def _test(item: Item, suite: Path) -> SuiteEntry:
     fields = item.fields(TEST_FIELDS)
-    library = fields.need("test", values.text("an adapter"), "", "an adapter")
+    library = fields.need("test", value_parsers.text("an adapter"), "", "an adapter")
     weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
     return SuiteEntry(suite, weight=weight, test=(library, LockTestSpec(fields.get("thorough", Item.boolean, False))))
 
@@ -167,7 +167,7 @@ def _seeds(item: Item) -> tuple[int, ...]:
         return item.each("seeds", _seed)
     if "," in item.text(_SEEDS):
         return item.each("seeds", _seed)
-    seeds = values.parsed(item, parse_numbers, _SEEDS)
+    seeds = value_parsers.parsed(item, parse_numbers, _SEEDS)
     if seeds.stop > SEED_MAX + 1:
         raise InvalidValueError(item.found(), _SEEDS)
     if len(seeds) > VARIANTS_MAX:
@@ -203,10 +203,10 @@ def _time_limit_ns(item: Item) -> int:
 
 
 _READERS: dict[str, Callable[[Item], Any]] = {
-    "place": values.known(places.names(), "the name of a place"),
+    "place": value_parsers.known(places.names(), "the name of a place"),
     "network": one_of(NETWORKS),
     "seed": _seed,
     "nodes": lambda item: item.integer(1, NODES_MAX),
     "time_limit": _time_limit_ns,
-    "server_version": values.text("the server's version"),
+    "server_version": value_parsers.text("the server's version"),
 }

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from checker import CLAIMS, EXCUSABLE, NEVER_INVALID, PromiseError, Promises
 from checker.claims.coverage import FAULT_KINDS
 from cluster import places, registry, systems
-from cluster.libraries import adapter
+from cluster.libraries import adapter_metadata
 from cluster.places.base import Capability
 from cluster.places.simulation_options import USUAL
 from cluster.plurals import counted
@@ -22,12 +22,12 @@ from cluster.registry import UnknownNameError
 from cluster.systems import versions
 from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from fencepost.scenario import adapters, deployments, fault_plan, ordering, usage_rules
+from fencepost.scenario import adapters, dependency_validation, deployments, fault_plan, step_validation
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
-from fencepost.scenario.yaml_file import choice
+from fencepost.scenario.yaml_document import choice
 from nemesis.kinds import WIRE_FAULTS
+from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import FaultSpec, first_start_ns, validate
-from nemesis.swarm import RANDOM_THROUGHOUT
 from workloads import kinds
 from workloads.spec import WorkloadSpec
 
@@ -56,7 +56,7 @@ def complaints(scenario: Scenario) -> Iterator[Complaint]:
     yield from _workload(scenario)
     yield from _usage(scenario)
     yield from _faults(scenario)
-    for problem in ordering.problems(scenario):
+    for problem in dependency_validation.problems(scenario):
         yield Complaint(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
     yield from _coverage(scenario)
     yield from _expectation(scenario)
@@ -162,7 +162,7 @@ def _library(scenario: Scenario) -> Iterator[Complaint]:
             "library", f"{scenario.library}: {problem}", "promises as described in `fencepost docs libraries`"
         )
     except UnknownNameError as problem:
-        shipped = ", ".join(adapter.shipped(adapters.SHIPPED))
+        shipped = ", ".join(adapter_metadata.shipped(adapters.SHIPPED))
         yield Complaint(
             "library", str(problem), f"module:Class of your own (`fencepost docs libraries`), or one of {shipped}"
         )
@@ -170,7 +170,7 @@ def _library(scenario: Scenario) -> Iterator[Complaint]:
 
 def _usage(scenario: Scenario) -> Iterator[Complaint]:
     with contextlib.suppress(UnknownNameError):  # reported by _library
-        for field, found, remedy in usage_rules.problems(scenario.workload, adapters.of(scenario)):
+        for field, found, remedy in step_validation.problems(scenario.workload, adapters.of(scenario)):
             yield Complaint(field, found, remedy, ("library",))
 
 

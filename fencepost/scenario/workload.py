@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cluster import quantities
-from fencepost.scenario import values
+from fencepost.scenario import value_parsers
 from fencepost.scenario.nemesis import read_moment, read_signals
-from fencepost.scenario.values import COUNT_MAX, SEED_MAX
-from fencepost.scenario.yaml_file import Fields, Item, one_of
+from fencepost.scenario.value_parsers import COUNT_MAX, SEED_MAX
+from fencepost.scenario.yaml_document import Fields, Item, one_of
 from workloads import kinds
-from workloads.key_names import ALIKE, PLAIN
+from workloads.scripted_steps import ACTIONS
+from workloads.similar_keys import ALIKE, PLAIN
 from workloads.spec import Step, WorkloadSpec
-from workloads.steps import ACTIONS
 
 WORKLOAD_FIELDS = (
     "kind",
@@ -62,20 +62,20 @@ def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
         kind=kind,
         clients=_count(fields, "clients", CLIENTS_MAX),
         keys=_count(fields, "keys", CLIENTS_MAX),
-        rate=fields.need("rate", values.rate, 1.0, quantities.A_RATE),
-        lease_ms=fields.need("lease", values.lease_ms, 1, quantities.A_DURATION),
-        hold_ms=fields.need("hold", values.range_ms, (0, 0), quantities.A_RANGE_MS),
-        wait_ms=fields.get("wait", values.duration_ms, 0),
-        overrun=fields.get("overrun", values.share, 0.0),
-        reads=fields.get("reads", values.share, usual.reads),
-        timeout_ms=fields.get("timeout", values.lease_ms, usual.timeout_ms),
+        rate=fields.need("rate", value_parsers.rate, 1.0, quantities.A_RATE),
+        lease_ms=fields.need("lease", value_parsers.lease_ms, 1, quantities.A_DURATION),
+        hold_ms=fields.need("hold", value_parsers.range_ms, (0, 0), quantities.A_RANGE_MS),
+        wait_ms=fields.get("wait", value_parsers.duration_ms, 0),
+        overrun=fields.get("overrun", value_parsers.share, 0.0),
+        reads=fields.get("reads", value_parsers.share, usual.reads),
+        timeout_ms=fields.get("timeout", value_parsers.lease_ms, usual.timeout_ms),
         operations=fields.get("operations", lambda item: item.integer(1, COUNT_MAX), None),
-        write_delay_ms=fields.get("write_delay", values.range_ms, STAND_IN.write_delay_ms),
+        write_delay_ms=fields.get("write_delay", value_parsers.range_ms, STAND_IN.write_delay_ms),
         names=fields.get("names", one_of((PLAIN, ALIKE)), PLAIN),
         left=fields.get("left", lambda item: item.integer(0, LEFT_MAX), 0),
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
         steps=fields.get("steps", lambda item: item.each("steps of clients", _step), None),
-        prefix=fields.get("prefix", values.text("the start of every key's name"), ""),
+        prefix=fields.get("prefix", value_parsers.text("the start of every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
     )
 
@@ -83,24 +83,24 @@ def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
 def _step(item: Item) -> Step:
     fields = item.fields(STEP_FIELDS + USAGE_FIELDS)
     return Step(
-        at_ns=fields.get("at", values.time_ns, 0),
+        at_ns=fields.get("at", value_parsers.time_ns, 0),
         client=fields.need(
             "client", lambda number: number.integer(0, CLIENTS_MAX), 0, "the number of a client, from 0"
         ),
         do=fields.need("do", one_of(ACTIONS), ACTIONS[0], f"one of {', '.join(ACTIONS)}"),
-        key=fields.need("key", values.text("a key"), "", "a key"),
+        key=fields.need("key", value_parsers.text("a key"), "", "a key"),
         value=fields.get("value", _value, ()),
-        grant=fields.get("grant", values.text("a name for the grant"), None),
+        grant=fields.get("grant", value_parsers.text("a name for the grant"), None),
         when=fields.get("when", read_moment, None),
         lose=fields.get("lose", one_of(("request", "reply")), None),
-        id=fields.get("id", values.text("a name for the step"), None),
+        id=fields.get("id", value_parsers.text("a name for the step"), None),
         after=fields.get("after", read_signals, ()),
-        retry_ns=fields.get("retry", values.duration_ns, 0),
+        retry_ns=fields.get("retry", value_parsers.duration_ns, 0),
         thread=fields.get("thread", lambda number: number.integer(0, LANES_MAX), None),
         child=fields.get("child", lambda number: number.integer(1, LANES_MAX), 0),
         instance=fields.get("instance", lambda number: number.integer(0, LANES_MAX), 0),
         reuse=fields.get("reuse", Item.boolean, False),
-        cancel_ms=fields.get("cancel", values.duration_ms, None),
+        cancel_ms=fields.get("cancel", value_parsers.duration_ms, None),
     )
 
 

@@ -22,7 +22,7 @@ from fencepost.scenario.model import OVERTAKING_NS, PROGRESS_NS, RECOVER_ALL, SE
 from nemesis.kinds import Form, parameters
 from nemesis.spec import FaultSpec
 from workloads import kinds
-from workloads.key_names import PLAIN
+from workloads.similar_keys import PLAIN
 from workloads.spec import Step, WorkloadSpec
 
 

@@ -12,7 +12,7 @@ from checker.history import Event
 from cluster.places.sim.coverage_ids import Fact, Family, edges, magnitude
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario
-from workloads.key_names import ALIKE
+from workloads.similar_keys import ALIKE
 
 #: Errors that reflect the state of the lock rather than of the service.
 _LOCK_REFUSALS = ("held", "not-held")

@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 from checker.verdict import Verdict
 from cluster.places.sim.coverage_ids import family_of
-from fencepost.files import write_text
+from fencepost.atomic_files import write_text
 from fencepost.scenario import Scenario, dump
 from fencepost.search.fuzz import Ran
 

@@ -11,10 +11,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from checker.incidents import message_kind
+from checker.run_warnings import message_kind
 from cluster.plurals import counted
 from fencepost.runs.caveats import below_floor, caveats
-from fencepost.terminal import harmless
+from fencepost.terminal_escaping import harmless
 
 #: Kinds of caveat that are printed; `--json` lists them all.
 PRINTED_MAX = 10

@@ -15,7 +15,7 @@ from cluster.places.simulation_options import SimulationOptions
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario
 from workloads.abandoned_locks import FEW
-from workloads.key_names import ALIKE
+from workloads.similar_keys import ALIKE
 
 #: The possible numbers of edge cases per run.
 AT_ONCE = (1, 2, 3)

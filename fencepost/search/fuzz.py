@@ -20,12 +20,12 @@ import msgspec
 
 from checker.verdict import COVERAGE, Results, Verdict
 from cluster.plurals import counted
-from fencepost.dispatch import Dispatcher
 from fencepost.executors import WorkerCrashError, abandon
 from fencepost.exits import Exit
+from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario import Scenario
 from fencepost.search.coverage_gaps import Gaps, RunGaps
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import changed, variant
 
 #: One seed in this many is run twice and compared.

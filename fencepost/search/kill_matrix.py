@@ -23,8 +23,8 @@ from typing import Any
 
 from cluster.mutants import MUTANTS
 from cluster.plurals import counted
-from fencepost.dispatch import Dispatcher
 from fencepost.executors import Engine, abandon
+from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario import Scenario, load
 from fencepost.search import model_checking, scenario_schedule
 from fencepost.search.fuzz import Job, Ran, work

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from checker.claims import resource
+from checker.claims import guarded_resource
 from checker.verdict import COVERAGE, Verdict
 from cluster.plurals import counted
 from fencepost.runs.outcome import Status
@@ -29,7 +29,7 @@ from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.search.coverage_gaps import RunGaps
 from fencepost.search.fuzz import Ran, Tally
-from fencepost.suites import workers
+from fencepost.suites import local_workers
 from fencepost.suites.planning import Job
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, HOLDS, KILL, LOSE_REPLY, MESSAGE_FAULTS, PAUSE
 from nemesis.spec import FaultSpec
@@ -128,7 +128,9 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         time_limit_ns=(at_ms + CALM_MS) * MS,
         workload=workload,
         nemesis=tuple(faults),
-        checks=tuple(claim for claim in usual if claim != resource.CLAIM),  # workers do not write to the resource
+        checks=tuple(
+            claim for claim in usual if claim != guarded_resource.CLAIM
+        ),  # workers do not write to the resource
         coverage=scenario.waived_coverage(),
         expect=Expectation(),
         test=None,
@@ -178,7 +180,7 @@ class Search:
             self.tally.add(ran, twice=False)
             on_result(ran, entry.folder)
 
-        self.tally.interrupted = workers.run(self, jobs, store, lambda: time.monotonic() - began, ended)
+        self.tally.interrupted = local_workers.run(self, jobs, store, lambda: time.monotonic() - began, ended)
         self.tally.seconds = time.monotonic() - began
         return self.tally
 

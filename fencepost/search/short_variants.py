@@ -21,7 +21,7 @@ from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
 from nemesis.dense_schedule import dense_faults
 from workloads import kinds
 from workloads.abandoned_locks import FEW
-from workloads.key_names import ALIKE, PLAIN
+from workloads.similar_keys import ALIKE, PLAIN
 from workloads.spec import WorkloadSpec
 
 #: Long enough for a few elections and lease expiries.

@@ -29,7 +29,7 @@ from cluster.registry import UnknownNameError
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.validation import complaints
 from fencepost.search.shrink_candidates import PASSES
-from fencepost.search.simulation import Simulated, simulate
+from fencepost.search.simulated_run import Simulated, simulate
 from nemesis.spec import FaultSpec
 from workloads.spec import Step as WorkloadStep
 

@@ -11,11 +11,11 @@ from typing import TypeVar
 from checker.history import NEMESIS, Event
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost.scenario import Scenario
-from fencepost.search.simulation import Simulated
+from fencepost.search.simulated_run import Simulated
 from nemesis.spec import FOR_NS_MIN, FaultSpec
-from workloads.key_names import PLAIN
+from workloads.scripted_steps import ACTIONS
+from workloads.similar_keys import PLAIN
 from workloads.spec import Step
-from workloads.steps import ACTIONS
 
 T = TypeVar("T")
 

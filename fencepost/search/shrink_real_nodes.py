@@ -22,7 +22,7 @@ from fencepost import scenario as scenarios
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.search.shrink import Attempt, NothingToShrinkError, Shrinker, no_violation_message
-from fencepost.search.simulation import Simulated
+from fencepost.search.simulated_run import Simulated
 
 #: The confidence level for rates.
 CONFIDENCE = 0.95

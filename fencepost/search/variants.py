@@ -23,7 +23,7 @@ from cluster.registry import UnknownNameError
 from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
 from fencepost.scenario.validation import complaints
-from fencepost.scenario.values import SEED_MAX
+from fencepost.scenario.value_parsers import SEED_MAX
 from fencepost.search import short_variants
 from fencepost.search.edge_cases import unusual
 from nemesis.kinds import CRASH_LOOP, KILL, MEMBERSHIP, PARTITION, PAUSE, RANDOM, TRANSFER

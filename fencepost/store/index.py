@@ -15,8 +15,8 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Any
 
-from cluster.subject import Subject
-from fencepost.files import document
+from cluster.code_identity import Subject
+from fencepost.atomic_files import document
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import ScenarioError, read
 

@@ -14,12 +14,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from fencepost.atomic_files import document
 from fencepost.exits import UserError
-from fencepost.files import document
 from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
-from fencepost.store import folders
+from fencepost.store import layout
 from fencepost.suites.planning import Job
 
 logger = logging.getLogger(__name__)
@@ -59,8 +59,8 @@ class Journal:
     def begin(folder: Path, name: str, seed: int, budget_s: float | None = None) -> Journal:
         """Start a journal. If the store is not writable, return one that writes nothing; each run reports the error."""
         try:
-            journal = Journal(folders.create(folder / FOLDER, name, link=False).path / "journal.jsonl", seed, budget_s)
-        except folders.StoreError as problem:
+            journal = Journal(layout.create(folder / FOLDER, name, link=False).path / "journal.jsonl", seed, budget_s)
+        except layout.StoreError as problem:
             logger.warning("the suite's journal cannot be written: %s", problem)
             return Journal(None, seed, budget_s)
         journal._write({"suite": name, "seed": seed, "budget_s": budget_s})
@@ -69,7 +69,7 @@ class Journal:
     @staticmethod
     def resume(folder: Path, name: str) -> Journal:
         """Reopen the suite's latest journal. Raises UserError if there is none or it is complete."""
-        found = sorted((folder / FOLDER / folders.folder_name(name)).glob("*/journal.jsonl"))
+        found = sorted((folder / FOLDER / layout.folder_name(name)).glob("*/journal.jsonl"))
         lines = _lines(found[-1]) if found else []
         if not lines or "seed" not in lines[0] or "end" in lines[-1]:
             raise UserError(f"{folder}: there is no suite {name!r} that was cut off; leave out --resume")

@@ -17,12 +17,12 @@ from pathlib import Path
 
 from junitparser import Error, Failure, Skipped, TestCase
 
-from fencepost import invocation
+from fencepost import command_hints
 from fencepost.junit_file import plain, write_suite
 from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
-from fencepost.suites.suite import Summary
+from fencepost.suites.entries import Summary
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
     Status.VIOLATION: Failure,
@@ -55,7 +55,7 @@ def _case(suite: str, entry: Entry) -> TestCase:
         case.result = [result]
     if entry.folder is not None:
         folder = RunFolder(entry.folder)
-        again = invocation.command(["repro", str(folder.repro)])
+        again = command_hints.command(["repro", str(folder.repro)])
         case.system_out = plain(f"seed {seed}\nreport {folder.report}\nagain {again}")
     if entry.caveats:
         case.system_err = plain("\n".join(f"caveat: {caveat}" for caveat in entry.caveats))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from cluster import requirements, venvs
+from cluster import pip_requirements, venvs
 from cluster.registry import UnknownNameError
 from cluster.venvs import InstallError
 from fencepost.exits import UserError
@@ -28,10 +28,10 @@ def _newest(one: SuiteEntry, known: dict[str, str], say: Callable[[str], object]
         library, packages = adapters.of(scenario), adapters.packages(scenario)
     except (ScenarioError, UnknownNameError):
         return one  # its run reports the error
-    if library is None or not packages or requirements.is_folder(library.packages[0]):
+    if library is None or not packages or pip_requirements.is_folder(library.packages[0]):
         return one
-    name = requirements.project(library.packages[0])
-    pinned = next(package for package in packages if requirements.bare(package) == requirements.bare(name))
+    name = pip_requirements.project(library.packages[0])
+    pinned = next(package for package in packages if pip_requirements.bare(package) == pip_requirements.bare(name))
     if name not in known:
         try:
             known[name] = venvs.newest(name)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost.findings.finding import State
-from fencepost.runs.issue_text import escaped
+from fencepost.runs.bug_report import escaped
 from fencepost.runs.outcome import Status
-from fencepost.suites.conclusion import Found
-from fencepost.suites.suite import Summary
+from fencepost.suites.entries import Summary
+from fencepost.suites.findings_update import Found
 
 _SYMBOLS = {Status.PASSED: "✅", Status.VIOLATION: "❌", Status.NOT_RUN: "⏭️"}
 

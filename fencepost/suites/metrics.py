@@ -9,8 +9,8 @@ from prometheus_client.openmetrics.exposition import generate_latest
 
 from fencepost.findings.finding import State
 from fencepost.runs.outcome import Status
-from fencepost.suites.conclusion import Found
-from fencepost.suites.suite import Summary
+from fencepost.suites.entries import Summary
+from fencepost.suites.findings_update import Found
 
 
 def page(summary: Summary, found: Found) -> str:

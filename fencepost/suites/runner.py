@@ -9,14 +9,14 @@ from pathlib import Path
 from rich.console import Console
 
 from cluster.plurals import counted
-from fencepost import launch
+from fencepost import run_or_test
 from fencepost.executors import Engine
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
-from fencepost.suites import lock_tests, remote, workers
+from fencepost.suites import dask_workers, local_workers, lock_test_failures
+from fencepost.suites.entries import run_entry
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
-from fencepost.suites.suite import run_entry
 
 
 def run(
@@ -44,7 +44,7 @@ def run(
 
     def ended(job: Job, entry: Entry) -> None:
         plan.took(job, entry.seconds)
-        parts = lock_tests.split(entry, store) if split_tests else [entry]
+        parts = lock_test_failures.split(entry, store) if split_tests else [entry]
         entries.extend(parts)
         cut_short = entry.run.get("interrupted") and entry.status in (Status.UNKNOWN, Status.HARNESS)
         if entry.status is not Status.NOT_RUN and not cut_short:  # --resume repeats the others
@@ -57,9 +57,9 @@ def run(
         console.print(words, markup=False, highlight=False)
 
     if engine is not None:
-        interrupted = remote.run(plan, engine, store, spent_s, report)
+        interrupted = dask_workers.run(plan, engine, store, spent_s, report)
     elif jobs > 1:
-        interrupted = workers.run(plan, jobs, store, spent_s, report)
+        interrupted = local_workers.run(plan, jobs, store, spent_s, report)
     else:
         interrupted = _run_sequentially(plan, store, console, spent_s, ended)
     journal.interrupted = interrupted
@@ -76,7 +76,7 @@ def _run_sequentially(
             f", {_minutes(spent_s() / (job.number - 1) * len(plan.left))} to go" if job.number > 1 and plan.left else ""
         )
         console.rule(f"{job.number} of {max(plan.size, job.number)}: {job.entry.file.stem}{rest}", style="dim")
-        entry, interrupted = run_entry(job.entry, lambda one: launch.run(one.load(), store, console))
+        entry, interrupted = run_entry(job.entry, lambda one: run_or_test.run(one.load(), store, console))
         ended(job, entry)
         if interrupted:
             return True

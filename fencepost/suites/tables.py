@@ -10,9 +10,9 @@ from fencepost.findings.finding import State
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from fencepost.runs.tables import row
-from fencepost.suites.conclusion import Found
-from fencepost.suites.suite import Summary
-from fencepost.terminal import harmless
+from fencepost.suites.entries import Summary
+from fencepost.suites.findings_update import Found
+from fencepost.terminal_escaping import harmless
 
 _STATUS_STYLES = {
     Status.PASSED: "bold green",

@@ -24,13 +24,13 @@ from starlette.routing import Route
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from fencepost.findings import accepted
-from fencepost.findings import folder as findings
+from fencepost.findings import storage as findings
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.run_folder import RunFolder
 from fencepost.store.index import Run
 from fencepost.suites import comparison, journal
-from fencepost.terminal import quoted
+from fencepost.terminal_escaping import quoted
 from fencepost.web.live import Progress, progress
 from fencepost.web.runs import Runs
 from fencepost.web.trends import recoveries

@@ -7,7 +7,7 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from cluster.places.ownership import Harness
+from cluster.places.ownership_markers import Harness
 from fencepost.run_folder import RunFolder
 from fencepost.store import index
 from fencepost.store.index import Run

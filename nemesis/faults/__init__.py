@@ -1,1 +1,1 @@
-"""The injectors for each kind of fault. `nemesis.injector` defines their interface, and `injectors` lists them."""
+"""The injectors for each kind of fault. `nemesis.injector` defines their interface, and `registry` lists them."""

@@ -12,10 +12,10 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import Protocol
 
+from cluster.libraries.client_process import ClientProcess
 from cluster.libraries.clients import LibraryClients
-from cluster.libraries.process import ClientProcess
 from cluster.places.base import CutsClients, Place, ProcessState
-from nemesis.faults.probes import HEAL_BUDGET_S, PASS_TIMEOUT_S, until_healed
+from nemesis.faults.link_probes import HEAL_BUDGET_S, PASS_TIMEOUT_S, until_healed
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.partition_shapes import majority, minority

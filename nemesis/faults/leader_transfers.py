@@ -10,11 +10,11 @@ import random
 from collections.abc import Sequence
 from dataclasses import replace
 
-from checker.incidents import ALREADY_LEADS
+from checker.run_warnings import ALREADY_LEADS
 from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import MovesLeadership
-from nemesis.faults.background import Background, rest
+from nemesis.faults.background_tasks import Background, rest
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import TRANSFER
 from nemesis.schedule import Planned

@@ -7,10 +7,10 @@ from collections.abc import Sequence
 
 from cluster.places.base import DetectsProxyBypass, Link, Place
 from cluster.plurals import counted
-from nemesis.faults.background import Background, rest
-from nemesis.faults.cuts import Cuts
+from nemesis.faults.background_tasks import Background, rest
+from nemesis.faults.cut_links import Cuts
+from nemesis.faults.link_probes import Probes, listing
 from nemesis.faults.link_selection import links_of, take_aim
-from nemesis.faults.probes import Probes, listing
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import FLAPPING, PARTITION
 from nemesis.schedule import Planned

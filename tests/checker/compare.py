@@ -30,22 +30,22 @@ import networkx as nx
 
 from checker.claims import fencing
 from checker.columns import sweep as column_sweep
-from checker.columns.cross_key import Locks
+from checker.columns.cross_key_tokens import Locks
 from checker.columns.table import Columns
-from checker.explain.narrator import Narrator
+from checker.explain.finding_messages import Narrator
 from checker.history import Event, History
-from checker.live import online
+from checker.live import safety_monitor
+from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens, precedence
-from checker.lock import linked_moments as together
-from checker.lock.grants import Terms, by_time, reentries
-from checker.lock.holds import Undecided
+from checker.lock.grant_intervals import Terms, by_time, reentries
 from checker.lock.lease_constraints import Timed
+from checker.lock.ordered_exclusion import Undecided
 from checker.lock.overlaps import clashes, succession
 from checker.lock.sweep import decide
 from checker.operations import operation_of
 from checker.timeline import Timeline
 from checker.verdict import Verdict
-from checker.verifier import Promises, Proof, Rejected, holders, reference_sweep
+from checker.verifier import Promises, Proof, Rejected, mutual_exclusion, reference_sweep
 from tests.checker import exhaustive, generate
 from tests.checker.filed import columns_of
 from tests.checker.one_holder import one_after_the_other
@@ -119,7 +119,7 @@ def holders_accept(history: History, clock_error: float) -> bool | None:
 
 def holders_verified(history: History, clock_error: float) -> bool:
     try:
-        holders.verify(history, Promises(clock_error), Proof("valid"))
+        mutual_exclusion.verify(history, Promises(clock_error), Proof("valid"))
     except Rejected:
         return False
     return True
@@ -154,11 +154,11 @@ def columns_accept(events: Sequence[Event]) -> bool:
 
 def monitor_accepts(events: Sequence[Event]) -> bool:
     """The incremental sweeps alone."""
-    locks: dict[str, online.Lock] = {}
+    locks: dict[str, safety_monitor.Lock] = {}
     waiting: dict[int | str, Event] = {}
     for event in events:
         assert event.key is not None
-        lock = locks.setdefault(event.key, online.Lock())
+        lock = locks.setdefault(event.key, safety_monitor.Lock())
         if event.type == "invoke":
             waiting[event.process] = event
             lock.opened(event)

@@ -17,7 +17,7 @@ import checker
 from checker import Engine, HistoryError, Options
 from checker.check import COLUMN_CLAIMS, COLUMNS_BYTES_MIN
 from checker.columns import claims as column_claims
-from checker.columns import many_keys
+from checker.columns import key_batches
 from checker.columns import reader as column_reader
 from checker.columns.reader import read_columns
 from checker.columns.table import UnsupportedHistoryError
@@ -91,7 +91,7 @@ def test_the_same_answers_on_small_histories(tmp_path: Path) -> None:
     assert refused > SAMPLE / 4
 
 
-@pytest.mark.parametrize("short", [0, many_keys.SHORT], ids=["by columns", "operation by operation"])
+@pytest.mark.parametrize("short", [0, key_batches.SHORT], ids=["by columns", "operation by operation"])
 def test_the_same_answers_on_many_short_keys(short: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Keys that are laid end to end, most of them right and some wrong, each in a way of its own."""
     monkeypatch.setattr(column_claims, "SHORT", short)
@@ -99,7 +99,7 @@ def test_the_same_answers_on_many_short_keys(short: int, tmp_path: Path, monkeyp
     for number in range(25):
         rng = random.Random(number)
         events: list[Event] = []
-        for key in range(rng.randrange(many_keys.KEYS_MIN, 90)):
+        for key in range(rng.randrange(key_batches.KEYS_MIN, 90)):
             wrong = rng.random() < 0.05
             of_key = (generate.damaged if wrong else generate.valid)(rng, operations=rng.randrange(1, 14), keys="a")
             start, time = len(events), events[-1].time if events else 0

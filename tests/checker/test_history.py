@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 import checker
 from checker import HistoryError, HistoryWriter, read
 from checker.formats import read_records
-from checker.formats.search_calls import calls
+from checker.formats.call_pairing import calls
 from checker.history import OPEN, Event, History
 from tests.checker import generate, script
 

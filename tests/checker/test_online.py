@@ -8,8 +8,8 @@ import checker
 from bench.histories import simulated
 from checker import Options, Verdict
 from checker.history import Event, History
-from checker.live import online
-from checker.live.online import Alarm, Monitor
+from checker.live import safety_monitor
+from checker.live.safety_monitor import Alarm, Monitor
 from checker.lock import sweep
 from tests.checker import script
 from tests.checker.compare import history_of, monitor_accepts
@@ -28,7 +28,7 @@ def watch(events: list[Event], *, spans: bool = False, clock_error: float = 0.0)
 
 @pytest.mark.parametrize("news", [1, 4, 1000])
 def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int) -> None:
-    monkeypatch.setattr(online, "NEWS_MIN", news)
+    monkeypatch.setattr(safety_monitor, "NEWS_MIN", news)
     alarms: dict[str, int] = {}
     missed = 0
     for number in range(SAMPLE):
@@ -57,7 +57,7 @@ def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int)
 
 
 def test_the_incremental_sweep_is_exact(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(online, "NEWS_MIN", 1)
+    monkeypatch.setattr(safety_monitor, "NEWS_MIN", 1)
     verdicts = [0, 0]
     for number in range(2 * SAMPLE):
         events = history_of(32, number, operations=[10, 25, 80, 12][number % 4])

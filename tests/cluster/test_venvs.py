@@ -12,7 +12,7 @@ from http.server import HTTPServer, SimpleHTTPRequestHandler
 import pytest
 
 from cluster import venvs
-from cluster.requirements import located
+from cluster.pip_requirements import located
 from cluster.venvs import installer, interpreters, resolution
 from tests.wheels import offline, project, wheel
 

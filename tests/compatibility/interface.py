@@ -11,7 +11,7 @@ from typing import Any
 import typer
 from typer.core import TyperGroup
 
-from fencepost.commands import catalog
+from fencepost.commands import command_groups
 
 MODULES = (
     "checker",
@@ -60,9 +60,9 @@ def described(value: object) -> dict[str, Any]:
 def command_line(app: typer.Typer) -> Any:
     """Return a console script's root command with all of its commands loaded."""
     group = typer.main.get_command(app)
-    if isinstance(group, catalog.LazyGroup):
-        for name in catalog.MODULES:
-            group.add_command(catalog.load(name))
+    if isinstance(group, command_groups.LazyGroup):
+        for name in command_groups.MODULES:
+            group.add_command(command_groups.load(name))
     return group
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from fencepost.runs import runner
 from fencepost.search import fuzz
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 
 FILE = Path(__file__).with_suffix(".json")
 SCENARIOS = Path(__file__).parents[2] / "workloads" / "scenarios"

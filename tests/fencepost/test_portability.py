@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from cluster.libraries.launcher import ForkedProcess, Launcher
-from cluster.places.networks.process import HostProcess
+from cluster.places.networks.host_process import HostProcess
 from tests.fencepost.started import ROOT
 
 CALM = """

@@ -16,7 +16,7 @@ from typing import Any
 
 from cluster.node.client import Client
 from cluster.node.config import Config
-from cluster.node.inbound import Connection
+from cluster.node.inbound_connections import Connection
 from cluster.node.protocol import Acquire, Inspect, Ping
 from cluster.node.server import Server
 from cluster.node.storage import Contents, Storage, StorageError

@@ -19,10 +19,10 @@ from cluster.places.base import Capability, Link, Place
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import System
+from nemesis.fault_journal import Ledger
 from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.injector import FaultInjector, SupportsLateEvidence
 from nemesis.kinds import Value
-from nemesis.ledger import Ledger
 from nemesis.nemesis import Nemesis
 from nemesis.schedule import plan
 from nemesis.spec import FaultSpec, Moment

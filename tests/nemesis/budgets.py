@@ -9,9 +9,18 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.places.processes import vdso
-from fencepost.runs import budgets
+from fencepost.runs import time_budgets
 from nemesis import nemesis, targets, triggers
-from nemesis.faults import clients, clocks, disks, file_corruption, leader_transfers, links, membership, probes
+from nemesis.faults import (
+    clients,
+    clocks,
+    disks,
+    file_corruption,
+    leader_transfers,
+    link_probes,
+    link_shaping,
+    membership,
+)
 from tests.patience import PATIENCE_S
 
 #: For one answer.
@@ -23,15 +32,15 @@ EVIDENCE_S = PATIENCE_S / 3
 def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
     for owner, name, value in (
         (vdso, "STOP_BUDGET_S", ANSWER_S),
-        (budgets, "START_BUDGET_S", PATIENCE_S),
-        (budgets, "READY_BUDGET_S", PATIENCE_S),
+        (time_budgets, "START_BUDGET_S", PATIENCE_S),
+        (time_budgets, "READY_BUDGET_S", PATIENCE_S),
         (nemesis, "STEP_BUDGET_S", PATIENCE_S),
         (nemesis, "HEAL_BUDGET_S", PATIENCE_S),
         (nemesis, "CONFIRM_BUDGET_S", PATIENCE_S),
         (triggers, "MOMENT_BUDGET_S", EVIDENCE_S),
         (targets.find_leader, "__defaults__", (EVIDENCE_S,)),
-        (probes.Probes.times, "__defaults__", (ANSWER_S, None)),
-        (probes, "HEAL_BUDGET_S", EVIDENCE_S),
+        (link_probes.Probes.times, "__defaults__", (ANSWER_S, None)),
+        (link_probes, "HEAL_BUDGET_S", EVIDENCE_S),
         (clients, "PASS_TIMEOUT_S", ANSWER_S),
         (clients, "HEAL_BUDGET_S", EVIDENCE_S),
         (clocks, "SILENCE_BUDGET_S", EVIDENCE_S),
@@ -39,8 +48,8 @@ def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
         (file_corruption, "TAKE_BUDGET_S", EVIDENCE_S),
         (disks, "WRITE_BUDGET_S", EVIDENCE_S),
         (disks, "END_BUDGET_S", EVIDENCE_S),
-        (links, "PASS_TIMEOUT_S", ANSWER_S),
-        (links, "TRAFFIC_BUDGET_S", EVIDENCE_S),
+        (link_shaping, "PASS_TIMEOUT_S", ANSWER_S),
+        (link_shaping, "TRAFFIC_BUDGET_S", EVIDENCE_S),
         (membership.configuration, "__defaults__", (EVIDENCE_S,)),
         (membership, "LEADER_BUDGET_S", EVIDENCE_S),
         (membership, "CHANGE_BUDGET_S", EVIDENCE_S),

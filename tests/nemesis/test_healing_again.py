@@ -10,8 +10,8 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.places.base import Limits, Link, Place, Shaping
 from nemesis.faults.clients import ClientPartitions
-from nemesis.faults.cuts import Cuts
-from nemesis.faults.links import Shapings
+from nemesis.faults.cut_links import Cuts
+from nemesis.faults.link_shaping import Shapings
 from nemesis.faults.processes import Holds
 from nemesis.faults.starvation import Starvations
 from nemesis.injector import Fault

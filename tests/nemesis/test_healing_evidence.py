@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.places.base import Link, ProcessState
-from nemesis.faults import probes
+from nemesis.faults import link_probes
 from nemesis.faults.client_processes import ClientKills
-from nemesis.faults.cuts import Cuts
+from nemesis.faults.cut_links import Cuts
 from nemesis.injector import Fault
 from nemesis.spec import FaultSpec
 
@@ -38,7 +38,7 @@ class HalfSilent:
 async def test_the_silence_of_the_next_fault_is_not_held_against_the_last(meanwhile):
     place = HalfSilent()
     cuts = Cuts(place)
-    said = asyncio.create_task(probes.Probes(place, ("n1", "n2"), cuts).confirm_healed([WHOLE, SILENT]))
+    said = asyncio.create_task(link_probes.Probes(place, ("n1", "n2"), cuts).confirm_healed([WHOLE, SILENT]))
     await place.probed.wait()
     if meanwhile == "cut":
         await cuts.add("f2", frozenset({SILENT}), None)
@@ -48,9 +48,9 @@ async def test_the_silence_of_the_next_fault_is_not_held_against_the_last(meanwh
 
 
 async def test_a_silence_without_a_reason_is_told(monkeypatch):
-    monkeypatch.setattr(probes, "HEAL_BUDGET_S", 0.3)
+    monkeypatch.setattr(link_probes, "HEAL_BUDGET_S", 0.3)
     place = HalfSilent()
-    said = await probes.Probes(place, ("n1", "n2"), Cuts(place)).confirm_healed([SILENT])
+    said = await link_probes.Probes(place, ("n1", "n2"), Cuts(place)).confirm_healed([SILENT])
     assert said == "healed, but no probe passed n1->n2 within 0.3 s"
 
 

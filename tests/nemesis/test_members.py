@@ -16,8 +16,8 @@ from cluster.places.sim import SimPlace
 from cluster.places.sim.loop import VirtualLoop
 from cluster.readiness import await_ready
 from cluster.systems.lockd import Lockd
+from nemesis.fault_journal import Ledger
 from nemesis.faults.membership import configuration
-from nemesis.ledger import Ledger
 from nemesis.nemesis import Nemesis
 from nemesis.schedule import plan
 from nemesis.spec import FaultSpec, validate

@@ -12,7 +12,7 @@ import pytest
 from cluster.readiness import await_ready
 from cluster.systems.base import Outcome
 from cluster.systems.lockd import Lockd
-from nemesis.monitor import Monitor
+from nemesis.cluster_monitor import Monitor
 from tests.nemesis.arena import fault, open_arena
 from tests.patience import HOUR_MS, PATIENCE_S, eventually
 

@@ -20,9 +20,9 @@ from workloads import kinds
 from workloads.combinators import limit, stagger, time_limit
 from workloads.generator import PENDING, Answer, Context, Generator, Op
 from workloads.interpreter import ABANDONED, CLOSE_S_MAX, NOT_CONNECTED, HarnessError
+from workloads.scripted_steps import scripted
 from workloads.seeds import Seed
 from workloads.spec import Step, WorkloadSpec
-from workloads.steps import scripted
 
 
 def endless() -> Generator:

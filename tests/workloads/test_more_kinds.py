@@ -12,7 +12,7 @@ from cluster.systems.base import Outcome
 from tests.workloads.simulate import simulate
 from tests.workloads.virtual import LockService
 from workloads import kinds
-from workloads.dispatch import Invocation
+from workloads.op_dispatch import Invocation
 from workloads.spec import WorkloadSpec
 
 MS = 1_000_000

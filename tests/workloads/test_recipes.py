@@ -11,7 +11,7 @@ import pytest
 from cluster.mutants import MUTANTS
 from fencepost.scenario import load
 from fencepost.search.kill_matrix import SUITED
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 from tests.docs.markdown import DOCS, ROOT, table
 
 SCENARIOS = ROOT / "workloads" / "scenarios"

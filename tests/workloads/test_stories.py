@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from fencepost.scenario import Scenario, load
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 from tests.docs.markdown import DOCS, ROOT, table
 from tests.fencepost.started import finish, start
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from checker.history import Event
 from cluster.systems.base import Outcome
 from tests.workloads.simulate import Respond
-from workloads.dispatch import Invocation
 from workloads.generator import Op
+from workloads.op_dispatch import Invocation
 from workloads.seeds import Seed
 
 MS = 1_000_000

@@ -11,7 +11,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from checker.events import HistoryError
-from checker.formats.files import plain_text
+from checker.formats.input_decoding import plain_text
 from checker.recordings.calls import Recording
 from checker.recordings.logs import timestamps
 from checker.recordings.logs.entries import Fields, Fragment, entries, lookup
@@ -30,7 +30,7 @@ from checker.recordings.logs.field_map import (
     Source,
     Wildcard,
 )
-from checker.recordings.logs.holds import NO_KEY, Line, Rule, recording_of
+from checker.recordings.logs.lock_calls import NO_KEY, Line, Rule, recording_of
 from checker.timeline import NANOSECONDS
 
 #: Unmatched lines that a message quotes.

@@ -10,8 +10,7 @@ from collections import OrderedDict
 from types import SimpleNamespace
 from typing import Any, Callable, Dict
 
-from .election import Election
-from .forms import (
+from .adapter_forms import (
     Grant,
     Managed,
     NeedsEventLoopError,
@@ -22,6 +21,7 @@ from .forms import (
     from_function,
     resolved,
 )
+from .election import Election
 
 Message = Dict[str, Any]
 

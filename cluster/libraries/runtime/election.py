@@ -17,7 +17,7 @@ from concurrent.futures import Future, wait
 from functools import partial
 from typing import Any, Callable
 
-from .forms import Grant, Plain, Request, UnknownOutcomeError, UnsupportedError, resolved
+from .adapter_forms import Grant, Plain, Request, UnknownOutcomeError, UnsupportedError, resolved
 
 #: Elections have no try-lock, so a candidate gets at least this long. Many connect and wait before they lead, and one
 #: that is withdrawn too early makes a free lock look unavailable.

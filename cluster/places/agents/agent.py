@@ -51,7 +51,7 @@ from cluster.places.agents.packet_filter import (
     SupportsPacketLoss,
 )
 from cluster.places.agents.packet_filter import filters as known_filters
-from cluster.places.agents.probing import ProbePorts, pipe
+from cluster.places.agents.probe_connections import ProbePorts, pipe
 from cluster.places.base import LOOPBACK, Link, Shaping
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import MAIN_PORT, Address

@@ -18,9 +18,9 @@ from typing import Any
 
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.places.agents.cuts import Cuts
 from cluster.places.agents.packet_filter import Blocked
-from cluster.places.agents.probing import Streams, relay
+from cluster.places.agents.partition_rules import Cuts
+from cluster.places.agents.probe_connections import Streams, relay
 from cluster.places.base import LOOPBACK, Link, LinkCounts, PortCut, Shaping
 from cluster.systems.base import MAIN_PORT, Address
 

@@ -14,10 +14,10 @@ from docker.models.containers import Container
 
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset
-from cluster.places.docker.containers import Containers
+from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.engine import CLOCK_ROLE, explained
-from cluster.places.processes import tree_clock
-from cluster.places.processes.tree_clock import TreeClock
+from cluster.places.processes import process_tree_clock
+from cluster.places.processes.process_tree_clock import TreeClock
 
 
 class HelperClock:
@@ -48,7 +48,7 @@ class HelperClock:
 
     def _call(self, *request: object) -> bytes:
         with explained(self._failure):
-            code, output = self._helper.exec_run(["python3", "-m", tree_clock.__name__, json.dumps(request)])
+            code, output = self._helper.exec_run(["python3", "-m", process_tree_clock.__name__, json.dumps(request)])
         assert isinstance(output, bytes)
         if code != 0:
             raise PlaceError(f"{self._failure}: {output.decode(errors='replace').strip()}")

@@ -25,7 +25,7 @@ from docker.models.volumes import Volume
 
 from cluster.errors import PlaceError
 from cluster.places.docker import cli_context
-from cluster.places.ownership import Harness
+from cluster.places.ownership_markers import Harness
 
 P = ParamSpec("P")
 T = TypeVar("T")

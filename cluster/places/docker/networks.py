@@ -24,7 +24,7 @@ from cluster.errors import PlaceError
 from cluster.places.agents.agent import AGENT_PORT, PORT_VARIABLE, SECRET_VARIABLE
 from cluster.places.agents.agent_client import Agents
 from cluster.places.base import LOOPBACK
-from cluster.places.docker.containers import Containers, fate
+from cluster.places.docker.container_settings import Containers, fate
 from cluster.places.docker.engine import AGENT_ROLE
 from cluster.systems.base import Address
 

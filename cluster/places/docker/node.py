@@ -14,8 +14,7 @@ from docker.types import Mount
 
 from cluster.errors import PlaceError
 from cluster.places.base import Limits, ProcessState, Usage
-from cluster.places.docker.container_node import ContainerNode
-from cluster.places.docker.containers import (
+from cluster.places.docker.container_settings import (
     NODE_PROCESSES_MAX,
     Containers,
     granted,
@@ -23,6 +22,7 @@ from cluster.places.docker.containers import (
 )
 from cluster.places.docker.engine import NODE_ROLE
 from cluster.places.docker.networks import NodeNetwork
+from cluster.places.docker.node_base import ContainerNode
 from cluster.systems.base import Launch, NodeView, System, steps_down
 from cluster.systems.server import Server, without_shell
 

@@ -11,11 +11,11 @@ import requests
 from docker.errors import DockerException
 from docker.models.images import Image
 
-from cluster.deployment import split_reference
+from cluster.code_identity import Subject
+from cluster.container_spec import split_reference
 from cluster.errors import PlaceError
-from cluster.places.docker import build
+from cluster.places.docker import image_build
 from cluster.places.docker.engine import explained, has_image, words
-from cluster.subject import Subject
 from cluster.systems import versions
 from cluster.systems.base import System, image, packages
 from cluster.systems.server import Server
@@ -23,10 +23,10 @@ from cluster.systems.server import Server
 
 def _wanted(system: System) -> tuple[str | None, str]:
     """Return the named image, if any, and the Debian release to take packages from."""
-    version = (system.wanted if isinstance(system, Server) else None) or build.DEBIAN
+    version = (system.wanted if isinstance(system, Server) else None) or image_build.DEBIAN
     if re.fullmatch(versions.NUMBER, version):
-        return None, build.DEBIAN
-    return (version, build.DEBIAN) if ":" in version else (image(system), version)
+        return None, image_build.DEBIAN
+    return (version, image_build.DEBIAN) if ":" in version else (image(system), version)
 
 
 def ensure(client: docker.DockerClient, system: System, say: Callable[[str], object]) -> str:
@@ -37,8 +37,8 @@ def ensure(client: docker.DockerClient, system: System, say: Callable[[str], obj
         return named
     versions.take_for_container(system, say)
     if (needed := packages(system)) and not _all_from_conda(system):
-        return build.from_packages_only(client, say, needed, release)
-    return build.ensure(client, say)
+        return image_build.from_packages_only(client, say, needed, release)
+    return image_build.ensure(client, say)
 
 
 def _all_from_conda(system: System) -> bool:
@@ -80,8 +80,8 @@ def version(client: docker.DockerClient, system: System) -> str | None:
     if not (needed := packages(system)):
         return None
     with explained("the image could not be inspected"):
-        labels = client.images.get(build.from_packages_only(client, _nothing, needed, release)).labels
-    installed = json.loads(labels.get(build.VERSIONS_LABEL, "{}"))
+        labels = client.images.get(image_build.from_packages_only(client, _nothing, needed, release)).labels
+    installed = json.loads(labels.get(image_build.VERSIONS_LABEL, "{}"))
     return " ".join(f"{package} {installed.get(package, '(unknown)')}" for package in needed)
 
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
 
+from cluster.code_identity import Subject
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
@@ -25,17 +26,16 @@ from cluster.places.base import (
     mounts_disks,
     usable,
 )
-from cluster.places.docker import build, node_image
 from cluster.places.docker import engine as docker_engine
+from cluster.places.docker import image_build, node_image
 from cluster.places.docker import networks as docker_networks
-from cluster.places.docker.container_place import ContainerPlace
-from cluster.places.docker.containers import Containers
+from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.engine import Engine
 from cluster.places.docker.node import HOME, DockerNode
+from cluster.places.docker.place_base import ContainerPlace
 from cluster.places.fuse_mount import Mount
 from cluster.places.processes import data_folder
 from cluster.places.processes.control_files import DISK_NAME, Controls
-from cluster.subject import Subject
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports
 
 logger = logging.getLogger(__name__)
@@ -82,7 +82,7 @@ class DockerPlace(ContainerPlace[DockerNode]):
     def prepare(say: Callable[[str], object]) -> None:
         """Build the image if it is missing. Raises PlaceError."""
         with closing(docker_engine.connect()) as client:
-            build.ensure(client, say)
+            image_build.ensure(client, say)
 
     @staticmethod
     def prepare_system(system: System, say: Callable[[str], object]) -> None:

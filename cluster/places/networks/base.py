@@ -8,7 +8,7 @@ from typing import Any, ParamSpec, Protocol, TypeVar
 
 from cluster.places.base import Link, Process
 from cluster.places.links import Links
-from cluster.places.networks.process import TalkingProcess
+from cluster.places.networks.host_process import TalkingProcess
 from cluster.systems.base import MAIN_PORT, Address, Port
 
 T = TypeVar("T")

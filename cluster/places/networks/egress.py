@@ -1,7 +1,8 @@
 """Lets namespaced hosts reach listed external servers at their real addresses.
 
-A host's network has no route out (see `hosts`). Each host therefore gets the servers' addresses on its loopback, where
-a proxy listens. The proxy's outgoing sockets come from a thread that stayed in the machine's network namespace.
+A host's network has no route out (see `virtual_hosts`). Each host therefore gets the servers' addresses on its
+loopback, where a proxy listens. The proxy's outgoing sockets come from a thread that stayed in the machine's network
+namespace.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from functools import partial
 from cluster.errors import PlaceError
 from cluster.places.agents.agent import AgentError, run_step
 from cluster.places.agents.packet_filter import Step
-from cluster.places.networks.hosts import NETWORK, PREFIX, Host
+from cluster.places.networks.virtual_hosts import NETWORK, PREFIX, Host
 from cluster.places.proxies.streams import Gate, ProxyListener
 from cluster.systems.base import Address
 

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from cluster.errors import PlaceError
 from cluster.places.agents.packet_filter import PROBE_PORTS, Step
 from cluster.places.base import Link, LinkCounts, Shaping
-from cluster.places.networks.hosts import Host, Hosts
+from cluster.places.networks.virtual_hosts import Host, Hosts
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import Address
 

@@ -10,13 +10,13 @@ from functools import partial
 from cluster.concurrency import all_of, to_its_end
 from cluster.errors import PlaceError
 from cluster.places.agents.agent import AgentError, run_step
-from cluster.places.agents.cuts import Cuts
 from cluster.places.agents.packet_filter import Blocked, Nft, Step
-from cluster.places.agents.probing import ProbePorts, relay
+from cluster.places.agents.partition_rules import Cuts
+from cluster.places.agents.probe_connections import ProbePorts, relay
 from cluster.places.base import Link, LinkCounts, PortCut, Shaping
 from cluster.places.networks.frame_proxies import FrameProxies
-from cluster.places.networks.hosts import GATEWAY, Host, Hosts
 from cluster.places.networks.packet_shaping import PacketLinks
+from cluster.places.networks.virtual_hosts import GATEWAY, Host, Hosts
 from cluster.systems.base import MAIN_PORT, Address
 
 #: Linux's default ephemeral port range.

@@ -11,9 +11,9 @@ from cluster.errors import PlaceError
 from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.base import Capability, Link, Process
 from cluster.places.networks.egress import Outside
-from cluster.places.networks.hosts import HostError, Hosts
+from cluster.places.networks.host_process import TalkingProcess
 from cluster.places.networks.links import HostLinks
-from cluster.places.networks.process import TalkingProcess
+from cluster.places.networks.virtual_hosts import HostError, Hosts
 from cluster.systems.base import MAIN_PORT, Address, Port
 
 T = TypeVar("T")

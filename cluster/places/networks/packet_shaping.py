@@ -21,7 +21,7 @@ from cluster.errors import PlaceError
 from cluster.places.agents.agent import AgentError, run_steps
 from cluster.places.agents.packet_filter import PROBE_PORTS, Step
 from cluster.places.base import Link, LinkCounts, Shaping
-from cluster.places.networks.hosts import Hosts, port_of
+from cluster.places.networks.virtual_hosts import Hosts, port_of
 from cluster.places.proxies.shaping import PLAIN, QUEUE_BYTES_MAX
 
 _TABLE = """\

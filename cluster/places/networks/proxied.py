@@ -17,7 +17,7 @@ import psutil
 
 from cluster.errors import PlaceError
 from cluster.places.base import LOOPBACK, Capability, Link, LinkCounts, PortCut, Process, Shaping
-from cluster.places.networks.process import TalkingProcess, talking_process
+from cluster.places.networks.host_process import TalkingProcess, talking_process
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import MAIN_PORT, Address, Port

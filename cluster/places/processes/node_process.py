@@ -23,7 +23,7 @@ from cluster.places.base import ClockOffset, ClockSetting, Limits, Process, Proc
 from cluster.places.processes.cpu_quota import CpuQuota, cpu_time_ns
 from cluster.places.processes.faketime import FaketimeClock
 from cluster.places.processes.node_log import NodeLog
-from cluster.places.processes.tree_clock import TreeClock, descendants, patching
+from cluster.places.processes.process_tree_clock import TreeClock, descendants, patching
 from cluster.systems.base import Launch
 
 #: SIGTERM asks a node to stop cleanly; one that takes longer than this is killed.

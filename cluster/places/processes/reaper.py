@@ -24,7 +24,7 @@ from pathlib import Path
 
 import psutil
 
-from cluster.places.processes.identity import identify, start_of
+from cluster.places.processes.process_identity import identify, start_of
 
 #: The environment variable that marks the processes of one place.
 MARK_VARIABLE = "FENCEPOST_PLACE"

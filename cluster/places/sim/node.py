@@ -21,7 +21,7 @@ from cluster.node.members import Members
 from cluster.node.messages import Batch
 from cluster.node.protocol import LockRequest, Ping, Pong, StatusReply, StatusRequest
 from cluster.node.raft import Role, Timing
-from cluster.node.requests import Proposed
+from cluster.node.request_handler import Proposed
 from cluster.node.storage import LOG_NAME, DamageError, Storage, StorageError
 from cluster.places.base import Clock, ClockSetting, DiskReport, Limits, ProcessState, Usage
 from cluster.places.sim.clocks import START_MAX_NS, SimClock

@@ -20,7 +20,7 @@ import paramiko
 
 from cluster.errors import PlaceError
 from cluster.places.ssh import keys
-from cluster.places.ssh.hosts import Host
+from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.quoting import for_any_shell
 
 #: The timeout for connecting and authenticating. A host on another continent needs two seconds, a loaded one a few

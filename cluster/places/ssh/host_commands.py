@@ -14,8 +14,8 @@ from cluster.errors import PlaceError
 from cluster.places import host_script
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.connection import Connection
+from cluster.places.ssh.host_config import PYTHON_MIN, Host
 from cluster.places.ssh.host_info import HostInfo
-from cluster.places.ssh.hosts import PYTHON_MIN, Host
 
 #: The timeout for an inspection. Python takes a second or two to start on a loaded host.
 LOOK_BUDGET_S = 30.0

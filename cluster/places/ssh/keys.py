@@ -15,7 +15,7 @@ from paramiko.pkey import UnknownKeyType
 
 from cluster.errors import PlaceError
 from cluster.places.ssh import known_hosts
-from cluster.places.ssh.hosts import Host
+from cluster.places.ssh.host_config import Host
 
 SYSTEM_KNOWN_HOSTS = Path("/etc/ssh/ssh_known_hosts")
 

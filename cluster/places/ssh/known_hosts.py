@@ -17,7 +17,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.places.ssh.hosts import SSH_PORT
+from cluster.places.ssh.host_config import SSH_PORT
 
 AUTHORITY, REVOKED = "@cert-authority", "@revoked"
 

@@ -44,17 +44,17 @@ from cluster.places.base import (
     usable,
 )
 from cluster.places.links import Linked
-from cluster.places.ownership import Harness
+from cluster.places.ownership_markers import Harness
 from cluster.places.processes import control_files, data_folder
-from cluster.places.ssh import inspection, resources
+from cluster.places.ssh import cleanup_records, preflight
 from cluster.places.ssh.agent_client import HostAgents
 from cluster.places.ssh.agent_config import AgentConfig
+from cluster.places.ssh.cleanup_records import RunResources
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.forward import Forward
 from cluster.places.ssh.host_commands import Remote
+from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.host_info import HostInfo
-from cluster.places.ssh.hosts import Host
-from cluster.places.ssh.resources import RunResources
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports, packages
 
 P = ParamSpec("P")
@@ -147,7 +147,7 @@ class SshPlace(Linked):
     @staticmethod
     def prepare_hosts(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:
         """Check that every host is reachable and meets the requirements. Raises PlaceError listing all problems."""
-        inspection.prepare(hosts, say, accept_new=accept_new)
+        preflight.prepare(hosts, say, accept_new=accept_new)
 
     def system_version(self) -> str | None:
         """Return a placeholder, because the hosts' servers are not checked until they start."""
@@ -170,7 +170,7 @@ class SshPlace(Linked):
         if self._equipment & FOR_ROOT:
             self._probes = probe_ports(node.look.ports for node in made)
         # Record the run before creating anything on a host.
-        await self._call(resources.keep, self._resources)
+        await self._call(cleanup_records.keep, self._resources)
         self._kept = True
         wheels = {node.look.target: await self._call(wheel.cached, node.look.target) for node in made}
         ports = await all_of(self._call(self._upload, node, wheels[node.look.target]) for node in made)
@@ -197,7 +197,7 @@ class SshPlace(Linked):
         problems = []
         ours = {node.look.harness for node in self._nodes.values()}
         for name, node in self._nodes.items():
-            problems += inspection.lacks(node.remote.host, node.look, root=bool(self._equipment & FOR_ROOT))
+            problems += preflight.lacks(node.remote.host, node.look, root=bool(self._equipment & FOR_ROOT))
             if Capability.CUT_LINKS in self._equipment and self._hosts[name].node_address in ours:
                 problems.append(
                     f"{node.remote.host} is this machine: partitions would also cut off the harness; use another host"
@@ -423,7 +423,7 @@ class SshPlace(Linked):
                 problems += [*unsaved, *stays]
                 self._kept = self._kept and not stays
             if self._kept:
-                resources.forget(self._resources)
+                cleanup_records.forget(self._resources)
             self._kept = False
         for way in self._forwards:
             way.close()
@@ -436,7 +436,7 @@ class SshPlace(Linked):
 
     def _clear(self, node: _Node) -> tuple[list[str], list[str]]:
         try:
-            return resources.clear(node.remote, self._resources, node.name, node.folder)
+            return cleanup_records.clear(node.remote, self._resources, node.name, node.folder)
         except PlaceError as problem:
             return [], [f"{node.name}: {problem}; run `fencepost heal` to clean up the host"]
 

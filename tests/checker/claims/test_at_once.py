@@ -6,9 +6,9 @@ import pytest
 
 import checker
 from checker import Options, Promises
-from checker.lock.any_order import in_any_order
-from checker.lock.holds import NEVER, Hold
+from checker.lock.ordered_exclusion import NEVER, Hold
 from checker.lock.sharing_policies import ALONE, Permits, ReadersAndWriters
+from checker.lock.tokenless_exclusion import in_any_order
 from tests.checker import script
 from tests.checker.at_once import permits, possible, readers_and_writers
 

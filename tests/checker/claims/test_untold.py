@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 import checker
 from checker.history import History
-from checker.verifier import Proof, Rejected, ghosts
+from checker.verifier import Proof, Rejected, ghost_locks
 from tests.checker.script import events
 
 
@@ -40,7 +40,7 @@ def test_checker_and_verifier_know_when_a_node_had_the_time(between: str, verdic
     assert checker.check(told, ["ghosts"]).claims["ghosts"].verdict == ("not judged" if verdict == "valid" else verdict)
 
     def verify(said: str) -> None:
-        ghosts.verify(History.of(told), None, Proof(verdict=said, operations=[told[-2].index]))  # type: ignore[arg-type]
+        ghost_locks.verify(History.of(told), None, Proof(verdict=said, operations=[told[-2].index]))  # type: ignore[arg-type]
 
     verify(verdict)
     with pytest.raises(Rejected):

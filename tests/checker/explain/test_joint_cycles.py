@@ -11,10 +11,10 @@ import networkx as nx
 import pytest
 
 import checker
-from checker import subhistory
+from checker import minimal_counterexample
 from checker.claims import linearizable
 from checker.history import Event, History
-from checker.lock import linked_moments as together
+from checker.lock import cross_grant_constraints as together
 from checker.lock import sweep
 from checker.operations import Operation
 from checker.verifier import cross_key_cycles, cycles
@@ -168,16 +168,18 @@ def test_parts_of_several_keys_are_refused_by_whoever_looks_at_them() -> None:
         if refused(events) is None:
             continue
         history = History.of(events)
-        results = subhistory.with_parts(checker.check(events, ["linearizable"], SPANNING), history, SPANNING)
+        results = minimal_counterexample.with_parts(
+            checker.check(events, ["linearizable"], SPANNING), history, SPANNING
+        )
         (finding,) = results.claims["linearizable"].findings
-        part = subhistory.of_finding(finding, history)
+        part = minimal_counterexample.of_finding(finding, history)
         assert not exhaustive.linearizable(part, joint=True)
         assert exhaustive.linearizable(part)
         assert checker.check(part, ["linearizable"], SPANNING).violated == ("linearizable",)
         for index in finding.data["sub_history"]:
             kept = [one for one in history.operations if one.index in finding.data["sub_history"]]
-            fewer = subhistory._with_helpers_of_each(kept, [one for one in kept if one.index != index])
-            assert len(fewer) == len(kept) or not subhistory._refused_together(fewer)
+            fewer = minimal_counterexample._with_helpers_of_each(kept, [one for one in kept if one.index != index])
+            assert len(fewer) == len(kept) or not minimal_counterexample._refused_together(fewer)
         parts += 1
         shorter += len(part) < len(events) / 2
     assert parts > 10
@@ -186,4 +188,4 @@ def test_parts_of_several_keys_are_refused_by_whoever_looks_at_them() -> None:
 
 def test_there_is_no_part_without_a_refusal_of_all_keys() -> None:
     events = script.events("1 acquire a\n1 ok 2\n2 acquire b\n2 ok 3")
-    assert subhistory.smallest(History.of(events).operations, [0], several_keys=True) is None
+    assert minimal_counterexample.smallest(History.of(events).operations, [0], several_keys=True) is None

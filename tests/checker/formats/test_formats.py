@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 import checker
 from checker import HistoryError, Verdict, search
 from checker.formats import Format, Names, detect, edn, lint, numbered, read_records, to_events
+from checker.formats.call_pairing import calls
 from checker.formats.export import Target, export
-from checker.formats.search_calls import calls
 from checker.history import Event, History
 from tests.checker import generate, script
 from tests.checker.foreign import HAZELCAST, JEPSEN_LOG

@@ -16,7 +16,7 @@ import pytest
 
 from checker import HistoryError, Verdict, search
 from checker.formats import Format, detect, plain, read_file, read_records
-from checker.formats.search_calls import calls
+from checker.formats.call_pairing import calls
 from checker.history import cut_warning
 
 #: Two clients that hold one lock at once, as each tool writes it down.

@@ -15,10 +15,10 @@ from hypothesis import strategies as st
 import checker
 from checker import Verdict
 from checker.claims import linearizable
-from checker.explain.narrator import Narrator
+from checker.explain.finding_messages import Narrator
 from checker.history import Event, History
 from checker.lock import sweep
-from checker.lock.key_facts import NEVER_LEFT, Observations
+from checker.lock.operation_index import NEVER_LEFT, Observations
 from checker.timeline import Timeline
 from tests.checker import exhaustive, generate, script
 from tests.checker.compare import compare, sweep_accepts

@@ -14,10 +14,10 @@ import checker
 from checker import verifier
 from checker.certificates.write import seal
 from checker.columns import claims as column_claims
-from checker.explain.narrator import Narrator
+from checker.explain.finding_messages import Narrator
 from checker.history import Event, History
+from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens
-from checker.lock import linked_moments as together
 from checker.lock.lease_constraints import Timed
 from checker.operations import OPEN
 from checker.timeline import Timeline

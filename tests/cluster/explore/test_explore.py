@@ -3,8 +3,8 @@ from __future__ import annotations
 import pytest
 
 from cluster.explore import Bounds, Space, elect, explore, lines, mermaid
-from cluster.explore.core_copies import freeze, pack, unpack
-from cluster.explore.space import State
+from cluster.explore.state_copies import freeze, pack, unpack
+from cluster.explore.state_space import State
 from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 from cluster.node.protocol import Acquire, Inspect

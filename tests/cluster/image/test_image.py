@@ -13,7 +13,7 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.image import content
 from cluster.image.content import Content, Target
-from cluster.places.docker import build
+from cluster.places.docker import image_build
 from cluster.places.docker.engine import RUN_LABEL
 from tests.docker_engine import engine
 
@@ -79,13 +79,13 @@ def test_an_import_that_nobody_provides_is_told_of(monkeypatch: pytest.MonkeyPat
 
 def test_an_image_that_is_there_is_not_built_again() -> None:
     client, said = engine(), list[str]()
-    image = build.ensure(client, said.append)
-    assert (image, said) == (build.name(), [])
-    assert image not in build.outdated(client)
+    image = image_build.ensure(client, said.append)
+    assert (image, said) == (image_build.name(), [])
+    assert image not in image_build.outdated(client)
 
 
 def test_the_image_runs_every_part_of_a_node() -> None:
-    image = build.ensure(engine(), print)
+    image = image_build.ensure(engine(), print)
 
     def run(*command: str) -> bytes:
         """As somebody whom the image doesn't know."""
@@ -102,12 +102,12 @@ def test_the_image_runs_every_part_of_a_node() -> None:
 
 def test_a_base_that_can_be_had_nowhere_is_told_of(monkeypatch: pytest.MonkeyPatch) -> None:
     said = list[str]()
-    monkeypatch.setattr(build, "bases", lambda _: [])
-    monkeypatch.setattr(build, "_official", lambda: "localhost:1/python:none")
-    monkeypatch.setattr(build, "_from_packages", lambda *_: "fencepost/base:none")
-    monkeypatch.setattr(build.shutil, "which", lambda _: None)
+    monkeypatch.setattr(image_build, "bases", lambda _: [])
+    monkeypatch.setattr(image_build, "_official", lambda: "localhost:1/python:none")
+    monkeypatch.setattr(image_build, "_from_packages", lambda *_: "fencepost/base:none")
+    monkeypatch.setattr(image_build.shutil, "which", lambda _: None)
     with pytest.raises(PlaceError, match="apt-get install mmdebstrap, or let the engine reach a registry"):
-        build.build(engine(), said.append)
+        image_build.build(engine(), said.append)
     assert said[0] == "pulling localhost:1/python:none"
     assert "can't be pulled" in said[1]
     assert "made from Debian packages instead" in said[1]
@@ -121,4 +121,4 @@ def test_an_image_of_packages_says_which_versions_it_has(tmp_path: Path) -> None
         entry = tarfile.TarInfo("./var/lib/dpkg/status")
         entry.size = len(status)
         archive.addfile(entry, io.BytesIO(status))
-    assert build._installed(tmp_path / "base.tar", ["redis-server", "etcd"]) == {"redis-server": "5:7.0.15-1"}
+    assert image_build._installed(tmp_path / "base.tar", ["redis-server", "etcd"]) == {"redis-server": "5:7.0.15-1"}

@@ -11,7 +11,7 @@ import psutil
 import pytest
 
 from cluster import venvs
-from cluster.libraries import adapter
+from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClient, LibraryClients, Server
 from cluster.places.base import ProcessState
 from cluster.systems.base import Address, NodeUnreachable
@@ -28,7 +28,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture
 async def clients(python: Path, tmp_path: Path) -> AsyncIterator[LibraryClients]:
-    clients = LibraryClients(adapter.find("misbehaving", [HERE]), python, tmp_path)
+    clients = LibraryClients(adapter_metadata.find("misbehaving", [HERE]), python, tmp_path)
     await clients.start(SERVERS)
     try:
         yield clients

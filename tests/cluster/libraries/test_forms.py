@@ -8,7 +8,7 @@ import psutil
 import pytest
 
 from cluster.errors import PlaceError
-from cluster.libraries import adapter
+from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
 from cluster.libraries.launcher import shared_launcher
 from tests.cluster.libraries.test_clients import HERE, SERVERS, connect, ended
@@ -21,7 +21,7 @@ async def start(tmp_path):
 
     async def start(name, module="adapter_forms"):
         started.append(
-            LibraryClients(adapter.find(f"{module}:{name}", [tmp_path, HERE]), Path(sys.executable), tmp_path)
+            LibraryClients(adapter_metadata.find(f"{module}:{name}", [tmp_path, HERE]), Path(sys.executable), tmp_path)
         )
         clients = started[-1]
         await clients.start(SERVERS)

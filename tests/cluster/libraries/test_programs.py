@@ -9,14 +9,14 @@ import psutil
 import pytest
 
 from cluster.errors import PlaceError
-from cluster.libraries import process, program
+from cluster.libraries import client_process, program_adapter
 from cluster.libraries.clients import LibraryClients
 from cluster.libraries.message_formats import LineProtocol, ProtocolError
 from cluster.places.base import ClockSetting
 from cluster.places.processes import vdso
 from cluster.registry import UnknownNameError
 from cluster.venvs import InstallError
-from fencepost.scenario import program_file
+from fencepost.scenario import program_adapter_file
 from tests.cluster.libraries.test_clients import SERVERS, connect, ended
 from tests.needed import needs
 from tests.patience import eventually
@@ -31,7 +31,7 @@ def read(tmp_path, tmp_path_factory, monkeypatch):
 
     def read(text, encoding="utf-8"):
         (tmp_path / "lock.yaml").write_text(text, encoding)
-        return program_file.find("lock.yaml", [tmp_path])
+        return program_adapter_file.find("lock.yaml", [tmp_path])
 
     return read
 
@@ -118,7 +118,7 @@ async def test_a_flood_loses_no_answer_and_leaves_a_bounded_log(start, tmp_path)
     one, client = await start(EVAL)
     assert (await client.acquire("yes | head -c 30M; yes | head -c 30M >&2; echo @fencepost yes", 1000, 0)).type == "ok"
     await one.kill()
-    assert (tmp_path / "clients" / "client-0.log").stat().st_size <= process.LOG_BYTES_MAX
+    assert (tmp_path / "clients" / "client-0.log").stat().st_size <= client_process.LOG_BYTES_MAX
 
 
 @needs(vdso.refusal())
@@ -159,7 +159,7 @@ def test_builds_follow_content(read, tmp_path, output):
     said = []
     for version, builds in (("1.0", 1), ("1.0", 1), ("2.0", 2), ("2.0", 2), ("1.0", 3)):
         (tmp_path / "source").write_text(f"mylock v{version} (linux)")
-        assert (program.prepare(built, said.append).version, len(said)) == (version, builds)
+        assert (program_adapter.prepare(built, said.append).version, len(said)) == (version, builds)
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_builds_follow_content(read, tmp_path, output):
 def test_a_failed_build_is_shown_and_never_cached(read, text, message):
     for _ in range(2):
         with pytest.raises(InstallError, match=message):
-            program.prepare(read(text).program, print)
+            program_adapter.prepare(read(text).program, print)
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 
 import checker
-from cluster.mutants import MUTANTS, elections, names, removals
+from cluster.mutants import MUTANTS, elections, lock_removal, names
 from cluster.node.core import Core
 from cluster.node.members import Members
 from cluster.node.messages import VoteReply, VoteRequest
@@ -88,8 +88,8 @@ def retried_release(core_type: type[Core]) -> set[str]:
 @pytest.mark.parametrize(
     ("story", "mutant", "claims"),
     [
-        (late_expiry, removals.ExpireIgnoresToken, {"mutual-exclusion"}),
-        (retried_release, removals.ReleaseOnAppliedState, {"linearizable"}),
+        (late_expiry, lock_removal.ExpireIgnoresToken, {"mutual-exclusion"}),
+        (retried_release, lock_removal.ReleaseOnAppliedState, {"linearizable"}),
     ],
 )
 def test_a_lock_is_taken_from_its_new_holder(
@@ -99,7 +99,7 @@ def test_a_lock_is_taken_from_its_new_holder(
     assert story(Core) == set()
 
 
-@pytest.mark.parametrize(("core_type", "holder"), [(Core, None), (removals.NoGhostCleanUp, 1)])
+@pytest.mark.parametrize(("core_type", "holder"), [(Core, None), (lock_removal.NoGhostCleanUp, 1)])
 def test_a_ghost_stays_for_its_whole_lease(core_type: type[Core], holder: int | None) -> None:
     net = elected(core_type=core_type)
     ghost = Script(net, 0, "n1")

@@ -10,7 +10,7 @@ import pytest
 from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 from cluster.node.leases import MS
-from cluster.node.locks import Hold, LockTable
+from cluster.node.lock_table import Hold, LockTable
 from cluster.node.log_commands import Grant, Noop
 from cluster.node.members import Members
 from cluster.node.messages import Append, HardState, Snapshot, SnapshotChunk, SnapshotReply, VoteReply

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.node.handshake_queue import AT_ONCE
-from cluster.node.inbound import SILENT_S_MIN, Connection
+from cluster.node.inbound_connections import SILENT_S_MIN, Connection
 from cluster.node.protocol import Ping
 from cluster.node.wire import frame
 from tests.fuzz.targets import FakeTransport, QuietServer

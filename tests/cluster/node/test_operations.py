@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node import inbound, requests
+from cluster.node import inbound_connections, request_handler
 from cluster.node.client import Reply, connect
 from cluster.node.protocol import Ping
 from cluster.node.server import Server
@@ -102,7 +102,7 @@ async def test_a_request_that_is_too_large_is_refused_at_its_length(three: RealC
 
 
 def test_waiters_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(requests, "WAITERS_MAX", 2)
+    monkeypatch.setattr(request_handler, "WAITERS_MAX", 2)
     net = cluster()
     scripts = [Script(net, i, "n1") for i in range(4)]
     scripts[0].acquire()
@@ -226,7 +226,7 @@ def test_silent_connections_lock_nobody_out(tmp_path: Path) -> None:
     transports: list[FakeTransport] = []
 
     def connect_one(second: float, *, speaks: bool) -> None:
-        connection, transport = inbound.Connection(quiet, len(transports) + 1), FakeTransport()
+        connection, transport = inbound_connections.Connection(quiet, len(transports) + 1), FakeTransport()
         connection.since = second
         transports.append(transport)
         connection.connection_made(transport)
@@ -252,7 +252,7 @@ class FewFiles(RealCluster):
     connections_max = 20
 
     def argv(self, node: str) -> list[str]:
-        files = inbound.OTHER_FILES + self.connections_max
+        files = inbound_connections.OTHER_FILES + self.connections_max
         return ["prlimit", f"--nofile={files}:{files}", *super().argv(node)]
 
 
@@ -273,12 +273,12 @@ async def test_who_comes_at_the_limit_knows_that_nothing_was_served(tmp_path: Pa
 
 
 async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(inbound, "INTRODUCTION_S_MAX", 0.2)
+    monkeypatch.setattr(inbound_connections, "INTRODUCTION_S_MAX", 0.2)
     monkeypatch.setattr(QuietServer, "call_later", Server.call_later)
     quiet = QuietServer(tmp_path, None)
-    connection, transport = inbound.Connection(quiet, 1), FakeTransport()
+    connection, transport = inbound_connections.Connection(quiet, 1), FakeTransport()
     connection.connection_made(transport)
-    spoke, other = inbound.Connection(quiet, 2), FakeTransport()
+    spoke, other = inbound_connections.Connection(quiet, 2), FakeTransport()
     spoke.connection_made(other)
     spoke.data_received(frame(Ping()))
     async with asyncio.timeout(PATIENCE_S):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from cluster.node.core import Core
 from cluster.node.follower_progress import Sizes
-from cluster.node.locks import Hold, LockTable
+from cluster.node.lock_table import Hold, LockTable
 from cluster.node.log_commands import Grant
 from cluster.node.members import Members
 from cluster.node.messages import Batch, Compaction, HardState, Snapshot

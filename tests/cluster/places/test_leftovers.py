@@ -13,7 +13,7 @@ import pytest
 
 from cluster.places import leftovers
 from cluster.places.leftovers import Leftover
-from cluster.places.ownership import HARNESS_VARIABLE, Harness, environment
+from cluster.places.ownership_markers import HARNESS_VARIABLE, Harness, environment
 from tests.patience import PATIENCE_S
 
 # One of those runs `fencepost clean`, which ends what any dead harness of the machine has left.

@@ -21,8 +21,8 @@ from cluster.places import node_names
 from cluster.places.base import Link, ProcessState
 from cluster.places.local import LocalPlace
 from cluster.places.networks import privileges
-from cluster.places.networks.choice import NAMESPACES, PROXIES
 from cluster.places.networks.proxied import ProxiedNetwork
+from cluster.places.networks.selection import NAMESPACES, PROXIES
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.readiness import await_ready

@@ -36,7 +36,7 @@ ONE_RUN = """
 import hashlib, sys
 from pathlib import Path
 from fencepost.runs import runner
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import variant
 import msgspec
 run = simulate(variant(runner.load(Path(sys.argv[1])), int(sys.argv[2])))

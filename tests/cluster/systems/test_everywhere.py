@@ -15,7 +15,7 @@ from cluster.errors import PlaceError
 from cluster.places import node_names
 from cluster.places.base import Capability, Link, Place
 from cluster.places.docker.place import DockerPlace
-from cluster.places.existing import ExistingPlace
+from cluster.places.existing_servers import ExistingPlace
 from cluster.places.local import LocalPlace
 from cluster.places.networks import privileges
 from cluster.places.ssh.place import SshPlace

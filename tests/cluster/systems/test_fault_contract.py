@@ -25,10 +25,10 @@ from cluster.systems.base import NodeUnreachable, client_nodes, packages
 from cluster.systems.server import missing
 from fencepost import scenario as scenarios
 from fencepost.run_folder import RunFolder
-from fencepost.runs.service import Service
+from fencepost.runs.service_under_test import Service
 from fencepost.scenario import fault_plan
 from nemesis.faults.clocks import EXACT
-from nemesis.faults.injectors import built_in
+from nemesis.faults.registry import built_in
 from tests import ssh_hosts
 from tests.cluster.systems import server_clocks
 from tests.docker_engine import engine

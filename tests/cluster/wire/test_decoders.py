@@ -4,9 +4,9 @@ import struct
 import hpack
 import pytest
 
-from cluster.wire.detection import AutoDecoder
 from cluster.wire.http import PREFACE
 from cluster.wire.messages import MESSAGE_BYTES_MAX
+from cluster.wire.protocol_detection import AutoDecoder
 
 SECRET = b"hunter"
 

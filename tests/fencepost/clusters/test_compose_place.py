@@ -8,7 +8,7 @@ import uuid
 
 import pytest
 
-from cluster.deployment import Deployment
+from cluster.container_spec import Deployment
 from cluster.places.base import Clock, ClockSetting, Link
 from cluster.places.docker import clock
 from cluster.places.docker.compose.place import ComposePlace

@@ -10,7 +10,7 @@ import pytest
 from cluster import redaction, systems
 from cluster.places.docker.compose import project
 from fencepost import scenario as scenarios
-from fencepost.runs import budgets
+from fencepost.runs import time_budgets
 from fencepost.scenario import ScenarioError, credentials, deployments
 from tests.fencepost.clusters.team import PASSWORD, WORKLOAD
 
@@ -106,8 +106,8 @@ def test_nodes_are_the_services_of_the_systems_image_and_the_subject_replaces_it
 
 def test_an_image_may_wait_for_its_health_check_and_the_watchdog_waits_too(load):
     usual, patient = load("image: x"), load("image: x\nready_timeout: 10m")
-    assert (budgets.ready_budget_s(usual), budgets.ready_budget_s(patient)) == (90, 600)
-    assert budgets.budget_s(patient) - budgets.budget_s(usual) == 510
+    assert (time_budgets.ready_budget_s(usual), time_budgets.ready_budget_s(patient)) == (90, 600)
+    assert time_budgets.budget_s(patient) - time_budgets.budget_s(usual) == 510
 
 
 def test_a_running_api_server_is_listed_without_its_etcd(load):

@@ -9,7 +9,10 @@ from pathlib import Path
 
 from tests.patience import PATIENCE_S
 
-SCRIPTS = {"fencepost": "from fencepost.cli import main; main()", "lockd": "from fencepost.start import lockd; lockd()"}
+SCRIPTS = {
+    "fencepost": "from fencepost.cli import main; main()",
+    "lockd": "from fencepost.startup import lockd; lockd()",
+}
 
 
 def ran(script: str, *words: str, cwd: Path, path: list[Path], **more: str) -> subprocess.CompletedProcess[str]:

@@ -17,7 +17,7 @@ from rich.console import Console
 
 from fencepost.run_folder import RunFolder
 from fencepost.runs import analysis, runner
-from fencepost.store import folders
+from fencepost.store import layout
 from tests.fencepost.synthetic import chaos
 from tests.fencepost.typed import ROOT, TINY, fencepost, written
 from tests.patience import PATIENCE_S
@@ -172,20 +172,20 @@ def test_a_store_that_cannot_be_written_takes_no_summary_with_it(tmp_path: Path)
 
 @pytest.mark.parametrize(
     ("end", "code", "stopped"),
-    [(folders.StoreError("the disk is full"), 255, "the disk is full"), (KeyboardInterrupt(), 2, None)],
+    [(layout.StoreError("the disk is full"), 255, "the disk is full"), (KeyboardInterrupt(), 2, None)],
 )
 def test_what_ends_a_repetition_leaves_what_the_runs_before_have_shown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, end: BaseException, code: int, stopped: str | None
 ) -> None:
     (tmp_path / "s.yaml").write_text(TINY)
-    made = folders.create
+    made = layout.create
 
     def create(folder: Path, name: str) -> RunFolder:
         if (folder / name).exists():
             raise end
         return made(folder, name)
 
-    monkeypatch.setattr(folders, "create", create)
+    monkeypatch.setattr(layout, "create", create)
     result = fencepost("repro", "s.yaml", "--times", "3", "--json", cwd=tmp_path)
     document = json.loads(result.stdout)
     assert (result.returncode, document["runs"], document["stopped"]) == (code, 1, stopped)

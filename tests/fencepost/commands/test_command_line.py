@@ -9,7 +9,7 @@ import typer
 from typer.testing import CliRunner
 
 import fencepost.commands
-from fencepost.commands import app, catalog
+from fencepost.commands import app, command_groups
 
 
 def test_the_catalog_lists_every_command_with_its_module():
@@ -18,7 +18,7 @@ def test_the_catalog_lists_every_command_with_its_module():
         own = getattr(importlib.import_module(f"fencepost.commands.{module.name}"), "app", app)
         if own is not app:
             defined |= dict.fromkeys(typer.main.get_group(own).commands, module.name)
-    assert defined == catalog.MODULES
+    assert defined == command_groups.MODULES
 
 
 def test_help_groups_commands_by_task_and_hides_field():
@@ -31,5 +31,5 @@ def test_help_groups_commands_by_task_and_hides_field():
 def test_help_imports_no_command():
     program = "import sys; from fencepost import cli\ntry: cli.main()\nfinally: print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", program, "--help"], text=True).splitlines()[-1].split()
-    assert "fencepost.commands.catalog" in loaded
+    assert "fencepost.commands.command_groups" in loaded
     assert not {"checker", "cluster.places", "docker", "networkx", "numpy"} & set(loaded)

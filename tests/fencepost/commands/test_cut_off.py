@@ -10,8 +10,8 @@ import sys
 
 import pytest
 
-from fencepost.search import simulation
-from fencepost.terminal import quoted
+from fencepost.search import simulated_run
+from fencepost.terminal_escaping import quoted
 from tests.fencepost.typed import fencepost
 from tests.patience import PATIENCE_S, until
 
@@ -131,9 +131,9 @@ def test_a_second_interrupt_ends_the_analysis(tmp_path):
 
 
 def test_folders_of_killed_simulations_go_with_the_next(tmp_path, monkeypatch):
-    monkeypatch.setattr(simulation.tempfile, "gettempdir", lambda: str(tmp_path))
+    monkeypatch.setattr(simulated_run.tempfile, "gettempdir", lambda: str(tmp_path))
     theirs, ours = tmp_path / "fencepost-sim-999999999-x", tmp_path / f"fencepost-sim-{os.getpid()}-y"
     theirs.mkdir()
     ours.mkdir()
-    simulation._remove_stale_directories.__wrapped__()
+    simulated_run._remove_stale_directories.__wrapped__()
     assert (theirs.exists(), ours.exists()) == (False, True)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from fencepost import start
+from fencepost import startup
 from tests.fencepost.commands.scripts import ran
 from tests.fencepost.typed import TINY
 
@@ -91,5 +91,5 @@ def test_a_locale_that_knows_few_letters_ends_no_run(tmp_path: Path) -> None:
 def test_nothing_is_moved_where_nothing_is_in_the_way(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     before = [str(tmp_path), *sys.path]
     monkeypatch.setattr(sys, "path", before[:])
-    start.ours_first()
+    startup.ours_first()
     assert sys.path == before

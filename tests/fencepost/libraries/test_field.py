@@ -9,12 +9,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from cluster.libraries import adapter
+from cluster.libraries import adapter_metadata
 from cluster.registry import UnknownNameError
-from fencepost.commands.field import RUNS, TESTS, saved
+from fencepost.commands.findings_page import RUNS, TESTS, saved
 from fencepost.exits import UserError
-from fencepost.field import facts, observations, page
-from fencepost.field.observations import Seen
+from fencepost.findings_page import facts, observations, page
+from fencepost.findings_page.observations import Seen
 from fencepost.locktest.result import LockTestResult, State
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.suite_file import SuiteEntry, load
@@ -49,7 +49,7 @@ def test_every_adapter_class_has_fewer_than_40_lines():
     assert not [(file, node.name) for file, node in classes if node.end_lineno - node.lineno >= 39]
 
 
-@pytest.mark.parametrize("name", adapter.shipped(adapters.SHIPPED))
+@pytest.mark.parametrize("name", adapter_metadata.shipped(adapters.SHIPPED))
 def test_an_adapter_gives_its_library_the_whole_lease(name):
     """With a shorter one its locks end early, and the library is blamed."""
     found = adapters.find(name, None)

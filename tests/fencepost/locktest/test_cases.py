@@ -2,10 +2,10 @@
 
 import pytest
 
-from fencepost.locktest import request_cases, server_cases, situations, standard_cases
+from fencepost.locktest import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.baseline_requests import Request
-from fencepost.locktest.subject import subject_of
-from fencepost.scenario import ScenarioError, dump, load, ordering
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.scenario import ScenarioError, dependency_validation, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.docs.markdown import DOCS, blocks
@@ -28,16 +28,16 @@ OTHER_KINDS = (
 def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     subject = subject_of(for_test(library, LockTestSpec(thorough=True)))
     cases = [*standard_cases.cases(subject), *server_cases.cases(subject)]
-    for situation in situations.of(subject):
+    for situation in baseline_cases.of(subject):
         cases += [situation.traced(subject), *request_cases.cases(subject, situation, Request("SET", 2, True))]
     for request in (Request("SET", 1, True, woken=True), Request("BLPOP", 1, True, answered_late=True)):
-        cases += request_cases.cases(subject, situations.WAIT, request)
+        cases += request_cases.cases(subject, baseline_cases.WAIT, request)
     assert len({case.name for case in cases}) == len(cases)
     leases = {
         (case.name, dict(step.value).get("lease_ms", 0)) for case in cases for step in case.scenario.workload.steps
     }
     assert {name for name, lease_ms in leases if lease_ms % 1000} <= {"fractional-lease", "subsecond-lease"}
-    assert not [problem for case in cases for problem in ordering.problems(case.scenario)]
+    assert not [problem for case in cases for problem in dependency_validation.problems(case.scenario)]
     for case in cases if library in OTHER_KINDS else {case.row: case for case in cases}.values():
         (tmp_path / "repro.yaml").write_text(dump(case.scenario))
         assert load(tmp_path / "repro.yaml") == case.scenario

@@ -5,7 +5,7 @@ import pytest
 import checker
 from checker import Options, Promises
 from cluster.wire.log import Record
-from fencepost.locktest import proxy_delay_doubts
+from fencepost.locktest import proxy_false_alarms
 from tests.checker import script
 
 MS = 10**6
@@ -32,4 +32,4 @@ def test_only_slow_round_trips_cast_doubt_on_a_wait(claim, round_trip_ms, every_
         wire.append(Record(len(wire), ms * MS, "request", "client-0", "n1", 1, "SET"))
         wire.append(Record(len(wire), (ms + round_trip_ms) * MS, "reply", "client-0", "n1", 1, "nil", len(wire) - 1))
     assert results.verdict == "invalid"
-    assert proxy_delay_doubts.discounted(results, wire, 2).verdict == verdict
+    assert proxy_false_alarms.discounted(results, wire, 2).verdict == verdict

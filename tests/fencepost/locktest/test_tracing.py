@@ -4,7 +4,7 @@ import pytest
 
 from checker.history import History
 from cluster.wire.log import Record
-from fencepost.locktest import baseline_requests, situations
+from fencepost.locktest import baseline_cases, baseline_requests
 from tests.checker import script
 
 MS = 10**6
@@ -22,10 +22,10 @@ def names(situation, exchanges):
 
 def test_handshakes_and_queued_commands_get_no_cases():
     exchanges = [("HELLO", "value"), ("GET", "nil"), ("MULTI", "OK"), ("SET", "QUEUED"), ("EXEC", "list")]
-    assert names(situations.ACQUIRE, [(1, "n1", *one) for one in exchanges]) == ["GET", "EXEC"]
+    assert names(baseline_cases.ACQUIRE, [(1, "n1", *one) for one in exchanges]) == ["GET", "EXEC"]
 
 
 @pytest.mark.parametrize(("nodes", "count"), [(1, 2), (3, 3)])
 def test_a_retry_loop_is_cut_after_each_server_was_asked(nodes, count):
     exchanges = [(100 * turn, f"n{node}", "SET", "nil") for turn in range(1, 6) for node in range(nodes)]
-    assert len(names(situations.REFUSED, exchanges)) == count
+    assert len(names(baseline_cases.REFUSED, exchanges)) == count

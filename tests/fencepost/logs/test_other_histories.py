@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from checker.formats import files
+from checker.formats import input_decoding
 from tests.docs.markdown import DOCS, blocks
 from tests.needed import needs_program
 
@@ -140,7 +140,7 @@ def test_the_time_unit_is_stated_and_can_be_named(check):
 
 
 def test_a_compressed_history_is_read_without_proc(check, monkeypatch, tmp_path):
-    monkeypatch.setattr(files, "PROC", tmp_path / "absent")
+    monkeypatch.setattr(input_decoding, "PROC", tmp_path / "absent")
     assert check("h.gz", {"h.gz": gzip.compress((DOCS / "examples" / "history.jsonl").read_bytes())})[0] == 1
 
 

@@ -11,7 +11,7 @@ import pytest
 
 import workloads
 from cluster.places.networks import privileges
-from cluster.places.networks.choice import NAMES
+from cluster.places.networks.selection import NAMES
 from fencepost import scenario
 from tests.needed import needs
 

@@ -28,9 +28,9 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.phases import Run
 from fencepost.scenario import Scenario, fault_plan, load
+from nemesis.fault_journal import unfinished
 from nemesis.faults.clients import ClientPauses
 from nemesis.kinds import KINDS, RANDOM, needs
-from nemesis.ledger import unfinished
 from nemesis.spec import FaultSpec
 from nemesis.targets import find_leader
 from tests.docker_engine import engine

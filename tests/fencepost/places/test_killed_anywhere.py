@@ -12,7 +12,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from cluster.places.ownership import FOLDER_VARIABLE
+from cluster.places.ownership_markers import FOLDER_VARIABLE
 from tests import ordinary_user
 from tests.ordinary_user import ROOT
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cluster.places.ssh import resources
+from cluster.places.ssh import cleanup_records
 from tests import ssh_hosts
 from tests.fencepost.remote_runs import LASTING, actions, faults_shown, shortened
 from tests.fencepost.started import ROOT, finish, history_has, start
@@ -35,7 +35,7 @@ def hosts(lab: Lab, tmp_path: Path) -> Iterator[Path]:
     """A hosts file; nothing is left on the hosts afterwards."""
     yield lab.hosts_file(tmp_path / "hosts.yaml")
     assert lab.all_left() == []
-    assert resources.find() == []
+    assert cleanup_records.find() == []
 
 
 def run_demo(tmp_path: Path, hosts: Path, *, whole: bool) -> None:
@@ -108,8 +108,8 @@ def lasting(tmp_path: Path, hosts: Path) -> Iterator[Lasting]:
         yield run
     finally:
         run.kill()
-        for left in resources.find():
-            resources.remove(left)
+        for left in cleanup_records.find():
+            cleanup_records.remove(left)
 
 
 def lose_connections(lasting: Lasting, lab: Lab) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cluster.places.docker import build
+from cluster.places.docker import image_build
 from cluster.venvs.installer import index_settings
 from fencepost.ci.workflow import SUITE, WORKFLOWS
 from tests.docker_engine import engine
@@ -93,7 +93,9 @@ def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
     variables = {"GITHUB_STEP_SUMMARY": "/tmp/summary.md", "SSL_CERT_FILE": "/ca.pem", "PIP_CERT": "/ca.pem"}
     if index := index_settings().get("UV_INDEX_URL"):
         variables["PIP_INDEX_URL"] = index
-    image = build.from_packages_only(engine(), print, ("python3", "python3-venv", "git", "sudo", "ca-certificates"))
+    image = image_build.from_packages_only(
+        engine(), print, ("python3", "python3-venv", "git", "sudo", "ca-certificates")
+    )
     mounts = [f"{repository}:/origin:ro", f"{ssl.get_default_verify_paths().cafile}:/ca.pem:ro"]
     container = engine().containers.run(
         image, "sleep 1200", detach=True, init=True, volumes=mounts, environment=variables

@@ -10,9 +10,9 @@ import pytest
 
 import checker
 from fencepost import scenario as scenarios
-from fencepost.findings import excerpt, folder
+from fencepost.findings import history_excerpt, storage
 from fencepost.findings.finding import State
-from fencepost.report import story
+from fencepost.report import explanation
 from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
@@ -54,22 +54,22 @@ def test_another_locks_bug_is_new_and_junit_names_the_known_one(broken, finding,
     (broken / "chaos/other.yaml").write_text(SCENARIO.replace("adapter", "adapter:Other"))
     options = ["--store", tmp_path, "--fail-on", "new", "--junit", tmp_path / "j.xml", "-j1"]
     run(1, "suite", finding.parent, "chaos/other.yaml", *options, cwd=broken)
-    states = {one.signature.library: one.state for one in folder.load(finding.parent)}
+    states = {one.signature.library: one.state for one in storage.load(finding.parent)}
     assert states == {"latch via adapter:Adapter": State.ONGOING, "latch via adapter:Other": State.NEW}
     assert f"known violation {finding.name}" in ElementTree.parse(tmp_path / "j.xml").find(".//skipped").get("message")
 
 
 def test_a_finding_from_before_subjects_keeps_its_id(broken, finding):
-    [new] = folder.load(finding.parent)
+    [new] = storage.load(finding.parent)
     old = replace(new, signature=replace(new.signature, library=""))
     (finding / "versions.json").unlink()
     finding.rename(finding.with_name(old.id))
-    folder.save(finding.parent, old)
+    storage.save(finding.parent, old)
     latest = (broken / "store/latest").resolve()
     results = json.loads((latest / "results.json").read_text()) | {"run": {"folder": str(latest)}}
     for time in ("second", "third"):
-        folder.update(finding.parent, [Entry(latest, "load", Status.VIOLATION, results=results)], time)
-        [kept] = folder.load(finding.parent)
+        storage.update(finding.parent, [Entry(latest, "load", Status.VIOLATION, results=results)], time)
+        [kept] = storage.load(finding.parent)
         assert (kept.id, kept.state, kept.signature) == (old.id, State.ONGOING, new.signature)
 
 
@@ -101,8 +101,10 @@ def test_an_excerpt_keeps_the_holder_whose_expiry_started_a_waiters_lease(broken
     events = script.events(
         "0 acquire a\n0 ok\n1 acquire a\n@ 2.1\n1 ok\n@ 3\n2 acquire a\n2 ok\n@ 9\n3 acquire a\n3 ok"
     )
-    told = story.tell(*story.chosen(checker.check(events, options=checker.Options(0.01)).to_dict()), events, 0.01)
-    excerpt.write(RunFolder(broken / "store/latest"), events, told, RunFolder(tmp_path))
+    told = explanation.tell(
+        *explanation.chosen(checker.check(events, options=checker.Options(0.01)).to_dict()), events, 0.01
+    )
+    history_excerpt.write(RunFolder(broken / "store/latest"), events, told, RunFolder(tmp_path))
     kept = checker.read(tmp_path / "history.jsonl")
     assert checker.check(kept, ["mutual-exclusion"]).violated
     assert [one.process for one in kept.operations][:3] == [0, 1, 2]

@@ -7,15 +7,15 @@ from datetime import date
 
 import pytest
 
-from fencepost.findings import accepted, folder
+from fencepost.findings import accepted, storage
 from fencepost.findings.finding import Finding, Night, Size
 from fencepost.findings.signature import Signature
-from fencepost.report import story
+from fencepost.report import explanation
 from fencepost.runs import runner
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from fencepost.scenario import ScenarioError
-from fencepost.suites.conclusion import conclude
+from fencepost.suites.findings_update import conclude
 from tests.fencepost.suites.calm import CALM
 from tests.fencepost.typed import fencepost
 
@@ -53,29 +53,29 @@ def test_an_interrupted_suite_resumes_and_counts_once(tmp_path, monkeypatch):
         fencepost(*command)
     done = fencepost(*command, "--resume")
     assert (done.returncode, [run["status"] for run in json.loads(done.stdout)["runs"]]) == (1, ["violation", "passed"])
-    [finding] = folder.load(tmp_path / "store/findings")
+    [finding] = storage.load(tmp_path / "store/findings")
     assert (len(finding.nights), (tmp_path / "told").read_text()) == (1, "x\n")
 
 
 def test_the_stored_history_gives_the_same_headline(tmp_path):
     fencepost("suite", "bad.yaml")
-    [finding] = folder.load(tmp_path / "store/findings")
+    [finding] = storage.load(tmp_path / "store/findings")
     assert fencepost("explain", f"store/findings/{finding.id}/history.jsonl").stdout.startswith(finding.headline)
 
 
 def test_a_shorter_example_does_not_replace_one_that_names_the_cause(tmp_path, monkeypatch):
-    real = story.tell
+    real = explanation.tell
     for changes in ({"has_cause": True, "cited": [1, 2, 3], "headline": "cause"}, {"has_cause": False, "cited": [1]}):
-        monkeypatch.setattr(story, "tell", lambda *given, changes=changes: replace(real(*given), **changes))
+        monkeypatch.setattr(explanation, "tell", lambda *given, changes=changes: replace(real(*given), **changes))
         fencepost("suite", "bad.yaml")
-    assert [finding.headline for finding in folder.load(tmp_path / "store/findings")] == ["cause"]
+    assert [finding.headline for finding in storage.load(tmp_path / "store/findings")] == ["cause"]
 
 
 @pytest.fixture
 def violation(tmp_path):
     """A run's entry, and its finding."""
     [run] = json.loads(fencepost("suite", "bad.yaml", "--json").stdout)["runs"]
-    [finding] = folder.load(tmp_path / "store/findings")
+    [finding] = storage.load(tmp_path / "store/findings")
     return Entry(tmp_path / "bad.yaml", "bad", Status.VIOLATION, results=run["results"]), finding
 
 

@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 import checker
-from checker import History, Options, incidents
+from checker import History, Options, run_warnings
 from checker.history import Event
 from fencepost.report import About, render
 from fencepost.report.call_pairing import pair
 from fencepost.report.clocks import SAMPLES_MAX, offsets
-from fencepost.report.holds import grants_of
-from fencepost.report.lanes import GRANTS_MAX, LANES_MAX, lanes
-from fencepost.report.series import POINTS_MAX, faults, points, rates
+from fencepost.report.hold_intervals import grants_of
+from fencepost.report.key_lanes import GRANTS_MAX, LANES_MAX, lanes
+from fencepost.report.plot_data import POINTS_MAX, faults, points, rates
 from tests.fencepost.pages import HOSTILE, Page
 from tests.fencepost.synthetic import FAULTS, MS, Script, chaos
 
@@ -171,7 +171,7 @@ def test_a_fault_that_was_skipped_or_never_healed_is_told_apart() -> None:
     script.nemesis(1, "kill", fault="f1", action="skipped", reason="no leader is known")
     script.nemesis(2, "pause", fault="f2", action="inject", targets=["n1"])
     script.nemesis(3, "pause", fault="f2", action="injected", targets=["n1"], evidence="state T")
-    assert incidents.skipped(script.events()) == ("the fault f1 (kill) did not take place: no leader is known",)
+    assert run_warnings.skipped(script.events()) == ("the fault f1 (kill) did not take place: no leader is known",)
     skipped, lasting = faults(script.events())
     assert (skipped.state, skipped.evidence) == ("skipped", "no leader is known")
     assert (lasting.state, lasting.evidence, lasting.healed) == ("took effect", "state T", None)
@@ -184,7 +184,7 @@ def test_what_a_library_raised_is_told_by_kind_and_the_most_frequent_first() -> 
     for place, error in enumerate(errors):
         script.call(place, 0.5, place, "acquire", {}, "info", key="a", error=error)
     script.call(20, 0.5, 20, "release", {"grant": 1}, "info", key="a", error=late + "\n" + "word " * 100)
-    told = incidents.exceptions(History.of(script.events()).operations)
+    told = run_warnings.exceptions(History.of(script.events()).operations)
     assert told[:2] == (
         "acquire raised ValueError: Timeout value out of range (3 times)",
         "acquire raised ConnectionError: 127.0.0.1:4001 refused (2 times)",
@@ -194,9 +194,9 @@ def test_what_a_library_raised_is_told_by_kind_and_the_most_frequent_first() -> 
     assert len(told[2]) < 220
     for place, name in enumerate(("Key", "Type", "Index", "Value")):
         script.call(30 + place, 0.5, 30 + place, "renew", {"grant": 1}, "info", key="a", error=f"raised {name}Error: ")
-    assert len(incidents.exceptions(History.of(script.events()).operations)) == 6
+    assert len(run_warnings.exceptions(History.of(script.events()).operations)) == 6
     assert (
-        incidents.exceptions(History.of(script.events()).operations)[5]
+        run_warnings.exceptions(History.of(script.events()).operations)[5]
         == "the library raised 2 more exceptions of other kinds"
     )
 

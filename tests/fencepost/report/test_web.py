@@ -13,8 +13,8 @@ from http.client import HTTPConnection
 import msgspec
 import pytest
 
-from cluster.places.ownership import Harness
-from fencepost.findings import folder
+from cluster.places.ownership_markers import Harness
+from fencepost.findings import storage
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from tests.fencepost.violations import two_holders
@@ -55,11 +55,11 @@ def add(store, scenario, number, *, verdict="valid", version="lockd 1.0", kind="
 def store(tmp_path_factory):
     path = tmp_path_factory.mktemp("served") / "store"
     entries = [add(path, "partitions", 1), add(path, "hostile", 2), add(path, "partitions", 3)]
-    folder.update(path / "findings", entries, "2026-12-03")
+    storage.update(path / "findings", entries, "2026-12-03")
     entries = [add(path, "partitions", 4, verdict="invalid", version="lockd 1.1"), add(path, "hostile", 5)]
-    folder.update(path / "findings", entries, "2026-12-05")
+    storage.update(path / "findings", entries, "2026-12-05")
     entries = [add(path, "partitions", 6, verdict="invalid", version="lockd 1.1", kind="another")]
-    folder.update(path / "findings", entries, "2026-12-06")
+    storage.update(path / "findings", entries, "2026-12-06")
     (path.parent / "secret").write_text("not yours")
     return path
 
@@ -111,7 +111,7 @@ def test_what_is_new_comes_first_and_leads_to_its_story(page, address):
 
 
 def test_what_is_accepted_is_no_news_and_says_why(page, store, tmp_path):
-    [new] = [one for one in folder.load(store / "findings") if one.state == "new"]
+    [new] = [one for one in storage.load(store / "findings") if one.state == "new"]
     (tmp_path / "accepted.yaml").write_text(f"accepted: [{{signature: {new.id}, reason: our runbook says so}}]")
     with served(store, "--accepted", tmp_path / "accepted.yaml") as address:
         page.goto(address)

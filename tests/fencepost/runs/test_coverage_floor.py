@@ -10,7 +10,7 @@ import pytest
 from fencepost.runs import runner
 from fencepost.runs.caveats import caveats
 from fencepost.search.coverage_gaps import Gaps, RunGaps
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 from tests.fencepost.typed import ROOT, fencepost
 
 LOCKS = """

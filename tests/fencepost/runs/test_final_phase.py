@@ -8,7 +8,7 @@ import pytest
 from msgspec import structs
 
 import checker
-from checker import incidents
+from checker import run_warnings
 from tests.checker import script
 from tests.fencepost.typed import fencepost
 
@@ -109,7 +109,7 @@ def test_a_release_that_frees_nothing_is_found_right_after_a_fault():
 )
 def test_a_call_that_never_returns_is_a_caveat(error, end_s, warned):
     *events, last = script.events(f"0 acquire a\n@ {end_s}\n0 info")
-    warnings = incidents.hangs(checker.History.of([*events, structs.replace(last, error=error)]).operations)
+    warnings = run_warnings.hangs(checker.History.of([*events, structs.replace(last, error=error)]).operations)
     assert any("1 call never returned" in warning for warning in warnings) is warned
 
 

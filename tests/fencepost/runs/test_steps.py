@@ -9,7 +9,7 @@ import pytest
 from checker.history import Event
 from fencepost import scenario as scenarios
 from fencepost.scenario import ScenarioError
-from fencepost.search.simulation import Simulated, simulate
+from fencepost.search.simulated_run import Simulated, simulate
 
 STORY = """
 name: story

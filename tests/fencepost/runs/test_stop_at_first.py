@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from checker.live.online import Alarm, Monitor
+from checker.live.safety_monitor import Alarm, Monitor
 from fencepost import cli, commands
 from fencepost.runs import live_check
 from tests.checker import script

@@ -13,12 +13,12 @@ from pathlib import Path
 import pytest
 
 from checker.history import read_events
-from cluster.systems import base, contract
+from cluster.systems import base, contract_checks
 from cluster.systems.lockd import Lockd
 from fencepost.commands.app import make_console
 from fencepost.commands.shrink import shrink
 from fencepost.exits import Finished
-from fencepost.runs import budgets, runner, stalls
+from fencepost.runs import event_loop_stalls, runner, time_budgets
 from fencepost.runs.outcome import Outcome
 
 SCENARIO = """
@@ -66,7 +66,7 @@ def test_a_run_ends_whatever_a_call_does(tmp_path: Path, manner: str, call: str)
     assert outcome.failure is not None or outcome.results is not None
     if outcome.folder.history.exists():
         events, _ = read_events(outcome.folder.history)
-        assert events[-1].time / 1e9 < budgets.budget_s(outcome.scenario)
+        assert events[-1].time / 1e9 < time_budgets.budget_s(outcome.scenario)
 
 
 @pytest.mark.parametrize("manner", ["clings", "raises"])
@@ -92,7 +92,7 @@ def test_no_call_of_a_system_is_forgotten() -> None:
     asked = {name for protocol in protocols for name, member in vars(protocol).items() if inspect.isfunction(member)}
     asked = {name for name in asked if not name.startswith("_")}
     limited = Lockd()
-    contract.Contract().enforce(limited)
+    contract_checks.Contract().enforce(limited)
     assert {"status", "launch", "move_leadership"} <= asked
     assert {name for name in asked if hasattr(limited, name)} == asked & vars(type(limited)).keys()
 
@@ -102,7 +102,7 @@ def test_no_call_of_a_system_is_forgotten() -> None:
 def test_a_call_outside_of_the_loop_has_a_limit_as_well(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, manner: str, call: str, place: str
 ) -> None:
-    monkeypatch.setattr(stalls, "LOOK_S", 0.2)
+    monkeypatch.setattr(event_loop_stalls, "LOOK_S", 0.2)
     outcome = run(tmp_path, f"{manner}_in_{call}", place)
     assert outcome.failure is not None
     assert call in outcome.failure
@@ -118,7 +118,7 @@ def test_shrinking_ends_whatever_a_call_does(monkeypatch: pytest.MonkeyPatch, tm
 
 
 def test_a_call_that_blocks_the_event_loop_is_interrupted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stalls, "LOOK_S", 0.2)
+    monkeypatch.setattr(event_loop_stalls, "LOOK_S", 0.2)
     outcome = run(tmp_path, "blocks_in_inspect", "local")
     assert outcome.failure == "inspect blocked the event loop for 3 s, instead of awaiting"
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.ssh.hosts import Host, known_hosts
+from cluster.places.ssh.host_config import Host, known_hosts
 from fencepost import scenario
 from fencepost.runs import runner
 from fencepost.scenario import ScenarioError, hosts_file

@@ -29,8 +29,8 @@ from fencepost.scenario import (
     suite_file,
 )
 from nemesis.kinds import KINDS, Aim, Form, Value, parameters
+from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS, FaultSpec, Moment, validate
-from nemesis.swarm import RANDOM_THROUGHOUT
 from workloads import kinds
 from workloads.spec import Step, WorkloadSpec
 

@@ -8,7 +8,7 @@ from itertools import islice
 from cluster.places.sim.coverage_ids import Family, edges, family_of
 from fencepost.scenario import load
 from fencepost.search import corpus, fuzz
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 from tests.fencepost.search.test_unusual import shipped
 
 BASE = shipped("mutex-kills")

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from bench import libraries as bench
-from fencepost.field.facts import FIELD
+from fencepost.findings_page.facts import FIELD
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from fencepost.scenario import load
@@ -55,7 +55,7 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
         results = {"claims": {"fencing": {"verdict": verdict}, "told": {"verdict": "unknown"}}}
         return Entry(job.entry.file, scenario.name, Status.PASSED, results=results)
 
-    monkeypatch.setattr(library_fuzz.workers, "run", run)
+    monkeypatch.setattr(library_fuzz.local_workers, "run", run)
 
     def searched(*, keep_going: bool, for_s: float | None = None) -> list[tuple[int, tuple[str, ...]]]:
         found = []

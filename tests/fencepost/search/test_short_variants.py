@@ -16,7 +16,7 @@ from cluster.places.sim.election_check import Elections
 from fencepost import scenario as scenarios
 from fencepost.scenario.validation import complaints
 from fencepost.search import fuzz, scenario_schedule
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import SHORT_FROM, changed, is_short, variant
 from nemesis.spec import FaultSpec
 from tests.fencepost.search.test_unusual import shipped

@@ -15,7 +15,7 @@ from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.search.shrink import NothingToShrinkError, Shrinker
 from fencepost.search.shrink_real_nodes import SAMPLE, Trials, rate_at_least, repeats_for
-from fencepost.search.simulation import Simulated, simulate
+from fencepost.search.simulated_run import Simulated, simulate
 from tests.fencepost.started import finish, start
 from tests.patience import PATIENCE_S
 

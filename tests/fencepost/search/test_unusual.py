@@ -16,9 +16,9 @@ from fencepost.runs import runner
 from fencepost.runs.shared_connections import Sharing
 from fencepost.scenario.validation import complaints
 from fencepost.search import edge_cases as things
-from fencepost.search.simulation import simulate
+from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import UNUSUAL_FROM, all_seeds, variant
-from workloads.key_names import ALIKE
+from workloads.similar_keys import ALIKE
 
 FOLDER = Path(__file__).parents[3] / "workloads" / "scenarios"
 

@@ -11,7 +11,7 @@ from tests.patience import PATIENCE_S
 
 FORKED = """
 import os, signal, time
-from checker.jobs import in_processes
+from checker.parallel import in_processes
 
 def work(victim):
     if victim:

@@ -12,14 +12,14 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
+from fencepost.atomic_files import write_text
 from fencepost.exits import Exit, UserError
-from fencepost.files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
 from fencepost.runs.outcome import Outcome
 from fencepost.runs.versions import versions
 from fencepost.scenario import Scenario
-from fencepost.store import folders
+from fencepost.store import layout
 from tests.fencepost.outcomes import results, scenario
 
 #: A file that can be opened and not written, as on a full disk.
@@ -28,7 +28,7 @@ NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 
 
 def test_a_run_gets_a_folder_under_its_scenario_and_latest_points_to_it(tmp_path: Path) -> None:
-    folder = folders.create(tmp_path / "store", "demo", NOW)
+    folder = layout.create(tmp_path / "store", "demo", NOW)
     assert folder.path == tmp_path / "store" / "demo" / "2026-01-02T03-04-05Z"
     assert (tmp_path / "store" / "latest").resolve() == folder.path.resolve()
     assert not (tmp_path / "store" / "latest").readlink().is_absolute()
@@ -36,7 +36,7 @@ def test_a_run_gets_a_folder_under_its_scenario_and_latest_points_to_it(tmp_path
 
 def test_runs_of_one_second_get_different_folders_also_at_once(tmp_path: Path) -> None:
     made: list[Path] = []
-    threads = [threading.Thread(target=lambda: made.append(folders.create(tmp_path, "x", NOW).path)) for _ in range(16)]
+    threads = [threading.Thread(target=lambda: made.append(layout.create(tmp_path, "x", NOW).path)) for _ in range(16)]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -47,7 +47,7 @@ def test_runs_of_one_second_get_different_folders_also_at_once(tmp_path: Path) -
 
 
 def test_latest_is_never_missing_while_it_moves(tmp_path: Path) -> None:
-    folders.create(tmp_path, "x", NOW)
+    layout.create(tmp_path, "x", NOW)
     over, missing = threading.Event(), []
 
     def look() -> None:
@@ -58,7 +58,7 @@ def test_latest_is_never_missing_while_it_moves(tmp_path: Path) -> None:
     thread = threading.Thread(target=look)
     thread.start()
     for _ in range(100):
-        folders.create(tmp_path, "x", NOW)
+        layout.create(tmp_path, "x", NOW)
     over.set()
     thread.join()
     assert missing == []
@@ -66,7 +66,7 @@ def test_latest_is_never_missing_while_it_moves(tmp_path: Path) -> None:
 
 def test_a_folder_called_latest_costs_no_run(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     (tmp_path / "latest" / "kept").mkdir(parents=True)
-    assert folders.create(tmp_path, "x", NOW).path.is_dir()
+    assert layout.create(tmp_path, "x", NOW).path.is_dir()
     assert (tmp_path / "latest" / "kept").is_dir()
     assert "was not moved" in caplog.text
 
@@ -85,14 +85,14 @@ def test_a_folder_called_latest_costs_no_run(tmp_path: Path, caplog: pytest.LogC
     ],
 )
 def test_a_scenario_name_cannot_leave_the_store(tmp_path: Path, scenario: str, name: str) -> None:
-    folder = folders.create(tmp_path, scenario, NOW)
+    folder = layout.create(tmp_path, scenario, NOW)
     assert folder.path.parent == tmp_path / name
 
 
 def test_a_store_that_cannot_be_written_is_a_clear_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
-    with pytest.raises(folders.StoreError, match=r"cannot make a run's folder in .*file"):
-        folders.create(tmp_path / "file", "x")
+    with pytest.raises(layout.StoreError, match=r"cannot make a run's folder in .*file"):
+        layout.create(tmp_path / "file", "x")
 
 
 def test_a_file_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
@@ -107,7 +107,7 @@ def test_a_file_is_written_whole_or_not_at_all(tmp_path: Path) -> None:
 
 def test_the_log_of_a_run_is_its_own(tmp_path: Path) -> None:
     logger = logging.getLogger("somewhere")
-    with folders.logging_to(tmp_path / "a.log"):
+    with layout.logging_to(tmp_path / "a.log"):
         logger.debug("inside %s", "key \ud800")
     logger.warning("outside")
     text = (tmp_path / "a.log").read_text()
@@ -132,7 +132,7 @@ def test_what_is_no_file_is_written_to_and_not_replaced(tmp_path: Path) -> None:
 @pytest.mark.skipif(not FULL.exists(), reason="this system has no /dev/full")
 def test_a_log_on_a_full_disk_is_one_line_and_no_traceback(capsys: pytest.CaptureFixture[str]) -> None:
     logger = logging.getLogger("somewhere")
-    with folders.logging_to(FULL):
+    with layout.logging_to(FULL):
         logger.debug("one")
         logger.debug("two")
     assert capsys.readouterr().err == (
@@ -143,12 +143,12 @@ def test_a_log_on_a_full_disk_is_one_line_and_no_traceback(capsys: pytest.Captur
 @pytest.mark.skipif(not FULL.exists(), reason="this system has no /dev/full")
 @pytest.mark.parametrize("file", ["harness.log", "scenario.yaml"])
 def test_a_store_that_is_full_at_the_start_is_named(file: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    folder = folders.create(tmp_path / "store", "x")
+    folder = layout.create(tmp_path / "store", "x")
     if file == "scenario.yaml":
         folder.scenario.symlink_to(FULL)
     else:
         folder.log.mkdir()
-    monkeypatch.setattr(folders, "create", lambda *_: folder)
+    monkeypatch.setattr(layout, "create", lambda *_: folder)
     with pytest.raises(UserError, match=f"the store cannot be written: {folder.path}: "):
         runner.run(replace(scenario(), path=Path(__file__)), tmp_path / "store", Console(quiet=True))
 

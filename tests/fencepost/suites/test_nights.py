@@ -7,7 +7,7 @@ import json
 import pytest
 
 from fencepost.exits import Exit
-from fencepost.findings import folder
+from fencepost.findings import storage
 from fencepost.findings.finding import State
 from fencepost.store import index
 from tests.fencepost.suites.calm import CALM
@@ -32,7 +32,7 @@ def night(tmp_path):
 
 def test_a_mutant_that_is_swapped_for_another_is_news_and_the_first_is_not_gone_yet(night, tmp_path):
     def states():
-        return {finding.signature.claim: finding.state for finding in folder.load(tmp_path / "store" / "findings")}
+        return {finding.signature.claim: finding.state for finding in storage.load(tmp_path / "store" / "findings")}
 
     assert night(load=f"mutant: every-node-grants\n{CALM}")[0] is Exit.VIOLATED
     assert states() == {"mutual-exclusion": State.NEW}
@@ -45,7 +45,7 @@ def test_a_mutant_that_is_swapped_for_another_is_news_and_the_first_is_not_gone_
 
 def test_a_finding_that_is_accepted_is_no_news_on_any_machine(night, tmp_path):
     night(load=f"mutant: every-node-grants\n{CALM}")
-    [found] = folder.load(tmp_path / "store" / "findings")
+    [found] = storage.load(tmp_path / "store" / "findings")
     accepted = tmp_path / "accepted.yaml"
     accepted.write_text(f"accepted: [{{signature: {found.signature.id}, reason: planted}}]")
     elsewhere = ["suite", tmp_path / "suite", "--store", tmp_path / "empty", "--fail-on", "new"]

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from checker import recordings
-from checker.recordings import watched
+from checker.recordings import watch_reader
 from checker.recordings.check import Assumptions, check
 from fencepost import watch
 from fencepost.watching import recorder
@@ -33,7 +33,7 @@ PROGRAMS = {
 
 
 def results(folder):
-    return check(watched.read(recordings.files(folder)), None, Assumptions())[0]
+    return check(watch_reader.read(recordings.files(folder)), None, Assumptions())[0]
 
 
 @pytest.mark.parametrize(("name", "verdict"), PROGRAMS.items())

@@ -21,7 +21,7 @@ import pytest
 
 import fencepost
 from checker import HistoryError, recordings
-from checker.recordings import watched
+from checker.recordings import watch_reader
 from checker.recordings.calls import Call, Recording
 from checker.recordings.check import Assumptions, check
 from fencepost.watching import recorder
@@ -31,7 +31,7 @@ ROOT = Path(__file__).parents[3]
 
 
 def read(folder: Path) -> Recording:
-    return watched.read(recordings.files(folder))
+    return watch_reader.read(recordings.files(folder))
 
 
 def calls(folder: Path) -> list[Call]:

@@ -9,8 +9,8 @@ from collections.abc import Callable
 import docker
 
 from cluster.places.docker import node_image
-from cluster.places.docker.compose import tool
-from cluster.places.docker.compose.tool import Document
+from cluster.places.docker.compose import compose_cli
+from cluster.places.docker.compose.compose_cli import Document
 
 REPOSITORY = "fencepost/compose"
 
@@ -32,4 +32,4 @@ def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], 
         say(f"building the image of {name}")
         build = {key: value for key, value in service["build"].items() if key not in ("tags", "cache_to")}
         document = {"services": {"image": {"image": image, "build": build}}, "secrets": project.get("secrets", {})}
-        tool.run(["-p", "fencepost", "-f", "-", "build"], document)
+        compose_cli.run(["-p", "fencepost", "-f", "-", "build"], document)

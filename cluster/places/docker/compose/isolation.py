@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from cluster.errors import PlaceError
 from cluster.places.base import LOOPBACK
-from cluster.places.docker.compose.tool import Document
+from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.engine import NODE_LABEL, NODE_ROLE, ROLE_LABEL
 from cluster.places.docker.networks import Endpoint
 

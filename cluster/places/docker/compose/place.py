@@ -10,20 +10,20 @@ from pathlib import Path
 
 from docker.models.containers import Container
 
+from cluster.code_identity import Subject
 from cluster.concurrency import all_of
-from cluster.deployment import Deployment
+from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
-from cluster.places import ownership
+from cluster.places import ownership_markers
 from cluster.places.agents.agent import AGENT_PORT
 from cluster.places.base import Capability, Link
 from cluster.places.docker import engine, networks, node_image
-from cluster.places.docker.compose import images, isolation, project, tool
-from cluster.places.docker.compose.tool import Document
-from cluster.places.docker.container_node import ContainerNode
-from cluster.places.docker.container_place import ContainerPlace
-from cluster.places.docker.containers import Containers
+from cluster.places.docker.compose import compose_cli, images, isolation, project
+from cluster.places.docker.compose.compose_cli import Document
+from cluster.places.docker.container_settings import Containers
+from cluster.places.docker.node_base import ContainerNode
+from cluster.places.docker.place_base import ContainerPlace
 from cluster.places.processes.reaper import MARK_VARIABLE
-from cluster.subject import Subject
 from cluster.systems.base import Address, NodeUnreachable, System
 from cluster.systems.server import ask
 
@@ -94,8 +94,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
             raise PlaceError("\n".join([str(problem), *await all_of(one.account() for one in created)])) from None
 
     async def _up(self, document: Document, option: str) -> None:
-        marks = {**ownership.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
-        await tool.up(f"fencepost-{self.run}", document, option, marks)
+        marks = {**ownership_markers.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
+        await compose_cli.up(f"fencepost-{self.run}", document, option, marks)
 
     async def _adopt(self, containers: Containers, copies: Sequence[isolation.Copy]) -> list[ContainerNode]:
         """Fill the containers that Compose has created, and follow their logs."""

@@ -8,18 +8,18 @@ from pathlib import Path
 from typing import Any
 
 from cluster import redaction
-from cluster.deployment import Deployment, split_reference
+from cluster.container_spec import Deployment, split_reference
 from cluster.errors import PlaceError
-from cluster.places.docker.compose import isolation, tool
-from cluster.places.docker.compose.tool import Document
+from cluster.places.docker.compose import compose_cli, isolation
+from cluster.places.docker.compose.compose_cli import Document
 
 
 def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
     """Return the resolved project. Raises PlaceError, also if it cannot be isolated from the user's own containers."""
     if deployment.image is None:
-        project = tool.resolve(_with_override(deployment.files))
+        project = compose_cli.resolve(_with_override(deployment.files))
     else:
-        project = tool.resolve([], {"services": {node: _service(deployment, node) for node in nodes}})
+        project = compose_cli.resolve([], {"services": {node: _service(deployment, node) for node in nodes}})
     services = project.get("services") or {}
     # Compose 1 keeps inactive profiles and short syntax, and names no project.
     active = set(os.environ.get("COMPOSE_PROFILES", "").split(","))

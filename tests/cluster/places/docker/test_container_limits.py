@@ -11,7 +11,7 @@ from docker.errors import APIError
 
 from cluster.errors import PlaceError
 from cluster.places.base import Limits
-from cluster.places.docker.containers import granted, limits
+from cluster.places.docker.container_settings import granted, limits
 from cluster.places.docker.node import DockerNode
 
 

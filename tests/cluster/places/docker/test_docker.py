@@ -23,7 +23,7 @@ from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.base import Capability, Clock, ClockSetting, Limits, Link, ProcessState
 from cluster.places.docker.engine import AGENT_ROLE, HARNESS_LABEL, NODE_ROLE, resources
 from cluster.places.docker.place import DockerPlace
-from cluster.places.ownership import Harness
+from cluster.places.ownership_markers import Harness
 from cluster.places.processes.node_log import TAIL_LINES
 from cluster.readiness import await_ready
 from cluster.systems.base import Launch, NodeView
@@ -231,7 +231,7 @@ async def test_pause_and_resume(place: DockerPlace) -> None:
 
 
 async def test_a_paused_node_can_be_killed_and_stopped(place: DockerPlace, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cluster.places.docker.container_node.STOP_BUDGET_S", 30)
+    monkeypatch.setattr("cluster.places.docker.node_base.STOP_BUDGET_S", 30)
     await asyncio.gather(place.pause_node("n1"), place.pause_node("n2"))
     await asyncio.gather(place.kill_node("n1"), place.stop_node("n2"))
     assert [await place.state(node) for node in ("n1", "n2")] == [ProcessState.DEAD] * 2
@@ -483,7 +483,7 @@ async def test_disks_stall_and_work_again(equipped: DockerPlace) -> None:
 
 
 async def test_logs_are_read_while_they_are_written(equipped: DockerPlace, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("cluster.places.docker.container_node.STOP_BUDGET_S", 30)
+    monkeypatch.setattr("cluster.places.docker.node_base.STOP_BUDGET_S", 30)
     _, end = await equipped.read_log("n3", -1)
     async with asyncio.timeout(PATIENCE_S):
         while (more := await equipped.read_log("n3", end)) != (b"", end):  # of an election, say

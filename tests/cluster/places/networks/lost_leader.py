@@ -18,7 +18,7 @@ from cluster.places import node_names
 from cluster.places.base import Link
 from cluster.places.local import LocalPlace
 from cluster.places.networks import privileges
-from cluster.places.networks.choice import NAMESPACES
+from cluster.places.networks.selection import NAMESPACES
 from cluster.readiness import await_ready
 from cluster.systems.base import NodeUnreachable
 from cluster.systems.redis import RedisSentinel, info

@@ -14,7 +14,7 @@ import psutil
 import pytest
 
 from cluster.places.networks import privileges
-from cluster.places.networks.choice import NAMESPACES, PROXIES
+from cluster.places.networks.selection import NAMESPACES, PROXIES
 from tests.patience import PATIENCE_S, until
 
 #: A harness: three nodes, one of them paused, one with a child in a session of its own. Then it waits to be killed, or

@@ -14,7 +14,7 @@ import pytest
 
 from cluster.errors import PlaceError
 from cluster.places.ssh import keys, known_hosts
-from cluster.places.ssh.hosts import Host
+from cluster.places.ssh.host_config import Host
 from tests.needed import needs_program
 
 pytestmark = needs_program("ssh-keygen")

@@ -14,7 +14,7 @@ import pytest
 
 from cluster.places.ssh.connection import Connection, Done
 from cluster.places.ssh.host_commands import Remote
-from cluster.places.ssh.hosts import Host
+from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.quoting import for_any_shell
 from tests.needed import needs_program
 

@@ -18,9 +18,9 @@ from cluster.faulty.control import DiskMode
 from cluster.node.client import Client
 from cluster.places.agents import agent_client as agent_links
 from cluster.places.base import Capability, Clock, ClockSetting, Limits, Link, ProcessState, Shaping
-from cluster.places.ssh import resources
+from cluster.places.ssh import cleanup_records
 from cluster.places.ssh.connection import Connection
-from cluster.places.ssh.hosts import Host
+from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.place import SshPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import Launch, NodeView
@@ -78,7 +78,7 @@ async def shared(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> AsyncIte
     finally:
         await place.close()
     assert lab.all_left() == []
-    assert resources.find() == []
+    assert cleanup_records.find() == []
 
 
 @pytest_asyncio.fixture(loop_scope="module")
@@ -121,7 +121,7 @@ async def test_nodes_run_as_the_user_and_agents_as_root(place: SshPlace, lab: La
 
 
 async def test_what_a_run_has_is_recorded_before_it_is_there(place: SshPlace) -> None:
-    (left,) = resources.find()
+    (left,) = cleanup_records.find()
     assert (left.run, left.folder) == (place.run, place._folder)
     assert [str(host) for host in left.hosts.values()] == [str(host) for host in place._hosts.values()]
     assert left.harness is not None
@@ -470,7 +470,7 @@ async def test_root_closes_with_logs_and_data_and_leaves_nothing(lab: Lab, tmp_p
         assert "event=started" in (home / "node.log").read_text()
         assert "filtering with iptables" in (home / "agent.log").read_text()
         assert any((home / "data").iterdir())
-    assert [left for left in resources.find() if left.run == place.run] == []
+    assert [left for left in cleanup_records.find() if left.run == place.run] == []
 
 
 class NoLicence(Lockd):

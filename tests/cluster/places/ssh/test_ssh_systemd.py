@@ -13,8 +13,8 @@ import pytest
 
 from cluster.errors import PlaceError
 from cluster.places.base import Capability
-from cluster.places.ssh import resources
-from cluster.places.ssh.hosts import Host
+from cluster.places.ssh import cleanup_records
+from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.place import SshPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import Launch, NodeView
@@ -94,8 +94,8 @@ async def test_a_run_outlives_its_logins_and_is_removed_as_a_unit(
         # As after a harness that was killed; and nothing but the unit tells any more whose the node is.
         lab.run(0, "pkill -9 -f cluster.places.ssh.agent")
         assert in_its_unit()
-        (left,) = resources.find()
-        assert resources.remove(left) == []
+        (left,) = cleanup_records.find()
+        assert cleanup_records.remove(left) == []
         assert lab.all_left() == []
         assert "serve --id n1" not in lab.run(0, "ps -ww -eo args")
     finally:

@@ -1,0 +1,215 @@
+"""The claim `available`: a free lock can be acquired.
+
+`checker.claims.possible_holds` bounds when a key may have been held. In the gaps it was free, or a semaphore had a
+permit left. The claim is violated if, within such gaps,
+
+- clients failed to acquire for longer than a polling waiter needs, and none was served in between;
+- a client was refused although no other asked within a second (simultaneous attempts may obstruct each other); or
+- clients were refused several times, each while no other acquire was open.
+
+Calls that a fault disturbed are exempt, and CPU starvation does not count as waiting.
+`checker.claims.reacquire_after_heal` adds the rules for calls that keep failing and for the final phase.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Collection, Iterator, Sequence
+from heapq import heapreplace
+from itertools import zip_longest
+from typing import NamedTuple
+
+from checker.claims import reacquire_after_heal
+from checker.claims.exemptions import SETTLE_NS, Exemptions
+from checker.claims.fault_impact import FOREVER
+from checker.claims.fault_windows import DISTURBED, Calm
+from checker.claims.possible_holds import Span, possible, refused, wait_end
+from checker.claims.reacquire_after_heal import FREE_NS
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.history import History, Operation
+from checker.options import Options
+from checker.timeline import NANOSECONDS, Timeline
+from checker.verdict import ClaimResult, Finding, Verdict
+
+CLAIM = "available"
+
+#: The errors of a call that was never answered, and the prefix of that error for libraries.
+UNANSWERED = ("timeout", "no-end", "abandoned")
+SILENT = "no answer within "
+
+#: A waiter that eventually got the lock was only slow, unless it waited this long for a free lock.
+LONG_NS = 5 * NANOSECONDS
+#: One refusal is enough if no other client asked within this time.
+APART_NS = NANOSECONDS
+#: Otherwise this many refusals are needed, each this long after the key became free: a release may be asynchronous.
+REFUSALS_MIN = 3
+RELEASED_NS = NANOSECONDS // 4
+
+
+class Asked(NamedTuple):
+    """An acquire that waited or was refused, and the time (ns) from which its wait counts against availability."""
+
+    by: Operation
+    since: int
+
+
+def check(history: History, narrator: Narrator, exemptions: Exemptions, options: Options) -> ClaimResult:
+    calm, timeline, permits = Calm(exemptions.impacts), exemptions.timeline, exemptions.promises.permits
+    findings: list[Finding] = []
+    violations = unserved = served = disturbed = 0
+    for operations in history.by_key.values():
+        served += sum(one.f == "acquire" and one.outcome == "ok" and not _waited(one) for one in operations)
+        since = {one.index: calm.since(one) for one in operations if _unserved(one) or _waited(one)}
+        calls = [Asked(one, begins) for one in operations if (begins := since.get(one.index)) is not None]
+        unserved += len(calls)
+        disturbed += len(since) - len(calls)
+        if not calls:
+            continue
+        held = list(possible(operations, exemptions, options.late_s_max))
+        refusals = [one for one in calls if not _may_hold(one.by)]
+        found = list(_free(refusals, held, _isolated(operations, APART_NS), permits, timeline))
+        for one in calls:
+            if _may_hold(one.by):
+                # This call may itself hold the lock, but that does not explain its own wait.
+                found += _free([one], [span for span in held if span.by is not one.by], (), permits, timeline)
+        found = found or list(_repeated(refusals, held, _isolated(operations, 0), exemptions))
+        violations += len(found)
+        for asked, free, last in found[: FINDINGS_MAX - len(findings)]:
+            findings.append(_finding(asked, free, last, narrator, permits))
+    numbers = {"in_vain": unserved, "violations": violations}
+    verdict = Verdict.INVALID if violations else Verdict.VALID
+    result = ClaimResult(
+        verdict, tuple(findings), numbers, served + unserved, {DISTURBED: disturbed} if disturbed else {}
+    )
+    return reacquire_after_heal.add(result, CLAIM, history, narrator, exemptions, options, history.by_key)
+
+
+def _unserved(one: Operation) -> bool:
+    return one.f == "acquire" and "abandon_ms" not in one.value and (refused(one) or _unanswered(one))
+
+
+def _waited(one: Operation) -> bool:
+    """Return whether the operation is an acquire that succeeded after a long wait."""
+    return one.f == "acquire" and one.outcome == "ok" and _asked_until(one) - one.invoke.time > LONG_NS
+
+
+def _may_hold(one: Operation) -> bool:
+    return _waited(one) or _unanswered(one)
+
+
+def _unanswered(one: Operation) -> bool:
+    """Return whether the acquire waited for its whole time limit without an answer."""
+    if one.completion is None or one.outcome != "info":
+        return False
+    if one.error not in UNANSWERED and not (one.error or "").startswith(SILENT):
+        return False
+    return one.completion.time >= wait_end(one) > one.invoke.time
+
+
+def _asked_until(one: Operation) -> int:
+    """Return the time (ns) until which the acquire was certainly waiting. Beyond its limit, the call was only slow."""
+    assert one.completion is not None
+    return min(one.completion.time, wait_end(one))
+
+
+def _repeated(
+    refusals: Sequence[Asked], held: Sequence[Span], isolated: Collection[int], exemptions: Exemptions
+) -> Iterator[tuple[Operation, int, Operation | None]]:
+    """Find the first period in which a free key was refused `REFUSALS_MIN` times.
+
+    Yield the last of these refusals, the start (ns) of the first, and the acquire of the previous holder, if any.
+    """
+    gaps = list(_gaps(held, exemptions.promises.permits))
+    starts = [start for start, _, _ in gaps]
+    times: dict[int, list[int]] = {}
+    for one, since in refusals:
+        assert one.completion is not None
+        place = bisect_right(starts, since - RELEASED_NS) - 1
+        if place < 0 or one.error != "held" or one.index not in isolated or since != one.invoke.time:
+            continue
+        start, end, last = gaps[place]
+        # A session lock may be released by closing a connection, which a starved server notices late.
+        starved = exemptions.promises.lease == "session" and exemptions.timeline.busy_ns(start, one.completion.time)
+        if one.completion.time <= end and not starved:
+            times.setdefault(place, []).append(since)
+            if len(times[place]) == REFUSALS_MIN:
+                yield one, times[place][0], last
+                return
+
+
+def _free(
+    calls: Sequence[Asked], held: Sequence[Span], isolated: Collection[int], permits: int, timeline: Timeline
+) -> Iterator[tuple[Operation, int, Operation | None]]:
+    """Find the periods in which the key was free but clients failed to acquire it.
+
+    For each, yield one such acquire, the time (ns) since clients had been trying, and the previous holder's acquire.
+    """
+    gaps = list(_gaps(held, permits))
+    starts = [start for start, _, _ in gaps]
+    served = sorted(span.by.completion.time for span in held if span.by.outcome == "ok" and span.by.completion)
+    asked_since: dict[int, int] = {}
+    reported: set[int] = set()
+    for one, begin in calls:
+        assert one.completion is not None
+        end = _asked_until(one) if _unanswered(one) else one.completion.time
+        place = bisect_right(starts, end) - 1
+        if place < 0 or place in reported:
+            continue
+        start, over, last = gaps[place]
+        since, until = max(begin, start), min(_asked_until(one), over)
+        if until < since:
+            continue
+        first = asked_since.setdefault(place, since)
+        if bisect_right(served, since) > bisect_right(served, first):
+            first = asked_since[place] = since
+        # A definite refusal, not a late answer, while no other client asked.
+        denied = one.error == "held" and one.index in isolated and begin == one.invoke.time
+        alone = denied and start <= begin - APART_NS and over >= end + APART_NS
+        alone = alone and not timeline.busy_ns(begin - APART_NS, end)
+        if alone or until - first - timeline.busy_ns(first, until) > (LONG_NS if one.outcome == "ok" else FREE_NS):
+            reported.add(place)
+            yield one, min(first, since), last
+
+
+def _gaps(held: Sequence[Span], permits: int) -> Iterator[tuple[int, int, Operation | None]]:
+    """Yield the periods (ns) in which the lock had room for another holder, each with the previous holder's acquire."""
+    ends: list[tuple[int, int, Operation | None]] = [(-SETTLE_NS, place - permits, None) for place in range(permits)]
+    free, _, last = ends[0]
+    for place, span in enumerate(held):
+        if span.end <= ends[0][0]:
+            continue
+        room = ends[0][0] < span.start
+        heapreplace(ends, (span.end, place, span.by))
+        if room and ends[0][0] <= span.start:
+            continue  # there is still room for another holder
+        if room:
+            yield free, span.start, last
+        free, _, last = ends[0]
+    if free < FOREVER:
+        yield free, FOREVER, last
+
+
+def _isolated(operations: Sequence[Operation], apart_ns: int) -> set[int]:
+    """Return the positions of the acquires that are at least `apart_ns` away from every other."""
+    acquires = [one for one in operations if one.f == "acquire"]
+    found = set()
+    ended = -apart_ns
+    for one, following in zip_longest(acquires, acquires[1:]):
+        end = FOREVER if one.completion is None else one.completion.time
+        if one.invoke.time - ended >= apart_ns and (following is None or following.invoke.time - end >= apart_ns):
+            found.add(one.index)
+        ended = max(ended, end)
+    return found
+
+
+def _finding(asked: Operation, since: int, last: Operation | None, narrator: Narrator, permits: int) -> Finding:
+    assert asked.completion is not None
+    until = asked.completion.time
+    free = "no client held it" if permits == 1 else f"one of its {permits} permits was free"
+    headline = (
+        f"key {asked.key!r}: {free}, but no acquire succeeded from {since / NANOSECONDS:.3f} s to"
+        f" {until / NANOSECONDS:.3f} s"
+    )
+    roles = [] if last is None else [(last, reacquire_after_heal.last_holder_role(last))]
+    roles.append((asked, "waited for it" if asked.outcome == "ok" else "failed to acquire"))
+    return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=asked.key, data={"kind": "free-key"})

@@ -1,0 +1,102 @@
+"""The claim `order`, for fair locks: a waiter is not overtaken by a client that asked clearly later.
+
+The arrival order of nearly simultaneous requests is unknown, so only a request sent more than a margin later counts. A
+waiter was overtaken if such a request got a smaller token, or was granted during a wait that then timed out.
+
+The queue lives in the leader's memory, and requests can be lost. A waiter is therefore exempt if a fault was active or
+the leader changed during its wait.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.history import History, Operation
+from checker.timeline import NANOSECONDS, Timeline
+from checker.verdict import ClaimResult, Finding, Verdict
+
+CLAIM = "order"
+
+MS = 1_000_000
+
+
+def check(history: History, narrator: Narrator, timeline: Timeline, *, margin_s: float) -> ClaimResult:
+    findings: list[Finding] = []
+    waiters = overtaken = 0
+    exempt: set[int] = set()
+    timeline = timeline.with_attempts()
+    changes = [after.index for _, after in timeline.leader_changes()]
+    for operations in history.by_key.values():
+        waiting = [one for one in operations if one.f == "acquire" and one.value.get("wait_ms") and _waited(one)]
+        waiters += len(waiting)
+        for waiter, other in _overtaken(waiting, operations, int(margin_s * NANOSECONDS)):
+            end = max(waiter.end, other.end)
+            if timeline.active(waiter.index, end) or any(waiter.index <= change <= end for change in changes):
+                exempt.add(waiter.index)
+                continue
+            overtaken += 1
+            findings.append(_finding(waiter, other, narrator))
+    numbers = {"waiters": waiters, "overtaken": overtaken, "margin_s": margin_s}
+    verdict = Verdict.INVALID if findings else Verdict.VALID
+    exempted = {"overtaken during a fault or leader change": len(exempt)} if exempt else {}
+    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, waiters - len(exempt), exempted)
+
+
+def _waited(operation: Operation) -> bool:
+    """Return whether the acquire is known to have queued until it was granted or timed out."""
+    return operation.outcome == "ok" or (operation.outcome == "fail" and operation.error == "timeout")
+
+
+def _overtaken(
+    waiting: Sequence[Operation], operations: Sequence[Operation], margin_ns: int
+) -> Iterator[tuple[Operation, Operation]]:
+    """Yield each overtaken waiter with an acquire that overtook it."""
+    grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok" and one.token is not None]
+    last: Operation | None = None
+    before: dict[int, Operation | None] = {}
+    for grant in sorted(grants, key=_token):
+        before[grant.index] = last
+        if last is None or grant.invoke.time > last.invoke.time:
+            last = grant
+    first_done: list[Operation] = []  # for each suffix of `by_invoke`, the grant that completed first
+    by_invoke = sorted(grants, key=_asked_ns)
+    for grant in reversed(by_invoke):
+        first_done.append(min([grant, *first_done[-1:]], key=_done_ns))
+    first_done.reverse()
+    place = 0
+    for waiter in sorted(waiting, key=_asked_ns):
+        later_ns = _asked_ns(waiter) + margin_ns
+        if waiter.outcome == "ok":
+            other = before.get(waiter.index)
+            if other is not None and _asked_ns(other) > later_ns:
+                yield waiter, other
+            continue
+        while place < len(by_invoke) and _asked_ns(by_invoke[place]) <= later_ns:
+            place += 1
+        if place < len(by_invoke):
+            other = first_done[place]
+            if _done_ns(other) < _asked_ns(waiter) + waiter.value["wait_ms"] * MS:
+                yield waiter, other
+
+
+def _token(operation: Operation) -> int:
+    return operation.token or 0
+
+
+def _asked_ns(operation: Operation) -> int:
+    return operation.invoke.time
+
+
+def _done_ns(operation: Operation) -> int:
+    assert operation.completion is not None
+    return operation.completion.time
+
+
+def _finding(waiter: Operation, other: Operation, narrator: Narrator) -> Finding:
+    later_s = (_asked_ns(other) - _asked_ns(waiter)) / NANOSECONDS
+    headline = f"key {waiter.key!r}: a waiter was overtaken by one that asked {later_s:.3f} s later"
+    got = "acquired the lock second" if waiter.outcome == "ok" else "timed out"
+    roles = [(waiter, f"asked first, and {got}"), (other, "asked later, and acquired the lock first")]
+    data = {"kind": "overtaken", "tokens": [waiter.token, other.token], "later_s": later_s}
+    return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=waiter.key, data=data)

@@ -1,0 +1,201 @@
+"""The claim `ghosts`: once the faults are healed and the clients have finished, every key can be acquired.
+
+The final phase acquires each key once more, waiting for the longest lease plus a margin. If even that fails, the key is
+blocked by a ghost: a grant that its client never learned of, or one that never ends.
+
+A key is exempt if the wait ended during the lease of a possible holder: an unreleased grant, or an acquire of unknown
+outcome. Two kinds of unknown acquire are not possible holders:
+
+- Its client disconnected right after sending it (`abandon_ms` 0), so it cannot have acknowledged a grant. Only the
+  receiving node and the leader know that, so this applies only after the last fault and the last leader change.
+- Its completion states that the client received no token (`"token": null`). Such a system promises to release
+  unacknowledged grants. Only the client's node knows of them, so the promise lapses if that node went down before it
+  had `QUIET_NS` without faults.
+
+The claim is `unknown` if the history has no final phase, or if that phase skipped a key or got no answer for it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.history import NEMESIS, History, Operation
+from checker.timeline import Timeline
+from checker.verdict import ClaimResult, Finding, Verdict
+
+CLAIM = "ghosts"
+
+#: The errors that mean that the lock was held throughout the call.
+REFUSALS = ("held", "timeout")
+
+#: The most keys that a finding lists; a long run has thousands.
+KEYS_NAMED_MAX = 5
+
+#: Faults that may end a node's process, and with it the node's knowledge of its clients.
+ENDING = frozenset(
+    {"kill", "stop", "crash-loop", "membership", "starve", "disk-full", "disk-error", "disk-lose-unsynced", "disk-flip",
+     "disk-truncate", "disk-restore", "disk-wipe"}
+)  # fmt: skip
+
+#: Without a fault or a new leader, a node gives up on a client and has its grant released within this time.
+QUIET_NS = 3_000_000_000
+
+
+class _Disruption(NamedTuple):
+    """A fault, a leader change or a period in which only a majority served (ns), and the nodes that may be down."""
+
+    start: float
+    end: float
+    down: tuple[str, ...] = ()
+
+
+def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResult:
+    start = _final_phase(history)
+    if start is None:
+        return _unknown("the history has no final phase, in which every key is acquired once more", "no-phase")
+    findings: list[Finding] = []
+    calm, disruptions = _calm_from(timeline), _disruptions(history, timeline)
+    keys = not_had = leased = 0
+    untried: list[str] = []
+    for key, operations in history.by_key.items():
+        acquires = [operation for operation in operations if operation.f == "acquire" and operation.index > start]
+        if not acquires:
+            untried.append(repr(key))
+            continue
+        keys += 1
+        had = any(operation.outcome == "ok" for operation in acquires)
+        if not had and _may_be_held(operations, acquires[-1], calm, disruptions):
+            leased += 1
+        elif not had:
+            not_had += 1
+            findings.append(_finding(key, acquires[-1], _culprit(operations, start), narrator))
+    if not history.by_key:
+        return _unknown("no key was ever used, so the final phase had none to acquire", "no-key")
+    if untried:
+        named = ", ".join(untried[:KEYS_NAMED_MAX]) + (", ..." if len(untried) > KEYS_NAMED_MAX else "")
+        message = f"not taken in the final phase: {named} ({len(untried)} of {len(history.by_key)} keys)"
+        findings.append(Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "untried", "keys": len(untried)}))
+    findings.sort(key=lambda finding: finding.verdict is not Verdict.INVALID)  # so that truncation keeps the violations
+    verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])
+    exempted = {"key still held at the end": leased} if leased else {}
+    numbers = {"keys": keys, "not_had": not_had}
+    return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, keys - leased, exempted)
+
+
+def _unknown(message: str, kind: str) -> ClaimResult:
+    return ClaimResult(Verdict.UNKNOWN, (Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": kind}),))
+
+
+def _final_phase(history: History) -> int | None:
+    for event in reversed(history.events):
+        if event.process == NEMESIS and event.f == "phase" and (event.value or {}).get("name") == "final":
+            return event.index
+    return None
+
+
+def _calm_from(timeline: Timeline) -> float:
+    """Return the history position after the last fault and the last leader change."""
+    ends = [math.inf if fault.end is None else fault.end for fault in (*timeline.faults, *timeline.attempts)]
+    return max([*ends, *(after.index for _, after in timeline.leader_changes())], default=0)
+
+
+def _disruptions(history: History, timeline: Timeline) -> list[_Disruption]:
+    """Return the disruptions of the run, sorted by start."""
+    events = history.events
+    disruptions = [
+        _Disruption(events[after.index].time, events[after.index].time) for _, after in timeline.leader_changes()
+    ]
+    for fault in (*timeline.faults, *timeline.attempts):
+        end = math.inf if fault.end is None else events[fault.end].time
+        disruptions.append(_Disruption(events[fault.start].time, end, fault.targets if fault.kind in ENDING else ()))
+    for ready in timeline.ready:
+        event = events[ready.index]
+        if isinstance(alone := (event.value or {}).get("nodes"), list):
+            others = {one.node for one in history.operations if one.node and one.node not in alone}
+            disruptions.append(_Disruption(event.time - (ready.seconds or 0) * 1e9, event.time, tuple(sorted(others))))
+    return sorted(disruptions)
+
+
+def _forgotten(operation: Operation, disruptions: Sequence[_Disruption]) -> bool:
+    """Return whether the acquire's node may have gone down before it could release a grant that no client received."""
+    assert operation.completion is not None
+    quiet_from: float = operation.completion.time
+    for start, end, down in disruptions:
+        if start >= quiet_from + QUIET_NS:
+            break
+        if end >= operation.invoke.time and operation.node in down:
+            return True
+        quiet_from = max(quiet_from, end)
+    return False
+
+
+def _may_be_held(
+    operations: Sequence[Operation], last: Operation, calm: float, disruptions: Sequence[_Disruption]
+) -> bool:
+    """Return whether a client may hold the key under an unexpired lease when the attempt `last` ends."""
+    if last.completion is None:
+        return False
+    returned = {
+        operation.token
+        for operation in operations
+        if operation.f == "release" and (operation.outcome == "ok" or operation.error == "not-held")
+    }
+    for operation in operations:
+        if operation.f != "acquire" or operation.outcome == "fail" or operation.index >= last.index:
+            continue
+        hung_up = operation.value.get("abandon_ms") == 0 and operation.outcome == "info"
+        if (hung_up and operation.index >= calm) or (
+            _received_no_token(operation) and not _forgotten(operation, disruptions)
+        ):
+            continue
+        if operation.token is not None and operation.token in returned:
+            continue
+        end = last if operation.completion is None else operation
+        assert end.completion is not None
+        if end.completion.time + (operation.lease_ns or 0) > last.completion.time:
+            return True
+    return False
+
+
+def _received_no_token(operation: Operation) -> bool:
+    """Return whether the acquire's outcome is unknown, but its client certainly received no token."""
+    result = None if operation.completion is None else operation.completion.value
+    return operation.outcome == "info" and result is not None and "token" in result and result["token"] is None
+
+
+def _culprit(operations: Sequence[Operation], final: int) -> tuple[Operation, str] | None:
+    """Return the likely cause of a stuck lock, with a phrase that describes it; None if there is no candidate.
+
+    It is the last unsuccessful release, or acquire of unknown outcome, before the position `final`.
+    """
+    returned = {one.token for one in operations if one.f == "release" and one.outcome == "ok"}
+    for one in reversed(operations):
+        if one.index > final:
+            continue
+        if one.f == "release" and one.outcome != "ok" and one.error != "not-held" and one.token not in returned:
+            return one, "failed to release the lock"
+        if one.f == "acquire" and one.outcome == "info":
+            return (
+                one,
+                "its client disconnected" if "abandon_ms" in one.value else "its client never learned the outcome",
+            )
+    return None
+
+
+def _finding(key: str, last: Operation, culprit: tuple[Operation, str] | None, narrator: Narrator) -> Finding:
+    refused = last.outcome == "fail" and last.error in REFUSALS
+    verdict = Verdict.INVALID if refused else Verdict.UNKNOWN
+    if refused:
+        waited_s = last.value.get("wait_ms", 0) / 1000
+        headline = (
+            f"key {key!r}: stuck without a holder: all clients had finished, but an acquire failed after {waited_s:g} s"
+        )
+    else:
+        headline = f"key {key!r}: the final phase does not show whether it can be acquired"
+    roles = [*([] if culprit is None else [culprit]), (last, "the last attempt to acquire it")]
+    return narrator.finding(
+        CLAIM, verdict, headline, roles, key=key, data={"kind": "not-had" if refused else "unknown"}
+    )

@@ -1,0 +1,51 @@
+"""Finds the client that certainly held a key during an operation, from the answers that clients received."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+
+from checker.history import Operation
+from checker.lock.grant_intervals import Terms, by_time, is_stray, uses
+from checker.lock.ordered_exclusion import Hold
+
+
+class Holders:
+    """The holds of one key, in the order in which their clients learned of them.
+
+    `alone`: the lock is exclusive, so each grant ends the previous one.
+    """
+
+    def __init__(self, operations: Sequence[Operation], terms: Terms, *, alone: bool = True) -> None:
+        self._alone = alone
+        self._operations = operations
+        self._uses = uses(operations)
+        self.holds = sorted(by_time(operations, terms), key=lambda hold: hold.shown)
+        self._shown = [hold.shown for hold in self.holds]
+
+    def grant(self, hold: Hold) -> Operation:
+        return self._operations[hold.grant]
+
+    def uses(self, hold: Hold) -> Sequence[Operation]:
+        grant = self.grant(hold)
+        own = self._uses[grant.index]
+        return [one for one in own if not is_stray(one, grant, own)]
+
+    def after(self, hold: Hold, during: Operation) -> Operation | None:
+        """Return a grant to another client, after `hold`, that was in force throughout the call `during`, if any."""
+        if not self._alone:
+            return None
+        assert during.completion is not None
+        began, ended = (during.invoke.time, during.index), (during.completion.time, during.end)
+        for other in self.holds[bisect_right(self._shown, hold.shown) : bisect_left(self._shown, began)]:
+            grant = self.grant(other)
+            if other.over(other.asked) > ended and grant.process != self.grant(hold).process:
+                return grant
+        return None
+
+    def successor(self, hold: Hold, before: Operation) -> Operation | None:
+        """Return a grant to another client, requested after `hold` and answered before the call `before`, if any."""
+        began = before.invoke.time, before.index
+        later = self.holds[bisect_right(self._shown, hold.shown) : bisect_left(self._shown, began)]
+        grants = (self.grant(other) for other in later if other.asked > hold.shown)
+        return next((one for one in grants if self._alone and one.process != self.grant(hold).process), None)

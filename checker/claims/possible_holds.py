@@ -1,0 +1,104 @@
+"""When a key may have been held: the upper bound on each grant, which the liveness claims need.
+
+- A grant lasts from the invoke of its acquire until its release is answered. Otherwise it lasts for its lifetime, plus
+  a grace period, after the last call about it. A lock that its client keeps alive lasts until that client lets it go.
+  A late release that finds the lock gone extends neither a fixed lease nor a grant whose loss was reported. Nor does
+  one of unknown outcome extend a fixed lease.
+- An acquire of unknown outcome may have been granted until it ended or its wait was over, and lasts one lifetime from
+  then. If the lock never expires, it gets only the grace period: no client could ever release it.
+- A waiter that gave up holds nothing. A cancelled one must not leave a lock behind in its live session.
+- A refused acquire may occupy the key while a fault holds up its client in the middle of the call: queue-based locks
+  and Redlock first take a place, and then give it up. If the fault outlasts the call, so may that place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.claims.fault_impact import CLOCKS, FOREVER
+from checker.lock.grant_intervals import is_stray, uses
+from checker.operations import CANCELLED, GAVE_UP, LOST, NANOSECONDS_PER_MS, Operation
+from checker.timeline import NANOSECONDS
+
+#: How long a service may take to notice an expiry, unless the scenario states a bound.
+GRACE_NS = NANOSECONDS
+
+
+class Span(NamedTuple):
+    """The period (ns) in which the acquire `by` may have held its key. `kept`: its client never released the key."""
+
+    start: int
+    end: int
+    by: Operation
+    kept: bool = False
+
+
+def refused(acquire: Operation) -> bool:
+    """Return whether the answer says that another client held the lock."""
+    return acquire.error in (("held", "timeout") if acquire.outcome == "fail" else GAVE_UP)
+
+
+def wait_end(acquire: Operation) -> int:
+    """Return the time (ns) until which the caller was willing to wait."""
+    wait_ms: float = acquire.value.get("wait_ms", 0)
+    return acquire.invoke.time + round(wait_ms * NANOSECONDS_PER_MS)
+
+
+def possible(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
+    """Yield the span of each acquire of one key that may have been granted, in the order of invokes."""
+    grace_ns = GRACE_NS if late_s_max is None else round(late_s_max * NANOSECONDS)
+    promises, used = exemptions.promises, uses(operations)
+    latest = 0
+    for one in operations:
+        if one.f != "acquire":
+            continue
+        if one.outcome == "fail" or refused(one):
+            yield from _interrupted(one, exemptions)
+            continue
+        if one.outcome == "ok":
+            span = _granted(one, used[one.index], exemptions, grace_ns)
+        elif one.completion is None:
+            span = Span(one.invoke.time, FOREVER, one, kept=True)
+        else:
+            endless = promises.lease == "never" or (promises.lease == "session" and one.error == CANCELLED)
+            life = 0 if endless else lifetime_ns(promises, one.lease_ns)
+            turn = max(one.completion.time, min(latest, wait_end(one)) if life else 0)
+            span = Span(one.invoke.time, exemptions.expires_by(one, turn, life + grace_ns), one)
+        latest = max(latest, span.end)
+        yield span
+
+
+def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
+    assert acquire.completion is not None
+    start, end = acquire.invoke.time, acquire.completion.time
+    own = (one for one in exemptions.impacts.felt_by(acquire) if one.clients is not None and one.kind not in CLOCKS)
+    if healed := [one.end for one in own if start <= one.start <= end]:
+        settled = max(healed) + SETTLE_NS
+        yield Span(start, settled if max(healed) > end else min(end, settled), acquire)
+
+
+def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions, grace_ns: int) -> Span:
+    promises, start = exemptions.promises, grant.invoke.time
+    last, kept, gone = grant, True, FOREVER
+    for one in own:
+        if is_stray(one, grant, own):
+            continue
+        if one.f == "release" and one.completion is not None and (one.outcome == "ok" or one.error == "not-held"):
+            if one.outcome == "ok" or (promises.lease != "ends" and last.f != LOST):
+                return Span(start, one.completion.time, grant)
+            kept, gone = False, one.completion.time
+            break
+        reported_lost = one.f == LOST and one.outcome == "ok" and promises.lease in ("renewed", "session")
+        if one.f in ("release", "renew") or reported_lost:
+            kept = one.f == "renew"
+            if kept or promises.lease != "ends":
+                last = one
+    if last.completion is None or (kept and promises.lease != "ends"):
+        return Span(start, gone, grant, kept=gone == FOREVER)
+    lease_ns = None if grant.lease_ns is None else max(one.lease_ns or 0 for one in (grant, *own))
+    life = lifetime_ns(promises, lease_ns) + grace_ns
+    calls = [one for one in own if one.f == "renew" and one.outcome == "info"]
+    end = max(exemptions.expires_by(one, last.completion.time, life) for one in (last, *calls))
+    return Span(start, min(end, gone), grant, kept)

@@ -1,0 +1,274 @@
+"""Checks that clients can use the lock again once the faults are healed. Part of `available` and of `recovery`.
+
+1. Calls must not keep failing on a healthy service for longer than the recovery bound. Some libraries refuse by
+   raising, so an acquire counts only while no known grant can be in force, and a release only while its grant is.
+2. In the final phase, each client that asks for a key must get it once every earlier grant must be over.
+3. A call must not hang on a healthy service. Its client is replaced before the recovery bound is over, so the result
+   is `unknown`: only the replacement was seen to work.
+
+A history that ends with failures, too early to tell, is `unknown`. An acquire or release that never worked at all is
+more likely a mistake in the adapter, and is left to the coverage floor.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import groupby
+
+from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.claims.fault_impact import FOREVER, nanoseconds
+from checker.claims.fault_windows import Calm
+from checker.claims.known_holders import Holders
+from checker.claims.possible_holds import GRACE_NS, Span, possible, refused, wait_end
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.history import History, Operation
+from checker.operations import CANCELLED, STEPPED_DOWN
+from checker.options import Options
+from checker.promises import Promises
+from checker.run_warnings import is_hung
+from checker.timeline import NANOSECONDS
+from checker.verdict import ClaimResult, Finding, Verdict
+
+#: How long a free key may be refused: waiters poll, and a busy service answers late.
+FREE_NS = 3 * NANOSECONDS
+#: The final phase does not wait for leases of over ten minutes. One with this much left was meant to outlast the run.
+LONG_LEASE_NS = 300 * NANOSECONDS
+#: Fewer failures can be stale connections, each of which fails once.
+FAILURES_MIN = 3
+#: Outcomes that the workload or the testbed caused.
+_STAGED = ("killed", "died", "request-lost", "reply-lost", "unable", "its process is gone", CANCELLED, STEPPED_DOWN)
+#: How the errors begin after which a library's process may be replaced.
+_OF_PROCESS = ("no answer within ", "the process ended", "raised ")
+
+
+def patience_ns(promises: Promises, lease_ns: int) -> int:
+    """Return for how many ns a client must keep trying to acquire after healing to show that a key is stuck."""
+    life = 0 if promises.lease == "never" else lifetime_ns(promises, lease_ns)
+    return SETTLE_NS + life + GRACE_NS + FREE_NS + NANOSECONDS
+
+
+def add(
+    result: ClaimResult,
+    claim: str,
+    history: History,
+    narrator: Narrator,
+    exemptions: Exemptions,
+    options: Options,
+    keys: Iterable[str],
+) -> ClaimResult:
+    """Return `result` plus at most one finding per key: calls kept failing or hung, or the key stayed stuck."""
+    worked = {one.f for one in history.operations if one.outcome == "ok"}
+    if "acquire" not in worked:
+        return result
+    reported = {finding.key for finding in result.findings}
+    exempted = Counter(result.exempted)
+    findings = []
+    for name in keys:
+        if name not in reported:
+            key = _Key(claim, history.by_key[name], narrator, exemptions, options)
+            found = [*key.failing(worked), *key.unrecovered(exempted), *key.hung()]
+            findings += sorted(found, key=_violations_first)[:1]
+    if "release" not in worked and any(
+        (one.error or "").startswith("raised ") for one in history.operations if one.f == "release"
+    ):
+        findings = [replace(one, verdict=Verdict.UNKNOWN) for one in findings]
+    verdict = Verdict.worst([result.verdict, *(one.verdict for one in findings)]) if findings else result.verdict
+    findings = sorted([*result.findings, *findings], key=_violations_first)[:FINDINGS_MAX]
+    return replace(result, verdict=verdict, findings=tuple(findings), exempted=dict(exempted))
+
+
+def unserved_keys(history: History, final: int | None, *, only_granted: bool) -> Iterator[str]:
+    """Yield the keys with an unsuccessful acquire after history position `final`.
+
+    With `only_granted`, yield only those that also had a successful one after it.
+    """
+    for key, operations in history.by_key.items():
+        served = {
+            one.outcome == "ok" for one in operations if final is not None and one.index > final and one.f == "acquire"
+        }
+        if False in served and (True in served or not only_granted):
+            yield key
+
+
+class _Key:
+    def __init__(
+        self, claim: str, operations: Sequence[Operation], narrator: Narrator, exemptions: Exemptions, options: Options
+    ) -> None:
+        self._claim = claim
+        self._operations = operations
+        self._narrator = narrator
+        self._exemptions = exemptions
+        self._calm = Calm(exemptions.impacts)
+        self._bound_ns = nanoseconds(options.recovery_s_max)
+        self._spans = list(possible(operations, exemptions, options.late_s_max))
+        self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]
+
+    def failing(self, worked: set[str]) -> Iterator[Finding]:
+        """Yield findings for calls that kept failing without a fault, for each client and for all clients together.
+
+        `worked` names the operations that ever succeeded; releases are checked only if one did.
+        """
+        for calls in (self._acquires, self._releases() if "release" in worked else []):
+            for series in (calls, *self._by_client(calls)):
+                streak: list[Operation] = []
+                for one in series:
+                    if not _failed(one):
+                        yield from self._streak(streak, ended=True)
+                        streak = []
+                    elif not self._calm.during(one):
+                        streak.append(one)
+                yield from self._streak(streak, ended=False)
+
+    def _releases(self) -> list[Operation]:
+        """Return each grant's first release, if it succeeded or came while the grant had to be in force."""
+        if not any(one.f == "release" and _failed(one) for one in self._operations):
+            return []
+        terms = self._exemptions.terms
+        holders = Holders(self._operations, terms)
+        found = []
+        for hold in holders.holds:
+            release = next((one for one in holders.uses(hold) if one.f == "release"), None)
+            until, _ = hold._replace(given_up=terms.ends(holders.grant(hold))).over(hold.asked)
+            if release is not None and _counts(release) and (release.outcome == "ok" or _end(release) < until):
+                found.append(release)
+        return found
+
+    def _streak(self, calls: Sequence[Operation], *, ended: bool) -> Iterator[Finding]:
+        if len(calls) < FAILURES_MIN or (ended and _end(calls[-1]) - calls[0].invoke.time < self._bound_ns):
+            return
+        # Each fault may break the client's connection again, so the bound starts again after it.
+        quiet: list[list[Operation]] = []
+        for one in calls:
+            if not quiet or self._calm.during(one, quiet[-1][-1].invoke.time):
+                quiet.append([])
+            quiet[-1].append(one)
+        for part in map(self._without_restarts, quiet):
+            known = [span for span in self._spans if span.by.outcome == "ok" and span.end >= part[0].invoke.time]
+            certain = [one for one in part if one.f == "release" or self._blocker(known, one) is None]
+            if len(certain) < FAILURES_MIN or len(self._by_client(certain)) == len(certain):
+                continue
+            first, last = part[0], certain[-1]
+            headline = f"every {last.f} failed {_period(first, last)} although no fault was active: {last.error}"
+            roles = [(first, "the first failure"), (last, f"the last of {len(part):,} failures")]
+            if _end(last) - first.invoke.time >= self._bound_ns:
+                yield self._finding(Verdict.INVALID, "keeps-failing", headline, roles)
+            elif not ended and not self._retested(last):
+                headline += f"; the history ends before the {self._bound_ns / NANOSECONDS:g} s allowed for recovery"
+                yield self._finding(Verdict.UNKNOWN, "unrecovered", headline, roles)
+
+    def _without_restarts(self, failures: Sequence[Operation]) -> list[Operation]:
+        """Drop the calls that failed only because the harness was still replacing a library's process."""
+        kept: list[Operation] = []
+        for unsent, group in groupby(failures, lambda one: one.error == "not-connected"):
+            calls = list(group)
+            replaced = unsent and bool(kept) and (kept[-1].error or "").startswith(_OF_PROCESS)
+            if not replaced or _end(calls[-1]) - calls[0].invoke.time >= self._bound_ns:
+                kept += calls
+        return kept
+
+    def _retested(self, failure: Operation) -> bool:
+        """Return whether `failure` preceded the final phase, and the same function succeeded in that phase."""
+        final = self._exemptions.timeline.final
+        if final is None or failure.index > final:
+            return False
+        return any(one.index > final and one.f == failure.f and one.outcome == "ok" for one in self._operations)
+
+    def unrecovered(self, exempted: Counter[str]) -> Iterator[Finding]:
+        """Yield a finding for each client that could not acquire the key in the final phase.
+
+        Cases in which another client may rightly still hold the key are counted in `exempted` instead.
+        """
+        final = self._exemptions.timeline.final
+        for calls in self._by_client([one for one in self._acquires if final is not None and one.index > final]):
+            granted = max((one.index for one in calls if one.outcome == "ok"), default=-1)
+            attempts = [one for one in calls if one.index > granted]
+            if not attempts:
+                continue
+            first, last = attempts[0], attempts[-1]
+            # Only the first failure may leave a grant behind, or a client could exempt itself for ever.
+            own = {one.index for one in (*attempts[1:], last)}
+            spans = [span for span in self._spans if span.by.index not in own and span.start <= _end(last)]
+            holder = self._last_holder(spans)
+            healed = [one.end + SETTLE_NS for one in self._calm.during(last, first.invoke.time - SETTLE_NS)]
+            free = max(first.invoke.time, 0 if holder is None else holder.end, *healed)
+            repeated = sum(refused(one) and one.invoke.time >= free for one in attempts) > 1
+            busy = 0 if repeated else self._exemptions.timeline.busy_ns(free, _end(last))
+            headline = f"no acquire succeeded after healing, {_period(first, last)}"
+            roles = [
+                *([] if holder is None else [(holder.by, last_holder_role(holder.by))]),
+                (last, "the last attempt"),
+            ]
+            if refused(last) and _end(last) - free - busy >= FREE_NS:
+                yield self._finding(Verdict.INVALID, "stuck", f"{headline}, although no client held the lock", roles)
+            elif holder is None or holder.end + FREE_NS < _end(last):
+                yield self._finding(Verdict.UNKNOWN, "unrecovered", f"{headline}: {last.error}", roles)
+            elif holder.kept if holder.end == FOREVER else refused(last) and holder.end - _end(last) > LONG_LEASE_NS:
+                exempted["key still held at the end"] += 1
+            elif holder.end == FOREVER:
+                headline += ": the lock never expires, and its holder died or could not release it"
+                yield self._finding(Verdict.UNKNOWN, "held-forever", headline, roles)
+            else:
+                yield self._finding(
+                    Verdict.UNKNOWN, "unrecovered", f"{headline}; a grant may not have expired yet", roles
+                )
+
+    def hung(self) -> Iterator[Finding]:
+        """Yield a finding for each call that hung while no fault or other holder can explain it."""
+        for call in filter(is_hung, self._operations):
+            spans = [span for span in self._spans if span.start <= _end(call) and not is_hung(span.by)]
+            holder = self._last_holder(spans) if call.f == "acquire" else None
+            healed = [one.delivered + SETTLE_NS for one in self._calm.during(call)]
+            since = max(wait_end(call), 0 if holder is None else holder.end, *healed)
+            if _end(call) - since - self._exemptions.timeline.busy_ns(since, _end(call)) >= FREE_NS:
+                headline = (
+                    f"{call.f} hung {_period(call, call)}, and for the last {(_end(call) - since) / NANOSECONDS:.1f} s"
+                    " no fault or holder explains it; its client was replaced"
+                )
+                yield self._finding(Verdict.UNKNOWN, "hung", headline, [(call, "never returned")])
+
+    def _last_holder(self, spans: Sequence[Span]) -> Span | None:
+        """Return the hold whose end leaves room for another holder; None if there are fewer holds than permits."""
+        permits = self._exemptions.promises.permits
+        return sorted(spans, key=lambda span: span.end)[-permits] if len(spans) >= permits else None
+
+    def _blocker(self, spans: Sequence[Span], call: Operation) -> Span | None:
+        return self._last_holder([one for one in spans if one.start <= _end(call) and one.end >= call.invoke.time])
+
+    def _by_client(self, calls: Sequence[Operation]) -> list[list[Operation]]:
+        found: dict[int, list[Operation]] = {}
+        for one in calls:
+            found.setdefault(self._exemptions.impacts.client(one), []).append(one)
+        return list(found.values())
+
+    def _finding(self, verdict: Verdict, kind: str, headline: str, roles: list[tuple[Operation, str]]) -> Finding:
+        key = roles[-1][0].key
+        return self._narrator.finding(
+            self._claim, verdict, f"key {key!r}: {headline}", roles, key=key, data={"kind": kind}
+        )
+
+
+def last_holder_role(acquire: Operation) -> str:
+    """Return how a finding describes the last acquire that can have held a key."""
+    return "the last holder" if acquire.outcome == "ok" else "may have taken the lock without its client being told"
+
+
+def _counts(call: Operation) -> bool:
+    return call.completion is not None and call.error not in _STAGED and "abandon_ms" not in call.value
+
+
+def _failed(call: Operation) -> bool:
+    return call.outcome != "ok" and call.error != "not-held" and not refused(call)
+
+
+def _end(call: Operation) -> int:
+    return (call.completion or call.invoke).time
+
+
+def _period(first: Operation, last: Operation) -> str:
+    return f"from {first.invoke.time / NANOSECONDS:.3f} s to {_end(last) / NANOSECONDS:.3f} s"
+
+
+def _violations_first(finding: Finding) -> bool:
+    return finding.verdict is not Verdict.INVALID

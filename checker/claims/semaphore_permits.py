@@ -1,0 +1,42 @@
+"""The claim `permits`: no more clients hold a semaphore at once than it has permits.
+
+Hold intervals and exemptions are those of `mutual-exclusion`. `checker.lock.tokenless_exclusion` decides, exactly,
+whether there can have been a permit for each holder.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checker.claims.exemptions import Exemptions
+from checker.claims.mutual_exclusion import Tally, measured, with_exemptions
+from checker.explain.finding_messages import Narrator
+from checker.history import History, Operation
+from checker.lock.grant_intervals import Terms, by_time
+from checker.lock.ordered_exclusion import Clash, Undecided
+from checker.lock.sharing_policies import Permits, SharingPolicy
+from checker.lock.tokenless_exclusion import in_any_order
+from checker.verdict import ClaimResult
+
+CLAIM = "permits"
+
+
+def check(history: History, narrator: Narrator, exemptions: Exemptions) -> ClaimResult:
+    return judge(CLAIM, history, narrator, exemptions, Permits(exemptions.promises.permits))
+
+
+def judge(
+    claim: str, history: History, narrator: Narrator, exemptions: Exemptions, policy: SharingPolicy
+) -> ClaimResult:
+    """Return the result of `claim`: whether no key had more simultaneous holders than `policy` allows."""
+
+    def overlaps(operations: Sequence[Operation], terms: Terms) -> list[Clash] | Undecided:
+        return in_any_order(by_time(operations, terms), policy)
+
+    def decide(terms: Terms) -> ClaimResult:
+        tally = Tally(narrator, exemptions.timeline, terms, claim)
+        for key, operations in history.by_key.items():
+            tally.add(key, operations, overlaps(operations, terms))
+        return tally.result(*measured(history, terms))
+
+    return with_exemptions(history, exemptions, decide, overlaps)

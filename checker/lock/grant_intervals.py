@@ -1,0 +1,256 @@
+"""Derives from the operations on a key when each grant was in force, as its client was told.
+
+A client gives a lock up when it invokes a release, unless the answer says that nothing happened, and when it learns
+that the lock is lost. A client that crashed may have done so right after its last answer.
+
+A second acquire that is not granted changes nothing, and neither does another thread's failed release. A second
+acquire that is granted is nested: its `Hold` takes over from the outer one and lasts until both are given up. So the
+holds of one owner never overlap.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import Any
+
+import msgspec
+
+from checker.lock.lease_constraints import lease_of
+from checker.lock.ordered_exclusion import NEVER, START, Hold, Moment
+from checker.operations import ENDED, LOST, OPEN, Operation, is_shared, thread_of
+
+#: Operations that show the token of a grant when they are `ok`.
+PROOFS = ("acquire", "release", "renew", "inspect")
+
+
+def _never(_: Operation) -> Moment:
+    return NEVER
+
+
+class Terms(msgspec.Struct, frozen=True):
+    """The rules for how long an unreleased grant must last.
+
+    It lasts for its lease, within `clock_error`, or forever if the lock is `endless`. `ends` returns the first moment
+    at which a fault may have ended a grant. A grant that is never released outlasts an acquire nested in it only before
+    the position `nests_until`; later its client is taken to have abandoned it.
+    """
+
+    clock_error: float = 0.0
+    endless: bool = False
+    ends: Callable[[Operation], Moment] = _never
+    nests_until: int = 0
+
+
+def by_token(operations: Sequence[Operation], terms: Terms) -> tuple[list[Hold], bool]:
+    """Return a hold for each token of a key, in token order, and whether they can have been granted in that order."""
+    shown: dict[int, int] = {}
+    granted: dict[int, int] = {}
+    moves: dict[int, list[Operation]] = {}
+    twice = nameless = False
+    for place, one in enumerate(operations):
+        token = one.token
+        if token is None or one.f not in _BY_TOKEN:
+            nameless = nameless or (one.f == "acquire" and one.outcome == "ok")
+            continue
+        if one.f != "acquire" and one.f != "inspect":
+            moves.setdefault(token, []).append(one)
+        if one.outcome != "ok" or one.f == LOST:
+            continue
+        if token not in shown or one.end < operations[shown[token]].end:
+            shown[token] = place
+        if one.f == "acquire":
+            twice = twice or token in granted
+            granted[token] = place
+    of_grants = _holds(operations, lambda grant: () if grant.token is None else moves.get(grant.token, ()), terms)
+    holds = []
+    latest = START
+    in_order = not (twice or nameless)
+    for token in sorted(shown):
+        proof = shown[token]
+        end = _completed(operations[proof])
+        in_order = in_order and latest < end
+        if token not in granted:
+            holds.append(Hold(START, end, START, (), -1, proof))
+            continue
+        place = granted[token]
+        hold = of_grants[place]
+        in_order = in_order and hold.asked < end
+        latest = max(latest, hold.asked)
+        holds.append(hold._replace(shown=end, proof=proof))
+    return holds, in_order
+
+
+_BY_TOKEN = frozenset((*PROOFS, LOST))
+
+
+def by_time(operations: Sequence[Operation], terms: Terms) -> list[Hold]:
+    """Return a hold for each grant that a client was told of, whatever its token."""
+    used = uses(operations)
+    holds = _holds(operations, lambda grant: used[grant.index], terms)
+    return [hold for place, hold in holds.items() if operations[place].settled is None]
+
+
+def uses(
+    operations: Sequence[Operation], functions: Collection[str] = ("release", "renew", LOST)
+) -> dict[int, list[Operation]]:
+    """Return the calls about each grant, by the position of its acquire.
+
+    A call names its grant by handle or token. Otherwise it means the innermost grant of its process.
+    """
+    named: dict[tuple[str, Any], list[Operation]] = {}
+    found: dict[int, list[Operation]] = {}
+    for one in operations:
+        if one.f == "acquire" and one.outcome == "ok":
+            found[one.index] = []
+            for name in _names(one.token, None if one.completion is None else one.completion.value):
+                named.setdefault(name, []).append(one)
+    last: dict[int, Operation] = {}
+    held: dict[int, list[Operation]] = {}
+    for one in operations:
+        stack = held.setdefault(one.process, [])
+        if one.f == "acquire" and one.outcome == "ok":
+            last[one.process] = one
+            stack.append(one)
+        elif one.f in functions or one.f == "release":
+            names = _names(one.token, one.value)
+            grants = next((named[name] for name in names if name in named), [])
+            if not names and one.process in last:
+                grants = stack[-1:] or [last[one.process]]
+            if len(grants) > 1:
+                # A token that was granted twice means an earlier grant, the client's own, and the innermost one.
+                grants = [grant for grant in grants if grant.index < one.index] or grants
+                grants = [grant for grant in grants if grant.process == one.process] or grants
+                if one.f == "release" and stack and stack[-1] in grants:
+                    grants = stack[-1:]
+            if stack and stack[-1] in grants and _releases(one) and thread_of(one) == thread_of(stack[-1]):
+                stack.pop()
+            for grant in grants if one.f in functions else ():
+                found[grant.index].append(one)
+    return found
+
+
+def reentries(operations: Sequence[Operation]) -> set[int]:
+    """Return the positions of the nested acquires that repeat the token of a grant which their owner releases later."""
+    grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok" and one.token is not None]
+    if len({one.token for one in grants}) == len(grants):
+        return set()
+    releases = uses(operations, ("release",))
+    outermost: dict[tuple[object, ...], int] = {}
+    found = set()
+    for one in grants:
+        outer = outermost.setdefault((one.process, thread_of(one), one.token), one.index)
+        if outer != one.index and releases[outer] and releases[outer][0].index > one.end:
+            found.add(one.index)
+    return found
+
+
+def _names(token: int | None, value: dict[str, Any] | None) -> list[tuple[str, Any]]:
+    handle = None if value is None else value.get("grant")
+    return [*([] if handle is None else [("grant", str(handle))]), *([] if token is None else [("token", token)])]
+
+
+def _holds(
+    operations: Sequence[Operation], used: Callable[[Operation], Sequence[Operation]], terms: Terms
+) -> dict[int, Hold]:
+    """Return the hold of each successful acquire, by its index in `operations`. `used` returns a grant's calls."""
+    holds: dict[int, Hold] = {}
+    latest: dict[tuple[object, ...], int] = {}
+    for place, grant in enumerate(operations):
+        if grant.f != "acquire" or grant.outcome != "ok":
+            continue
+        own = used(grant)
+        hold = _hold(grant, place, own, terms)
+        owner = grant.process, thread_of(grant)
+        outer = holds.get(latest.get(owner, -1))
+        if outer is not None and outer.given_up > hold.asked:
+            earlier = operations[outer.grant]
+            kept = any(map(_releases, used(earlier))) or (grant.index < terms.nests_until and not _bare_token(grant))
+            handed_over = hold.asked
+            if kept and _nested(earlier, grant, own):
+                hold = _inside(outer, hold)
+                # A lease may count from any moment of the inner call. Without one, the outer grant covers the call.
+                handed_over = (hold.shown[0], hold.shown[1] - 1) if terms.endless else hold.asked
+            holds[outer.grant] = outer._replace(given_up=min(outer.given_up, handed_over))
+        holds[place], latest[owner] = hold, place
+    return holds
+
+
+def _nested(outer: Operation, inner: Operation, own: Sequence[Operation]) -> bool:
+    """Return whether the `outer` grant continues under `inner`. A service that issues a new token has replaced it."""
+    replaced = _bare_token(inner) and inner.token != outer.token
+    return not replaced and inner.settled is None and not any(_reports_loss(one) or one.error == ENDED for one in own)
+
+
+def _bare_token(grant: Operation) -> bool:
+    """Return whether the client knows the grant only by its token, and has no lock object for it."""
+    return grant.token is not None and grant.completion is not None and "grant" not in (grant.completion.value or {})
+
+
+def _inside(outer: Hold, inner: Hold) -> Hold:
+    """Return the inner hold, extended to the end of the outer one. An upgrade to a write lock is not extended."""
+    until = outer.over(outer.asked)
+    if until <= inner.given_up or (outer.shared and not inner.shared):
+        return inner
+    return inner._replace(given_up=until, shared=outer.shared)
+
+
+def _hold(grant: Operation, place: int, own: Sequence[Operation], terms: Terms) -> Hold:
+    asked, shown, shared = _invoked(grant), _completed(grant), is_shared(grant)
+    if grant.settled is not None:
+        return Hold(asked, shown, START, (), place, place, shared)
+    own = [one for one in own if not is_stray(one, grant, own)]
+    given_up = min(_given_up(grant, own), terms.ends(grant))
+    if terms.endless:
+        return Hold(asked, shown, given_up, (), place, place, shared)
+    moves = [one for one in own if one.f != LOST and one.outcome != "fail"]
+    lease = lease_of(grant, moves, terms.clock_error)
+    moments = {one.index: _invoked(one) for one in (grant, *moves)}
+    if lease.released < OPEN:
+        given_up = min(given_up, moments[lease.released])
+    leases = tuple((moments[begins], length) for begins, length in lease.ends)
+    return Hold(asked, shown, given_up, leases, place, place, shared)
+
+
+def is_stray(call: Operation, grant: Operation, own: Sequence[Operation]) -> bool:
+    """Return whether the call is a failed release by another thread than the holder. `own`: the grant's calls."""
+    if call.f != "release" or call.outcome == "ok":
+        return False
+    if thread_of(call) != thread_of(grant):
+        return call.outcome == "fail" or (call.error or "").startswith("raised ")
+    # After an unknown outcome the holder itself goes on under another process number, and never returns to the old one.
+    foreign = call.outcome == "fail" and call.process != grant.process
+    return foreign and any(one.process == grant.process and one.index > call.index for one in own)
+
+
+def _given_up(grant: Operation, own: Iterable[Operation]) -> Moment:
+    given_up = NEVER
+    heard = _completed(grant)
+    for one in own:
+        if one.error == ENDED and given_up == NEVER:
+            return heard
+        if one.completion is not None:
+            heard = max(heard, _completed(one))
+        if _releases(one):
+            given_up = min(given_up, _invoked(one))
+        elif _reports_loss(one):
+            given_up = min(given_up, _completed(one))
+    return given_up
+
+
+def _releases(call: Operation) -> bool:
+    return call.f == "release" and (call.outcome != "fail" or call.error == "not-held")
+
+
+def _reports_loss(call: Operation) -> bool:
+    if call.f == LOST:
+        return call.outcome == "ok"
+    return call.f == "renew" and call.outcome == "fail" and call.error == "not-held"
+
+
+def _invoked(one: Operation) -> Moment:
+    return one.invoke.time, one.index
+
+
+def _completed(one: Operation) -> Moment:
+    assert one.completion is not None
+    return one.completion.time, one.end

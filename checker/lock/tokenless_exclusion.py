@@ -1,0 +1,110 @@
+"""Decides whether the grants of one key satisfy the lock's sharing policy when no tokens give their order.
+
+Two grants whose replies crossed may have been made in either order. But a grant that is still in force when its reply
+arrives cannot precede a conflicting grant that was answered earlier, so nearly all grants come in reply order. The
+exception is a waiter whose lease expired before its reply arrived: it may have come *early*, before grants that were
+answered first.
+
+For each set of early grants, the search keeps the *ways* to schedule all grants so far. A way is described by the
+moments at which the lock's slots become free (`checker.lock.sharing_policies`). Each grant begins as early as possible,
+because it then ends earliest. Usually there is one set, the empty one, with one way. In general this is scheduling with
+release times and deadlines, which is NP-hard, so the number of ways tried is limited.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from checker.lock.ordered_exclusion import Clash, Hold, Moment, Undecided
+from checker.lock.sharing_policies import ALONE, Places, SharingPolicy, no_later
+
+#: The number of ways to try before the result is `Undecided`.
+WAYS_MAX = 200_000
+
+#: The ways for each set of early grants, which are identified by their index in reply order.
+Ways = dict[frozenset[int], list[Places]]
+
+
+def in_any_order(holds: Sequence[Hold], policy: SharingPolicy = ALONE) -> list[Clash] | Undecided:
+    """Return the overlaps among grants whose order is unknown."""
+    holds = sorted(holds, key=lambda hold: hold.shown)
+    early = [place for place, hold in enumerate(holds) if hold.over(hold.asked) < hold.shown]
+    found = _Search(holds, policy, ()).run()
+    return _Search(holds, policy, early).run() if found and early else found
+
+
+class _Search:
+    """A search for a valid order of grants. `holds` are in reply order; those indexed by `early` may come sooner."""
+
+    def __init__(self, holds: Sequence[Hold], policy: SharingPolicy, early: Sequence[int]) -> None:
+        self._holds = holds
+        self._policy = policy
+        self._early = sorted(early, key=lambda place: holds[place].asked)
+        self._tried = 0
+
+    def run(self) -> list[Clash] | Undecided:
+        clashes: list[Clash] = []
+        ways: Ways = {frozenset(): [self._policy.empty]}
+        waiting: list[int] = []
+        following = 0
+        for place, hold in enumerate(self._holds):
+            while following < len(self._early) and self._holds[self._early[following]].asked < hold.shown:
+                waiting.append(self._early[following])
+                following += 1
+            waiting = [other for other in waiting if other > place]
+            self._tried -= 1  # one way per grant does not count as searching
+            before = self._with_early(ways, waiting, hold.shown)
+            if self._tried > WAYS_MAX:
+                return Undecided(self._tried)
+            ways = self._then(place, before)
+            if not ways:
+                best = min((way for several in before.values() for way in several), key=_moments)
+                clash, forced = self._policy.force(best, hold)
+                clashes.append(clash)
+                ways = {frozenset[int]().union(*before) - {place}: [forced]}
+        return clashes
+
+    def _with_early(self, ways: Ways, waiting: Sequence[int], shown: Moment) -> Ways:
+        """Extend the schedules `ways` with every subset of the `waiting` grants that can end before `shown`."""
+        reached: Ways = {}
+        left = [(came, way) for came, several in ways.items() for way in several]
+        while left:
+            came, way = left.pop()
+            if not _add(reached, came, way):
+                continue
+            self._tried += 1
+            if self._tried > WAYS_MAX:
+                break
+            for place in waiting:
+                if place not in came:
+                    entered = self._policy.enter(way, self._holds[place])
+                    left += [(came | {place}, after) for over, after in entered if over < shown]
+        return reached
+
+    def _then(self, place: int, before: Ways) -> Ways:
+        """Extend the schedules `before` with the grant at index `place`, unless they already include it."""
+        ways: Ways = {}
+        for came, several in before.items():
+            for way in several:
+                if place in came:
+                    _add(ways, came - {place}, way)
+                    continue
+                for _, after in self._policy.enter(way, self._holds[place]):
+                    _add(ways, came, after)
+        return ways
+
+
+def _add(ways: Ways, came: frozenset[int], way: Places) -> bool:
+    """Add the schedule `way` unless a known one frees every slot no later. Return whether it was added.
+
+    Known schedules that it dominates in the same sense are dropped.
+    """
+    known = ways.setdefault(came, [])
+    if any(no_later(one, way) for one in known):
+        return False
+    known[:] = [*(one for one in known if not no_later(way, one)), way]
+    return True
+
+
+def _moments(way: Places) -> list[Moment]:
+    return [place.free for place in way]

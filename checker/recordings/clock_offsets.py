@@ -1,0 +1,103 @@
+"""Finds the smallest clock offset that would explain the overlaps between two hosts.
+
+Each overlapping pair rules out all offsets up to the one that separates it. The search therefore jumps from pair to
+pair, once upwards and once downwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from checker.recordings.calls import Recording
+from checker.recordings.merge import Work
+from checker.recordings.overlapping_work import CLAIM, Pair, pairs
+from checker.timeline import NANOSECONDS
+from checker.verdict import Finding, Verdict
+
+#: The number of holds to compare before giving up.
+STEPS_MAX = 3_000_000
+#: Larger offsets are not plausible.
+SHIFT_NS_MAX = 86_400 * NANOSECONDS
+
+
+def doubt(done: Mapping[str, Sequence[Work]], recording: Recording) -> Finding | None:
+    """Return the finding for overlaps between hosts when no clock error was given, or None if there are none."""
+    met = [pair for of_key in done.values() for pair in pairs(of_key, recording, None) if pair.apart_ns is None]
+    if not met:
+        return None
+    by_hosts: dict[tuple[str, str], list[Pair]] = {}
+    for pair in met:
+        first, second = sorted((pair.first.clock, pair.second.clock))
+        by_hosts.setdefault((first, second), []).append(pair)
+    lines = [
+        f"overlaps between hosts, if their clocks agree: {len(met):,}. State how far the clocks may differ, such as"
+        " --clock-error 100ms"
+    ]
+    shifts = {}
+    for (one, other), of_hosts in by_hosts.items():
+        names = _names(recording, one, other)
+        shift = _smallest(done, one, other)
+        if shift is None:
+            lines.append(
+                f"- {names[0]} and {names[1]}: {len(of_hosts):,}; no clock offset was found that explains them"
+            )
+            continue
+        shifts[f"{names[0]}, {names[1]}"] = shift / NANOSECONDS
+        ahead, behind = names if shift > 0 else names[::-1]
+        lines.append(
+            f"- {ahead} and {behind}: {len(of_hosts):,}; none remains if the clock of {ahead} is"
+            f" {abs(shift) / NANOSECONDS:.3f} s ahead"
+        )
+    data = {"kind": "clocks", "ahead_s": shifts}
+    return Finding(CLAIM, Verdict.UNKNOWN, "\n".join(lines), data=data)
+
+
+def _names(recording: Recording, one: str, other: str) -> tuple[str, str]:
+    names = recording.clocks[one].host, recording.clocks[other].host
+    return names if names[0] != names[1] else (f"{names[0]} ({one[:8]})", f"{names[1]} ({other[:8]})")
+
+
+def _smallest(done: Mapping[str, Sequence[Work]], one: str, other: str) -> int | None:
+    """Return the smallest offset of clock `one`, in nanoseconds, that leaves no overlap; None if none was found."""
+    keys = [
+        ([work for work in of_key if work.clock == one], [work for work in of_key if work.clock == other])
+        for of_key in done.values()
+    ]
+    keys = [pair for pair in keys if pair[0] and pair[1]]
+    found = [shift for direction in (1, -1) if (shift := _first_free(keys, direction)) is not None]
+    return min(found, key=abs, default=None)
+
+
+def _first_free(keys: Sequence[tuple[Sequence[Work], Sequence[Work]]], direction: int) -> int | None:
+    shift = steps = 0
+    while abs(shift) <= SHIFT_NS_MAX:
+        beyond = None
+        for own, others in keys:
+            beyond, looked = _meeting(own, others, shift, direction)
+            steps += looked
+            if beyond is not None:
+                break
+        if beyond is None:
+            return shift
+        if steps > STEPS_MAX:
+            return None
+        shift = beyond
+    return None
+
+
+def _meeting(own: Sequence[Work], others: Sequence[Work], shift: int, direction: int) -> tuple[int | None, int]:
+    """Find the first overlap between `own`, moved earlier by `shift` ns, and `others`.
+
+    Return the nearest shift in `direction` that separates that pair (None if nothing overlaps), and the number of holds
+    compared.
+    """
+    at = other_at = 0
+    while at < len(own) and other_at < len(others):
+        one, other = own[at], others[other_at]
+        if one.end - shift <= other.start:
+            at += 1
+        elif other.end <= one.start - shift:
+            other_at += 1
+        else:
+            return (one.end - other.start if direction > 0 else one.start - other.end), at + other_at
+    return None, at + other_at

@@ -1,0 +1,168 @@
+"""The claim `alone`: no two clients worked under one lock at the same time.
+
+A client works from the return of its acquire until it calls release. An overlap is a violation whether the lock
+admitted a second client or a holder outlived its lease; where the lease is known, the finding says which.
+
+Times of one host are exact. Clocks of two hosts may differ by `apart_ns`, and an overlap must survive a shift by that
+much in either direction. Without that bound, an overlap between hosts makes the claim `unknown`. So does a grant made
+while an unreleased one may still have been in use.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime, timedelta
+from itertools import islice, pairwise
+from typing import NamedTuple
+
+from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.recordings.calls import Recording
+from checker.recordings.merge import Joined, Work
+from checker.timeline import NANOSECONDS
+from checker.verdict import ClaimResult, Finding, Verdict
+
+CLAIM = "alone"
+
+#: The error of sampling two hosts' clocks.
+MARGIN_NS = 1_000_000
+
+
+class Pair(NamedTuple):
+    first: Work
+    second: Work
+    #: The largest difference between their clocks, if known.
+    apart_ns: int | None
+
+    @property
+    def overlap_ns(self) -> int:
+        """The overlap in ns: the smallest shift of one clock that would separate the two periods of work."""
+        return min(self.first.end - self.second.start, self.second.end - self.first.start)
+
+    @property
+    def sure(self) -> bool:
+        return self.apart_ns is not None and self.overlap_ns > self.apart_ns
+
+
+def pairs(done: Sequence[Work], recording: Recording, apart_ns: int | None) -> Iterator[Pair]:
+    """For each grant made while other clients worked under the lock, yield the overlap that is most certain."""
+    active: list[Work] = []
+    for one in done:
+        active = [other for other in active if other.end > one.start]
+        met = [
+            Pair(other, one, _apart(other, one, recording, apart_ns))
+            for other in active
+            if other.grant.process != one.grant.process and one.end > other.start
+        ]
+        if met:
+            yield max(met, key=lambda pair: pair.sure)
+        active.append(one)
+
+
+def _unreleased(done: Sequence[Work], recording: Recording, apart_ns: int | None, error: float) -> Iterator[Pair]:
+    """Yield each unreleased grant with an adjacent one that it would overlap if it lasted as long as it may have."""
+    for earlier, later in pairwise(done):
+        for first, second in ((earlier, later), (later, earlier)):
+            if first.possible_end is None:
+                continue
+            apart = _apart(first, second, recording, apart_ns) or 0
+            reaches = first.possible_end - (first.grant.lease_ns or 0) * error > second.start + apart
+            if reaches and (first is earlier or second.end > first.start + apart):
+                yield Pair(first, second, apart)
+
+
+def _apart(first: Work, second: Work, recording: Recording, apart_ns: int | None) -> int | None:
+    if first.clock == second.clock:
+        return 0
+    if apart_ns is None:
+        return None
+    return apart_ns + MARGIN_NS + recording.clocks[first.clock].unsure + recording.clocks[second.clock].unsure
+
+
+def check(
+    joined: Joined, recording: Recording, narrator: Narrator, apart_ns: int | None, clock_error: float = 0.0
+) -> ClaimResult:
+    findings: list[Finding] = []
+    unreleased: list[Pair] = []
+    violations = between_hosts = within = 0
+    reported: set[int] = set()
+    for key, of_key in joined.work.items():
+        unreleased += _unreleased(of_key, recording, apart_ns, clock_error)
+        for pair in pairs(of_key, recording, apart_ns):
+            violations += pair.sure
+            between_hosts += pair.apart_ns is None
+            within += not pair.sure and pair.apart_ns is not None
+            if pair.sure and pair.first.grant.index not in reported and len(reported) < FINDINGS_MAX:
+                reported.add(pair.first.grant.index)
+                findings.append(_finding(key, pair, joined, narrator, clock_error))
+    grants = sum(map(len, joined.work.values()))
+    if not violations:
+        findings += islice(_doubts(joined, recording, unreleased), FINDINGS_MAX)
+    numbers = {"grants": grants, "violations": violations, "between_hosts": between_hosts, "within_clock_error": within}
+    verdict = Verdict.INVALID if violations else Verdict.UNKNOWN if findings or between_hosts else Verdict.VALID
+    exempted = {"within the clock error": within} if within else {}
+    return ClaimResult(verdict, tuple(findings), numbers, judged=grants, exempted=exempted)
+
+
+def _doubts(joined: Joined, recording: Recording, unreleased: Sequence[Pair]) -> Iterator[Finding]:
+    if not joined.work:
+        yield Finding(CLAIM, Verdict.UNKNOWN, "no grant was recorded", data={"kind": "no-grants"})
+    if recording.incomplete is not None:
+        yield Finding(CLAIM, Verdict.UNKNOWN, recording.incomplete, data={"kind": "incomplete"})
+    for doubt in recording.doubts:
+        yield Finding(CLAIM, Verdict.UNKNOWN, doubt, data={"kind": "not-followed"})
+    for first, second, _ in unreleased:
+        message = (
+            f"key {first.grant.key!r}: {_who(first)} has no recorded release and was last seen holding the lock at"
+            f" {_moment(first.end, joined):%Y-%m-%d %H:%M:%S} UTC. It may still have been working when {_who(second)}"
+            f" held the lock {max(0, second.start - first.end) / NANOSECONDS:.3f} s later"
+        )
+        yield Finding(CLAIM, Verdict.UNKNOWN, message, first.grant.key, data={"kind": "never-released"})
+
+
+def _finding(key: str, pair: Pair, joined: Joined, narrator: Narrator, clock_error: float) -> Finding:
+    first, second = pair.first, pair.second
+    both_s = max(0, min(first.end, second.end) - second.start) / NANOSECONDS
+    lasted = f" for {both_s:.{3 if both_s >= 0.001 else 6}f} s" if both_s >= 1e-6 else ""
+    headline = (
+        f"key {key!r}: two clients held the lock at once{lasted}: {_who(first)} from"
+        f" {_moment(first.start, joined):%Y-%m-%d} {_span(first, joined)} UTC, and {_who(second)} from"
+        f" {_span(second, joined)}"
+    )
+    roles = [(first.grant, _cause(pair, clock_error)), (second.grant, "acquired the lock meanwhile")]
+    holders = [
+        {"who": _who(one), "from": start.isoformat(), "until": end.isoformat()}
+        for one in (first, second)
+        for start, end in [_bounds(one, joined)]
+    ]
+    data = {"kind": "two-at-work", "both_s": both_s, "holders": holders}
+    return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=key, data=data)
+
+
+def _cause(pair: Pair, clock_error: float) -> str:
+    """Describe the pair's first grant, blaming the overlap on the lock or its holder where the times allow."""
+    lease_ns, asked = pair.first.grant.lease_ns, pair.first.grant.invoke.time
+    if lease_ns is None:
+        return "acquired the lock and had not released it"
+    length = f"{lease_ns / NANOSECONDS:g} s"
+    if asked + lease_ns * (1 - clock_error) > pair.second.start + (pair.apart_ns or 0):
+        return f"acquired the lock, and its lease of {length} cannot have expired: the lock admitted a second client"
+    over_s = (pair.first.end - asked - lease_ns) / NANOSECONDS
+    if over_s > 0:
+        return f"acquired the lock and kept working for up to {over_s:.3f} s after its lease of {length}"
+    return f"acquired the lock with a lease of {length}"
+
+
+def _who(one: Work) -> str:
+    return one.grant.node or f"process {one.grant.process}"
+
+
+def _moment(time: int, joined: Joined) -> datetime:
+    return datetime(1970, 1, 1, tzinfo=UTC) + timedelta(microseconds=(time + joined.origin) // 1000)
+
+
+def _bounds(one: Work, joined: Joined) -> tuple[datetime, datetime]:
+    return _moment(min(one.start, one.end), joined), _moment(one.end, joined)
+
+
+def _span(one: Work, joined: Joined) -> str:
+    return " to ".join(f"{moment:%H:%M:%S.%f}"[:-3] for moment in _bounds(one, joined))

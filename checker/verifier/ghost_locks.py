@@ -1,0 +1,112 @@
+"""Verifies verdicts on `ghosts`: in the final phase of a run, every key could be acquired.
+
+A violation is proved by the last attempt on a key: it was refused, and no attempt of the phase succeeded, although the
+lease of every possible holder had expired. `valid` is confirmed by one pass over all keys.
+"""
+
+from __future__ import annotations
+
+import math
+
+from checker.history import NEMESIS, OPEN, History, Operation
+from checker.verifier import fault_intervals
+from checker.verifier.certificate_format import Promises, Proof, Rejected
+
+#: Faults that may make a node forget its clients, and the fault-free time (ns) that it needs to clean up after one.
+FORGETFUL = (
+    "kill", "stop", "crash-loop", "membership", "starve", "disk-full", "disk-error", "disk-lose-unsynced", "disk-flip",
+    "disk-truncate", "disk-restore", "disk-wipe",
+)  # fmt: skip
+CLEAN_UP_NS = 3 * 10**9
+
+
+def verify(history: History, _: Promises, proof: Proof) -> None:
+    """Raise Rejected unless the verdict is proved."""
+    phases = [event.index for event in history.events if event.process == NEMESIS and event.f == "phase"]
+    final = [index for index in phases if (history.events[index].value or {}).get("name") == "final"]
+    if not final:
+        raise Rejected("the history has no final phase")
+    calm = _calm_from(history)
+    last: dict[str, Operation] = {}
+    had: set[str] = set()
+    for one in history.operations:
+        if one.f == "acquire" and one.index > final[-1]:
+            last[one.key] = one
+            had |= {one.key} if one.outcome == "ok" else set()
+    if proof.verdict == "invalid":
+        attempt = next((one for one in last.values() if [one.index] == proof.operations and one.key not in had), None)
+        refused = attempt is not None and attempt.outcome == "fail" and attempt.error in ("held", "timeout")
+        if attempt is not None and refused and not _may_be_held(history, attempt, calm):
+            return
+        raise Rejected("the cited operation does not show that a key could not be acquired")
+    if not last or set(last) != set(history.by_key):
+        raise Rejected("not every key was tried in the final phase")
+    for key in set(last) - had:
+        if not _may_be_held(history, last[key], calm):
+            raise Rejected(f"key {key!r} could not be acquired")
+
+
+def _calm_from(history: History) -> int:
+    """Return the position after the last fault and the last leader change; OPEN if a fault was never healed."""
+    return max(
+        [0, *_changes(history), *(fault.ends for fault in fault_intervals.active(history.events, attempts=True))]
+    )
+
+
+def _changes(history: History) -> list[int]:
+    """Return the positions of the leader changes."""
+    leaders = [one for one in history.events if one.process == NEMESIS and one.f == "leader" and one.value]
+    terms = [((one.value or {}).get("node"), (one.value or {}).get("term")) for one in leaders]
+    return [leaders[at].index for at in range(1, len(leaders)) if terms[at] != terms[at - 1]]
+
+
+def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
+    """Return whether the acquire's node stayed up long enough to release an unacknowledged grant."""
+    events = history.events
+    spans: list[tuple[float, float, bool]] = [(events[at].time, events[at].time, False) for at in _changes(history)]
+    for fault in fault_intervals.active(events, attempts=True):
+        first = events[fault.begins]
+        targets = (first.value or {}).get("targets")
+        hit = first.f in FORGETFUL and isinstance(targets, list) and acquire.node in targets
+        spans.append((first.time, math.inf if fault.ends == OPEN else events[fault.ends].time, hit))
+    for event in events:
+        result = event.value or {}
+        if event.process == NEMESIS and event.f == "ready" and isinstance(result.get("nodes"), list):
+            took = result["seconds"] if isinstance(result.get("seconds"), int | float) else 0
+            spans.append(
+                (event.time - took * 1e9, event.time, bool(acquire.node) and acquire.node not in result["nodes"])
+            )
+    done: float = ended_ns + CLEAN_UP_NS
+    for begins, ends, _ in sorted(spans):
+        if begins < done:
+            done = max(done, ends + CLEAN_UP_NS)
+    return not any(hit and begins < done and ends >= acquire.invoke.time for begins, ends, hit in spans)
+
+
+def _may_be_held(history: History, attempt: Operation, calm: int) -> bool:
+    """Return whether a possible holder's lease may still have been running when the attempt ended."""
+    if attempt.completion is None:
+        return False
+    operations = history.by_key[attempt.key]
+    released = {
+        one.token for one in operations if one.f == "release" and (one.outcome == "ok" or one.error == "not-held")
+    }
+    for one in operations:
+        if one.f != "acquire" or one.outcome == "fail" or one.index >= attempt.index or one.token in released:
+            continue
+        # A client that disconnected right after asking cannot have acknowledged a grant. Only one or two nodes know
+        # that, and only while they stay up.
+        if one.outcome == "info" and (one.invoke.value or {}).get("abandon_ms") == 0 and one.index >= calm:
+            continue
+        # A client that reports having received no token does not hold the lock either.
+        if (
+            one.outcome == "info"
+            and one.completion is not None
+            and (one.completion.value or {}).get("token", 0) is None
+            and _cleaned_up(history, one, one.completion.time)
+        ):
+            continue
+        end = attempt.completion if one.completion is None else one.completion
+        if end.time + (one.lease_ns or 0) > attempt.completion.time:
+            return True
+    return False

@@ -1,0 +1,264 @@
+"""Describes a Python adapter by parsing its file.
+
+The file cannot be imported here, because its dependencies are installed in the library's environment. Its attributes
+must therefore be literals: in the class or a base class in the same file, or at module level for a function.
+"""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+from cluster.libraries.program_adapter import Program
+from cluster.libraries.runtime.calls import METHODS
+from cluster.pip_requirements import INSTALLED, bare, located, project
+from cluster.registry import UnknownNameError
+from cluster.venvs.interpreters import A_PYTHON, specifier
+
+NEEDED_CALLS = ("acquire", "release")
+#: In `unpromised`: the API has no way to release a grant twice, so no workload does.
+SECOND_RELEASE = "second-release"
+
+_ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python", "safe_for")
+#: The methods that define each form of adapter class, in order of precedence.
+_FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)}
+#: Ways of using a lock that it may promise to withstand.
+SAFE_FOR = ("threads", "fork", "nesting", "cancellation")
+#: Claims that some libraries have no call for: their release says nothing, their acquire takes no limit.
+OPTIONAL_CLAIMS = ("answers", "timely", SECOND_RELEASE)
+
+
+class NoSuchAdapterError(UnknownNameError):
+    """No Python file has that name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Adapter:
+    """The description of an adapter, the code that connects a lock library to the harness.
+
+    `name` is the scenario's name for the adapter, and `root` the directory that holds its module. `can` lists its
+    calls. `makes_locks` marks a function that takes no wait limit, and `may_have_more` a class with a base in another
+    file, whose methods are not visible here.
+    """
+
+    name: str
+    file: Path
+    root: Path
+    module: str
+    class_name: str
+    server: str | None
+    packages: tuple[str, ...]
+    promises: Mapping[str, Any]
+    can: frozenset[str]
+    makes_locks: bool = False
+    unpromised: tuple[str, ...] = ()
+    may_have_more: bool = False
+    #: The Python versions that its clients need; None: any.
+    python: str | None = None
+    #: "calls", "context", "election" or "program".
+    form: str = "calls"
+    #: None if only running it can tell: a plain function may return an asynchronous context manager.
+    asynchronous: bool | None = False
+    safe_for: tuple[str, ...] = ()
+    #: Set if the adapter is a YAML file that describes a program.
+    program: Program | None = None
+
+    def usages(self, asynchronous: bool | None = None) -> frozenset[str]:
+        """Return the ways of calling that the adapter supports, such as "thread" or "fork".
+
+        Pass `asynchronous` once a run has shown whether the adapter's calls are asynchronous.
+        """
+        if self.form in ("election", "program"):
+            return frozenset()
+        known = self.asynchronous if asynchronous is None else asynchronous
+        by_mode = {True: ["cancel"], False: ["fork"], None: ["cancel", "fork"]}[known]
+        return frozenset(["thread", "instance", *by_mode, *(["reuse", "raise"] if self.form == "context" else [])])
+
+
+def find(name: str, folders: Sequence[Path]) -> Adapter:
+    """Return the adapter `module:Name`, `module` (its first adapter class) or `path/file.py` from the first folder
+    that has it. Dashes in a module name stand for underscores. Raises UnknownNameError."""
+    module, _, class_name = name.partition(":")
+    if "/" in module or module.endswith(".py"):
+        path = Path(module)
+        folders, module = [folder / path.parent for folder in folders], path.name.removesuffix(".py")
+    module = module.replace("-", "_")
+    if not all(part.isidentifier() for part in [*module.split("."), *([class_name] if class_name else [])]):
+        raise UnknownNameError(f"{name!r} names no library: module:Class does, or a shipped adapter's name")
+    relative = Path(*module.split("."))
+    for folder in folders:
+        for file in (folder / relative.with_suffix(".py"), folder / relative / "__init__.py"):
+            if file.is_file():
+                return _read(name, file, folder, module, class_name)
+    looked = ", ".join(dict.fromkeys(str(folder) for folder in folders))
+    raise NoSuchAdapterError(f"there is no {relative}.py in {looked}")
+
+
+def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:
+    """Return the adapter's requirements with a scenario's `version` applied. That is a version of the first package,
+    such as 8.1.0, or whole requirements that replace those of the same names."""
+    if version == INSTALLED:
+        return (INSTALLED,)
+    if version is None or not adapter.packages:
+        return adapter.packages
+    if version[0].isdigit():
+        return f"{project(adapter.packages[0])}=={version}", *adapter.packages[1:]
+    wanted = {bare(package): located(package, adapter.file.parent) for package in version.replace(",", " ").split()}
+    kept = [package for package in adapter.packages if bare(package) not in wanted]
+    return *kept, *wanted.values()
+
+
+def shipped(folder: Path) -> list[str]:
+    """Return the names of the adapters in a folder."""
+    return sorted(file.stem.replace("_", "-") for file in folder.glob("*.py") if not file.stem.startswith("_"))
+
+
+@lru_cache(maxsize=32)
+def _parse(source: bytes, name: str) -> ast.Module:
+    """Parse an adapter's source. Cached, because `fencepost test` looks its adapter up several times for each case."""
+    return ast.parse(source, name)
+
+
+def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Adapter:
+    try:
+        tree = _parse(file.read_bytes(), str(file))
+    except (OSError, SyntaxError, ValueError) as problem:
+        raise UnknownNameError(f"{file} can't be read as Python: {problem}") from problem
+    constants = dict(_assigned(tree.body))
+    functions = [node for node in _functions(tree.body) if node.name == class_name]
+    makes_locks = any([one.arg for one in node.args.args[3:4]] != ["wait_s"] for node in functions)
+    if functions:
+        form, can, bodies, whole = "context", frozenset(NEEDED_CALLS), [tree.body], True
+    else:
+        lineage = _class(class_name, tree, file)
+        class_name, bodies = lineage[0].name, [node.body for node in reversed(lineage)]
+        form, can, whole = _form(lineage) or "calls", _calls(lineage).union(NEEDED_CALLS), _whole(lineage)
+        functions = [node for body in bodies for node in _functions(body) if node.name in METHODS]
+    if form == "election":
+        can |= {"held"}
+    if form == "context" and "lock_shared" in can:
+        can |= {"acquire_shared"}
+    asynchronous = any(isinstance(node, ast.AsyncFunctionDef) for node in functions)
+    yields = any(isinstance(part, ast.Yield) for node in functions for part in ast.walk(node))
+    said: dict[str, Any] = {}
+    for body in bodies:
+        for attribute, value in _assigned(body):
+            if attribute in _ATTRIBUTES:
+                said[attribute] = _literal(value, constants, f"{attribute} of {class_name} in {file}")
+    return Adapter(
+        name,
+        file.resolve(),
+        root.resolve(),
+        module,
+        class_name,
+        _server(said.get("server"), file),
+        _packages(said.get("packages", []), file),
+        ({"lease": "renewed"} if form == "election" else {}) | _promises(said.get("promises", {}), file),
+        can,
+        makes_locks,
+        OPTIONAL_CLAIMS if form == "election" else _choices(said, "unpromised", OPTIONAL_CLAIMS, file),
+        may_have_more=not whole,
+        python=_python(said.get("python"), file),
+        form=form,
+        asynchronous=asynchronous or (False if whole and (form != "context" or yields) else None),
+        safe_for=_choices(said, "safe_for", SAFE_FOR, file),
+    )
+
+
+def _class(name: str, tree: ast.Module, file: Path) -> Sequence[ast.ClassDef]:
+    """Return the named class, or the first adapter class, followed by its bases. Raises UnknownNameError."""
+    classes = {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
+    if name and name not in classes:
+        raise UnknownNameError(f"{file} has no class {name}; there are {', '.join(classes) or 'none'}")
+    lineages = [list(_lineage(classes[one], classes)) for one in ([name] if name else classes)]
+    lineage = next((one for one in lineages if name or _form(one) == "calls"), None)
+    lineage = lineage or next(filter(_form, lineages), None)
+    if lineage is None:
+        raise UnknownNameError(f"{file} has no class with acquire and release, with lock, or with campaign")
+    if _whole(lineage) and _form(lineage) is None:  # otherwise the driver checks the inherited methods
+        missing = [call for call in NEEDED_CALLS if call not in _calls(lineage)]
+        raise UnknownNameError(f"{lineage[0].name} in {file} has no {' and no '.join(missing)}")
+    return lineage
+
+
+def _whole(lineage: Sequence[ast.ClassDef]) -> bool:
+    names = {node.name for node in lineage}
+    return all(isinstance(base, ast.Name) and base.id in names for node in lineage for base in node.bases)
+
+
+def _calls(lineage: Sequence[ast.ClassDef]) -> frozenset[str]:
+    return frozenset(one.name for node in lineage for one in _functions(node.body))
+
+
+def _functions(body: Sequence[ast.stmt]) -> list[ast.FunctionDef | ast.AsyncFunctionDef]:
+    return [node for node in body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
+
+
+def _form(lineage: Sequence[ast.ClassDef]) -> str | None:
+    return next((form for form, methods in _FORMS.items() if _calls(lineage).issuperset(methods)), None)
+
+
+def _lineage(node: ast.ClassDef, classes: Mapping[str, ast.ClassDef]) -> Iterator[ast.ClassDef]:
+    """Yield the class and its bases in the same file, nearest first."""
+    yield node
+    for base in node.bases:
+        if isinstance(base, ast.Name) and base.id in classes and classes[base.id] is not node:
+            yield from _lineage(classes[base.id], classes)
+
+
+def _assigned(body: Sequence[ast.stmt]) -> Iterator[tuple[str, ast.expr]]:
+    for statement in body:
+        if isinstance(statement, ast.Assign):
+            for target in statement.targets:
+                if isinstance(target, ast.Name):
+                    yield target.id, statement.value
+        elif isinstance(statement, ast.AnnAssign) and isinstance(statement.target, ast.Name) and statement.value:
+            yield statement.target.id, statement.value
+
+
+def _literal(value: ast.expr, constants: Mapping[str, ast.expr], what: str) -> Any:
+    if isinstance(value, ast.Name) and value.id in constants:
+        value = constants[value.id]
+    try:
+        return ast.literal_eval(value)
+    except (ValueError, TypeError):
+        raise UnknownNameError(
+            f"{what} is {ast.unparse(value)}: it has to be written out, as the file isn't run"
+        ) from None
+
+
+def _server(said: Any, file: Path) -> str | None:
+    if said is not None and (not isinstance(said, str) or not said):
+        raise UnknownNameError(f"server in {file} is {said!r}: the name of a system is needed, such as 'redis'")
+    return said
+
+
+def _packages(said: Any, file: Path) -> tuple[str, ...]:
+    if not isinstance(said, list | tuple) or not all(isinstance(package, str) and package.strip() for package in said):
+        raise UnknownNameError(f"packages in {file} is {said!r}: a list such as ['redis==8.2.1'] is needed")
+    if options := [package for package in said if package.strip().startswith("-")]:
+        raise UnknownNameError(f"packages in {file} has {options[0]!r}: packages are needed, not options")
+    return tuple(located(package.strip(), file.parent) for package in said)
+
+
+def _python(said: Any, file: Path) -> str | None:
+    if said is not None and (not isinstance(said, str) or specifier(said) is None):
+        raise UnknownNameError(f"python in {file} is {said!r}; expected a string with {A_PYTHON}")
+    return said
+
+
+def _promises(said: Any, file: Path) -> dict[str, Any]:
+    if not isinstance(said, dict) or not all(isinstance(name, str) for name in said):
+        raise UnknownNameError(f"promises in {file} is {said!r}: a dictionary such as {{'lease': 'renewed'}} is needed")
+    return said
+
+
+def _choices(attributes: Mapping[str, Any], name: str, known: Sequence[str], file: Path) -> tuple[str, ...]:
+    said = attributes.get(name, [])
+    if not isinstance(said, list | tuple) or not all(one in known for one in said):
+        raise UnknownNameError(f"{name} in {file} is {said!r}: a list of some of {list(known)} is needed")
+    return tuple(said)

@@ -1,0 +1,62 @@
+"""The entry point of a Python client's process: `python client_main.py FD ROOT FILE MODULE NAME`.
+
+It runs in the library's environment, where Fencepost is not installed, so it loads the `runtime` package by its path.
+FD is a stream socket for one client, or a packet socket for a fork server.
+"""
+
+import sys
+
+if __name__ == "__main__" and not getattr(sys.flags, "safe_path", False):
+    del sys.path[0]  # the modules beside this script must not hide the library's
+
+import importlib
+import importlib.util
+import os
+import socket
+from typing import Any
+
+RUNTIME = "_fencepost_runtime"
+
+
+def load_file(name: str, file: str) -> Any:
+    spec = importlib.util.spec_from_file_location(name, file)
+    assert spec is not None
+    assert spec.loader is not None
+    module = sys.modules[name] = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    return module
+
+
+def load_adapter(root: str, file: str, module: str, name: str) -> Any:
+    """Import and return the adapter `name`.
+
+    An adapter named redis.py must not hide the library, so its module gets another name and its directory comes last in
+    `sys.path`.
+    """
+    sys.path.append(root)
+    return getattr(importlib.import_module(module) if "." in module else load_file(f"{module}_adapter", file), name)
+
+
+def main(fd: str, *adapter: str) -> None:
+    load_file(RUNTIME, os.path.join(os.path.dirname(__file__), "runtime", "__init__.py"))
+    calls, fork_server, call_routing, subreaper = (
+        importlib.import_module(f"{RUNTIME}.{name}") for name in ("calls", "fork_server", "call_routing", "subreaper")
+    )
+    channel = socket.socket(fileno=int(fd))
+    subreaper.adopt_orphans()
+    if channel.type == socket.SOCK_SEQPACKET:
+        # Each client loads the adapter's file again, since that may draw an owner ID at module level.
+        channel = fork_server.serve(channel, lambda: load_adapter(*adapter))
+        subreaper.adopt_orphans()
+    channel.set_inheritable(False)
+    try:
+        factory = load_adapter(*adapter)
+    except BaseException as error:
+        call_routing.send(channel, {"id": 0, "python": sys.version.split()[0], **calls.raised(error)})
+        raise
+    call_routing.send(channel, {"id": 0, "ok": {}})
+    call_routing.Scheduler(channel, factory).run()
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

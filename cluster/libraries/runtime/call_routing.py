@@ -1,0 +1,186 @@
+"""Routes each call to the thread, task or forked child that is to make it.
+
+Calls and answers are JSON lines on a socket; standard output and error belong to the library. A reader thread only
+routes, so a blocked call holds up no other thread's call. Thread 0 is the main thread, where libraries may expect to
+run. For an asynchronous adapter the main thread runs an event loop, also between calls, and each "thread" is one
+long-lived task, because some locks belong to the task that acquired them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import socket
+import threading
+import traceback
+from collections import deque
+from queue import SimpleQueue
+from typing import Any, Iterator, NoReturn
+
+from .adapter_forms import NeedsEventLoopError
+from .calls import UNABLE, Client, Message, is_asynchronous
+
+
+def send(channel: socket.socket, message: Message) -> None:
+    """Write one short line in one system call, so that threads and forked children need no lock."""
+    channel.sendall(json.dumps(message).encode() + b"\n")
+
+
+class Inbox:
+    """One thread's calls. Some libraries report a lost lock by interrupting the main thread. That exception is raised
+    just as a wait ends, so the wait must not be what removes the call from the queue."""
+
+    def __init__(self) -> None:
+        self._calls: deque[Message | None] = deque()
+        self._wakeups: SimpleQueue[None] = SimpleQueue()
+
+    def put(self, call: Message | None) -> None:
+        self._calls.append(call)
+        self._wakeups.put(None)
+
+    def calls(self) -> Iterator[Message]:
+        """Yield calls until None is put."""
+        while True:
+            try:
+                while not self._calls:
+                    self._wakeups.get()
+                if (call := self._calls.popleft()) is None:
+                    return
+                yield call
+            except KeyboardInterrupt:
+                traceback.print_exc()
+
+
+class Scheduler:
+    def __init__(self, channel: socket.socket, factory: Any) -> None:
+        self._channel = channel
+        self._pid = os.getpid()
+        self._client = Client(factory, self._send)
+        self._forks = hasattr(factory, "campaign")
+        self._threads = {0: Inbox()}
+        self._children: dict[int, socket.socket] = {}
+        self._tasks: dict[int, tuple[asyncio.Task[None], asyncio.Queue[Message]]] = {}
+        self._running: dict[int, Message] = {}
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._routing = threading.Lock()
+        if is_asynchronous(factory):
+            self._switch_to_event_loop()
+
+    def run(self) -> NoReturn:
+        threading.Thread(target=self._read, name="fencepost-calls", daemon=True).start()
+        self._serve_thread(self._threads[0])
+        assert self._loop is not None
+        asyncio.set_event_loop(self._loop)
+        self._client.in_event_loop = True
+        while True:
+            try:
+                self._loop.run_forever()
+            except KeyboardInterrupt:
+                traceback.print_exc()
+
+    def _send(self, message: Message) -> None:
+        if os.getpid() != self._pid:
+            os._exit(0)  # the library forked, and this copy is not the client
+        send(self._channel, {**message, "forks": self._forks, "asynchronous": self._loop is not None})
+
+    def _read(self) -> NoReturn:
+        try:
+            for line in self._channel.makefile("rb"):
+                self._route(json.loads(line))
+        except Exception:
+            traceback.print_exc()
+        os._exit(0)  # without waiting for the library's threads
+
+    def _route(self, call: Message) -> None:
+        with self._routing:
+            if self._loop is not None:
+                self._loop.call_soon_threadsafe(self._route_to_task, call)
+            elif call.get("child") in self._children:
+                send(self._children[call["child"]], call)
+            elif call["call"] != "cancel":
+                number = 0 if call.get("child") else call.get("thread", 0)
+                if number not in self._threads:
+                    inbox = self._threads[number] = Inbox()
+                    threading.Thread(target=self._serve_thread, args=(inbox,), daemon=True).start()
+                self._threads[number].put(call)
+
+    def _switch_to_event_loop(self) -> None:
+        with self._routing:
+            if self._loop is None:
+                self._loop = asyncio.new_event_loop()
+                self._threads[0].put(None)
+
+    def _serve_thread(self, inbox: Inbox) -> None:
+        for call in inbox.calls():
+            if call.get("child"):
+                self._fork(call)
+                continue
+            try:
+                self._execute(call)
+            except NeedsEventLoopError:
+                self._switch_to_event_loop()
+                self._route(call)
+
+    def _execute(self, call: Message) -> None:
+        coroutine = self._client.answer(call)
+        try:
+            coroutine.send(None)
+            coroutine.throw(TypeError("the call returned an awaitable: declare the adapter's method with `async def`"))
+        except StopIteration as end:
+            self._send({"id": call["id"], **end.value})
+
+    def _fork(self, first: Message) -> None:
+        """Start a child that makes this call and all later ones with its number."""
+        self._children[first["child"]], theirs = socket.socketpair()
+        if os.fork() != 0:
+            theirs.close()
+            return
+        try:
+            self._pid = os.getpid()
+            self._children[first["child"]].close()
+            self._execute(first)
+            for line in theirs.makefile("rb"):
+                self._execute(json.loads(line))
+        except NeedsEventLoopError:
+            self._send({"id": first["id"], "fail": UNABLE})
+        finally:
+            os._exit(0)
+
+    def _route_to_task(self, call: Message) -> None:
+        number = call.get("thread", 0)
+        if call["call"] == "cancel":
+            for running in self._running.values():
+                self._cancel(running)
+        elif call.get("child"):
+            self._send({"id": call["id"], "fail": UNABLE})  # an event loop does not survive a fork
+        else:
+            if number not in self._tasks:
+                self._tasks[number] = asyncio.create_task(self._serve_task(number)), asyncio.Queue()
+            self._tasks[number][1].put_nowait(call)
+
+    async def _serve_task(self, number: int) -> None:
+        task, queue = self._tasks[number]
+        while True:
+            try:
+                call = self._running[number] = await queue.get()
+            except asyncio.CancelledError:  # some libraries cancel the holder's task when its lock is lost
+                traceback.print_exc()
+            else:
+                if "cancel_ms" in call:
+                    task.get_loop().call_later(call["cancel_ms"] / 1000, self._cancel, call)
+                self._send({"id": call["id"], **await self._client.answer(call)})
+                del self._running[number]
+            if hasattr(task, "uncancel"):  # since Python 3.11
+                task.uncancel()
+
+    def _cancel(self, call: Message) -> None:
+        """Cancel the call's task, unless the lock has already been granted.
+
+        After the grant, only the adapter's `token` is still running, and cancelling that would make the harness leak
+        the lock.
+        """
+        number = call.get("thread", 0)
+        if self._running.get(number) is call and not call.get("granted") and not call.get("cancelled"):
+            call["cancelled"] = True
+            self._tasks[number][0].cancel()

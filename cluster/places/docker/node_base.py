@@ -1,0 +1,166 @@
+"""The life cycle, log and wall clock of a node's container, whoever created it."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from docker.models.containers import Container
+
+from cluster.errors import PlaceError
+from cluster.places.base import ClockOffset, ClockSetting, ProcessState
+from cluster.places.docker.clock import HelperClock, open_clock
+from cluster.places.docker.container_settings import Containers, fate
+from cluster.places.docker.log_follower import LogFollower
+from cluster.places.processes.node_log import NodeLog
+from cluster.places.processes.process_tree_clock import TreeClock, patching
+from cluster.redaction import redact
+
+STOP_BUDGET_S = 3
+END_BUDGET_S = 10.0
+STATE_POLL_S = 0.02
+
+LOG_NAME = "node.log"
+
+
+class ContainerNode:
+    """Controls the container of one node.
+
+    `home` is the node's directory in the run directory. All methods raise PlaceError.
+    """
+
+    def __init__(self, containers: Containers, name: str, home: Path, container: Container | None = None) -> None:
+        self.log = NodeLog(home / LOG_NAME)
+        self._containers = containers
+        self._name = name
+        self._container = container
+        self._follower: LogFollower | None = None
+        self._wall: TreeClock | HelperClock | None = None  # of the current process
+        self._doomed = False  # signalled to exit, but possibly still alive
+        self._lock = asyncio.Lock()  # one change at a time
+
+    async def start(self) -> None:
+        async with self._lock:
+            if self._doomed:
+                # An interrupted kill or stop must not leave a dying process that counts as running.
+                await self._kill()
+            if await self.state() is not ProcessState.DEAD:
+                return
+            container = await self._ensure_container()
+            self._doomed, self._wall = False, None
+            await self.follow_log()
+            await self._containers.engine.call(f"{self._name} could not be started", container.start)
+
+    async def _ensure_container(self) -> Container:
+        assert self._container is not None
+        return self._container
+
+    async def follow_log(self) -> None:
+        """Record the output of the container's next start."""
+        assert self._container is not None
+        await self.drain_log()
+        self.log.begin()
+        failure = f"the output of {self._name} could not be read"
+        self._follower = await self._containers.engine.call(failure, LogFollower, self._container, self.log.path)
+
+    async def drain_log(self) -> None:
+        if self._follower is not None:
+            await asyncio.to_thread(self._follower.drain)
+
+    async def kill(self) -> None:
+        async with self._lock:
+            await self._kill()
+
+    async def stop(self) -> None:
+        async with self._lock:
+            self._doomed = True
+            state = await self.state()
+            if state is ProcessState.DEAD:
+                return
+            if state is ProcessState.PAUSED:
+                await self._change("resumed", lambda container: container.unpause())
+            await self._change("stopped", lambda container: container.stop(timeout=STOP_BUDGET_S))
+            await self.drain_log()
+
+    async def pause(self) -> None:
+        async with self._lock:
+            if await self.state() is ProcessState.RUNNING:
+                await self._change("paused", lambda container: container.pause())
+            if await self.state() is ProcessState.DEAD:
+                raise PlaceError(f"a dead node can't be paused: {await self.account()}")
+
+    async def resume(self) -> None:
+        async with self._lock:
+            if await self.state() is ProcessState.PAUSED:
+                await self._change("resumed", lambda container: container.unpause())
+
+    async def state(self) -> ProcessState:
+        if self._container is None:
+            return ProcessState.DEAD
+        state = await self._containers.inspect(self._container)
+        if state["Paused"]:
+            return ProcessState.PAUSED
+        return ProcessState.RUNNING if state["Running"] else ProcessState.DEAD
+
+    async def account(self) -> str:
+        """Describe the container's state and the end of its log."""
+        state = None if self._container is None else await self._containers.inspect(self._container)
+        if self._container is None or state is None or state["Status"] == "created":
+            return f"{self._name} was never started; it logged nothing"
+        if not state["Running"]:
+            await self.drain_log()
+        config = await self._containers.inspect(self._container, "HostConfig")
+        return f"{self._name} {fate(state, config['Memory'])}; {self.log.tail()}"
+
+    async def unhealthy(self) -> str | None:
+        """Return the health check's status and last output; None if it passes or there is none."""
+        assert self._container is not None
+        health = (await self._containers.inspect(self._container)).get("Health")
+        if not health or health["Status"] == "healthy":
+            return None
+        output = redact(health["Log"][-1]["Output"].strip()) if health["Log"] else ""
+        return f"its health check reports {health['Status']}" + (f": {output}" if output else "")
+
+    async def shift_wall_clock(self, setting: ClockSetting) -> None:
+        async with self._lock:
+            await patching(partial((await self._clock()).shift, setting.step_ns, setting.rate))
+
+    async def wall_clock_offset(self) -> ClockOffset:
+        async with self._lock:
+            return await patching((await self._clock()).offset)
+
+    async def reset_wall_clock(self) -> None:
+        async with self._lock:
+            # A restarted process has the true time.
+            if self._wall is not None and await self.state() is not ProcessState.DEAD:
+                await patching(self._wall.reset)
+
+    async def _clock(self) -> TreeClock | HelperClock:
+        if self._container is None or not (pid := (await self._containers.inspect(self._container))["Pid"]):
+            raise PlaceError(f"{self._name} is dead, and has no clock")
+        if self._wall is None:
+            self._wall = await patching(partial(open_clock, self._containers, self._name, self._container, pid))
+        return self._wall
+
+    async def _kill(self) -> None:
+        self._doomed = True
+        if await self.state() is ProcessState.DEAD:
+            return
+        await self._change("killed", lambda container: container.kill())
+        deadline = time.monotonic() + END_BUDGET_S
+        while await self.state() is not ProcessState.DEAD:
+            if time.monotonic() > deadline:
+                raise PlaceError(f"{self._name} did not exit within {END_BUDGET_S:g}s of SIGKILL")
+            await asyncio.sleep(STATE_POLL_S)
+
+    async def _change(self, done: str, work: Callable[[Container], object]) -> None:
+        """Apply an operation to the container, tolerating that it has exited meanwhile."""
+        assert self._container is not None
+        try:
+            await self._containers.engine.call(f"{self._name} could not be {done}", work, self._container)
+        except PlaceError:
+            if await self.state() is not ProcessState.DEAD:
+                raise

@@ -1,0 +1,198 @@
+"""What every run in Docker has: a network of its own, an agent beside each node, and clean-up.
+
+Each node has two containers. The agent's (`cluster.places.agents.agent`) owns the network namespace: addresses, packet
+filter and link proxies. The node's container joins that namespace. As a result,
+
+- a restarted node keeps its address and its partitions, with no moment in which it could talk unfiltered;
+- a paused node's links can still be cut and probed;
+- the node's image needs no tools.
+
+Cuts expire unless they are renewed (`cluster.places.agents.agent_client`). Every resource has the labels of
+`cluster.places.docker.engine`, by which the reaper, `fencepost heal` and `fencepost clean` find it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import secrets
+from abc import ABC, abstractmethod
+from collections.abc import Collection, Sequence
+from pathlib import Path
+from typing import Generic, TypeVar
+
+from cluster.errors import PlaceError
+from cluster.places.agents.agent_client import Agents
+from cluster.places.base import SHAPING, Capability, Clock, ClockOffset, ClockSetting, ProcessState, usable
+from cluster.places.docker import engine as docker_engine
+from cluster.places.docker import image_build
+from cluster.places.docker.container_settings import Containers
+from cluster.places.docker.engine import Engine
+from cluster.places.docker.networks import Networks
+from cluster.places.docker.node_base import ContainerNode
+from cluster.places.links import Linked
+from cluster.places.processes import vdso
+from cluster.places.processes.reaper import Reaper
+from cluster.systems.base import Address, System
+
+SETTLE_BUDGET_S = 20.0
+
+N = TypeVar("N", bound=ContainerNode)
+
+logger = logging.getLogger(__name__)
+
+
+class ContainerPlace(Linked, ABC, Generic[N]):
+    """The base of the Docker places (`cluster.places.base.Place`). A subclass creates the networks and containers."""
+
+    name = "docker"
+    #: Two containers per node take this long to start on a busy machine.
+    start_budget_s = 180.0
+    capabilities = frozenset(
+        {
+            Capability.CUT_LINKS,
+            Capability.KILL,
+            Capability.PAUSE,
+            Capability.CUT_CLIENTS,
+            Capability.SHAPE_LINKS,
+            Capability.LOSE_PACKETS,
+            *([Capability.TURN_WALL_CLOCKS] if vdso.supported() else []),
+        }
+    )
+    _networks: Networks
+
+    def __init__(self, system: System, nodes: Sequence[str], folder: Path) -> None:
+        self.system = system
+        self.nodes: Sequence[str] = tuple(nodes)
+        #: Identifies the run in the engine's labels and names.
+        self.run = secrets.token_hex(4)
+        self._folder = folder.resolve()
+        self._agents = Agents()
+        self._engine: Engine | None = None
+        self._reaper = Reaper("cluster.places.docker.reaper", self.run, str(self._folder))
+        self._nodes: dict[str, N] = {}
+        self._equipment: frozenset[Capability] = frozenset()
+
+    def equip(self, capabilities: Collection[Capability]) -> None:
+        self._equipment = usable(capabilities, self.system)
+
+    async def start(self) -> None:
+        try:
+            self._engine = engine = await asyncio.to_thread(Engine)
+            try:
+                await self._reaper.start()
+            except OSError as problem:
+                raise PlaceError(f"the clean-up process could not be started: {problem}") from problem
+            image = await engine.call("the image", image_build.ensure, engine.client, logger.info)
+            await self._launch(Containers(engine, self.run, self._folder, image))
+        except BaseException:
+            await self.close()
+            raise
+
+    @abstractmethod
+    async def _launch(self, containers: Containers) -> None:
+        """Set `_networks` and `_nodes`, and start every node."""
+
+    async def _proxy_links(self) -> None:
+        """Route connections between nodes through their agents, if the run will shape links."""
+        for node in self.nodes if self._equipment & SHAPING else ():
+            await self._agents.proxy_links(node, framed=Capability.SHAPE_FRAMES in self._equipment, transparent=True)
+
+    def client_address(self, node: str) -> Address:
+        self._node(node)
+        network = self._networks.by_node[node]
+        return network.inner if self._networks.direct else network.published
+
+    async def start_node(self, node: str) -> None:
+        await self._node(node).start()
+
+    async def kill_node(self, node: str) -> None:
+        await self._node(node).kill()
+
+    async def stop_node(self, node: str) -> None:
+        await self._node(node).stop()
+
+    async def pause_node(self, node: str) -> None:
+        await self._node(node).pause()
+
+    async def resume_node(self, node: str) -> None:
+        await self._node(node).resume()
+
+    async def state(self, node: str) -> ProcessState:
+        return await self._node(node).state()
+
+    async def account(self, node: str) -> str:
+        return await self._node(node).account()
+
+    async def read_log(self, node: str, offset: int) -> tuple[bytes, int]:
+        return self._node(node).log.read(offset)
+
+    @property
+    def links(self) -> Agents:
+        return self._agents
+
+    async def cut_clients(self, nodes: Collection[str]) -> None:
+        if not self._networks.direct or Capability.CUT_CLIENTS not in self._equipment:
+            raise PlaceError("clients share the harness's route: this machine does not reach containers directly")
+        await self._agents.cut_clients(dict.fromkeys(nodes, self._networks.gateway))
+
+    async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
+        await self._node(node).shift_wall_clock(setting)
+
+    async def wall_clock_offset(self, node: str) -> ClockOffset | None:
+        return await self._node(node).wall_clock_offset()
+
+    async def reset_clock(self, node: str, clock: Clock) -> None:
+        await self._node(node).reset_wall_clock()
+
+    async def lost(self) -> str | None:
+        """Report agents that have exited, which no fault causes."""
+        engine = self._engine
+        if engine is None:
+            return None
+        what, role = "the engine no longer answers", docker_engine.AGENT_ROLE
+        alive = await engine.call(what, docker_engine.alive, engine.client, self.run, role)
+        ended = [node for node in self.nodes if node not in alive]
+        if not ended:
+            return None
+        return f"the engine was stopped, or its containers were: those of {', '.join(ended)} are no longer up"
+
+    async def close(self) -> None:
+        await self._agents.close()
+        engine = self._engine
+        if engine is None:
+            return
+        await engine.settle(SETTLE_BUDGET_S)
+        problems: list[str] = []
+        try:
+            for outcome in await asyncio.gather(*map(self.stop_node, self._nodes), return_exceptions=True):
+                if isinstance(outcome, PlaceError):
+                    problems.append(str(outcome))
+        finally:
+            # Removal is forced, so it also works after a cancelled stop, and its thread outlives a cancellation.
+            self._engine = None
+            problems += await asyncio.to_thread(self._collect_and_remove, engine)
+            await self._reaper.stop()
+        if problems:
+            raise PlaceError("; ".join(problems))
+
+    def _collect_and_remove(self, engine: Engine) -> list[str]:
+        problems: list[str] = []
+        try:
+            for left in docker_engine.resources(engine.client, self.run):
+                problems += docker_engine.collect_logs(left, self._folder)
+            docker_engine.remove(engine.client, self.run)
+        except PlaceError as problem:
+            problems.append(str(problem))
+        finally:
+            engine.close()
+        return problems
+
+    def _home(self, node: str) -> Path:
+        return self._folder / "nodes" / node
+
+    def _node(self, node: str) -> N:
+        try:
+            return self._nodes[node]
+        except KeyError:
+            raise PlaceError(f"there is no node {node}; the place has {', '.join(self._nodes) or 'none yet'}") from None

@@ -1,0 +1,86 @@
+"""Checks that hosts meet the requirements, before a run and for `fencepost doctor`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+
+from cluster.errors import PlaceError
+from cluster.image import wheel
+from cluster.places.processes import vdso
+from cluster.places.ssh.connection import Connection
+from cluster.places.ssh.host_commands import Remote
+from cluster.places.ssh.host_config import Host
+from cluster.places.ssh.host_info import HostInfo
+
+THREADS = 32
+
+
+def look(hosts: Sequence[Host], *, accept_new: bool = False) -> list[HostInfo | str]:
+    """Inspect all hosts in parallel. Return each host's properties or an error message."""
+
+    def look_at(host: Host) -> HostInfo | str:
+        connection = Connection(host, accept_new=accept_new)
+        try:
+            return Remote(connection).look()
+        except PlaceError as problem:
+            return str(problem)
+        finally:
+            connection.close()
+
+    # Accepting a key appends to known_hosts, so visit the hosts one at a time in that case.
+    with ThreadPoolExecutor(1 if accept_new else THREADS) as threads:
+        return list(threads.map(look_at, hosts))
+
+
+def lacks(host: Host, found: HostInfo, *, root: bool = False) -> list[str]:
+    """Return the host's unmet requirements, with remedies. `root` means that the run needs root privileges."""
+    problems = []
+    if not found.free:
+        problems.append(
+            f"{host}: port {host.node_port} is in use, perhaps by leftovers of another run (remove them with "
+            "`fencepost clean --hosts FILE`); set `node_port` in the hosts file to use another port"
+        )
+    if root and found.rights:
+        remedy = "log in as root, or let the user use sudo without a password (NOPASSWD in /etc/sudoers.d)"
+        problems.append(f"{host}: cuts and wall clocks need root: {found.rights}; {remedy}")
+    elif root and not found.filters:
+        problems.append(f"{host}: no packet filter is installed: apt-get install nftables (or iptables)")
+    return problems
+
+
+def describe(found: HostInfo) -> str:
+    """Return a one-line summary of the host."""
+    rights = ("sudo" if found.sudo else "root") if not found.rights else f"no root ({found.rights})"
+    parts = [
+        f"Python {'.'.join(map(str, found.python))} on {found.machine}, Linux {found.release}",
+        rights,
+        f"packet filter: {', '.join(found.filters) or 'none'}",
+        wall_clock(found) or "wall clocks can be skewed",
+        "the agent runs as a systemd unit" if found.systemd else "",
+    ]
+    return "; ".join(filter(None, parts))
+
+
+def wall_clock(found: HostInfo) -> str:
+    """Return why wall clocks cannot be skewed on the host, or "" if they can."""
+    if found.target.machine not in vdso.MACHINES:
+        return f"wall clocks can't be skewed on {found.machine}"
+    return f"wall clocks can't be skewed: /proc/PID/mem: {found.memory}" if found.memory else ""
+
+
+def prepare(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:
+    """Check that every host is reachable and meets the basic requirements, and build its wheel. Raises PlaceError
+    listing all problems."""
+    problems: list[str] = []
+    looks = look(hosts, accept_new=accept_new)
+    for host, found in zip(hosts, looks, strict=True):
+        if isinstance(found, str):
+            problems.append(found)
+        else:
+            say(f"{host}: {describe(found)}")
+            problems += lacks(host, found)
+    if problems:
+        raise PlaceError("\n".join(problems))
+    for target in dict.fromkeys(found.target for found in looks if not isinstance(found, str)):
+        wheel.cached(target, say)

@@ -1,0 +1,133 @@
+"""Enforces the contract of `cluster.systems.base` on a system module, so that a faulty module cannot spoil a run.
+
+A module may hang, turn a cancellation into its own error, raise where it must return, or block the event loop. None of
+these may stall a run or be attributed to the service. After `Contract.enforce`, every call is wrapped:
+
+- A call that overruns its timeout by `SLACK_S` is abandoned and counts as unanswered.
+- An exception that the contract forbids becomes a `ContractError` that names the call. A failed status only counts as
+  missing, because a run can continue without it.
+- A call that blocks the event loop is interrupted by `fencepost.runs.event_loop_stalls`, which identifies it with
+  `calling`.
+
+`breaches` reports all of them.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping
+from types import FrameType
+from typing import Any, TypeVar
+
+from cluster.concurrency import DeadlineError, within
+from cluster.errors import PlaceError
+from cluster.systems.base import NodeUnreachable, Outcome, System
+
+T = TypeVar("T")
+
+#: How long a call may overrun its timeout.
+SLACK_S = 2.0
+
+
+class ContractError(PlaceError):
+    """The system module broke its contract; the message names the call."""
+
+
+class Stalled(BaseException):
+    """Raised in the middle of a call that blocks the event loop."""
+
+
+def _unreachable(words: str) -> Any:
+    raise NodeUnreachable(words)
+
+
+#: The asynchronous calls, and the result of each when it is unanswered.
+_UNANSWERED: Mapping[str, Callable[[str], Any]] = {
+    "status": _unreachable,
+    "connect": _unreachable,
+    **dict.fromkeys(("ready", "probe", "probe_port"), lambda _: False),
+    **dict.fromkeys(("move_leadership", "add_member", "remove_member"), lambda words: Outcome("info", error=words)),
+}
+_SYNCHRONOUS = ("launch", "version")
+
+
+class Contract:
+    def __init__(self) -> None:
+        self._breaches: Counter[str] = Counter()
+
+    def enforce(self, system: System) -> None:
+        """Wrap the system's calls in place."""
+        calls = {name: self._limited(name, getattr(system, name)) for name in _UNANSWERED if hasattr(system, name)}
+        calls |= {name: self._named(name, getattr(system, name)) for name in _SYNCHRONOUS}
+        theirs = type(system)
+        members = {"__slots__": (), "__module__": theirs.__module__, "__qualname__": theirs.__qualname__}
+        # Swapping in a subclass keeps the object's identity and isinstance checks, and no caller can bypass the limits.
+        ours = type(theirs.__name__, (theirs,), members | {name: staticmethod(call) for name, call in calls.items()})
+        object.__setattr__(system, "__class__", ours)
+
+    def breaches(self) -> tuple[str, ...]:
+        """Return a description of each distinct breach."""
+        return tuple(
+            f"the system's module: {words}" + (f" ({count:,} times)" if count > 1 else "")
+            for words, count in self._breaches.items()
+        )
+
+    def note(self, words: str) -> None:
+        self._breaches[words] += 1
+
+    def _limited(self, name: str, theirs: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
+        async def call(*args: Any, **named: Any) -> Any:
+            limit_s = named.get("timeout", args[-1] if args else 0.0) + SLACK_S
+            try:
+                return await within(foreign(name, theirs, *args, **named), limit_s)
+            except (NodeUnreachable, PlaceError):
+                raise
+            except DeadlineError:
+                words = f"{name} did not end within {limit_s:g} s"
+                self.note(words)
+                return _UNANSWERED[name](words)
+            except Exception as problem:
+                words = f"{name} raised {problem!r}"
+                self.note(words)
+                if name == "status":
+                    raise NodeUnreachable(words) from problem
+                raise ContractError(words) from problem
+
+        return call
+
+    def _named(self, name: str, theirs: Callable[..., Any]) -> Callable[..., Any]:
+        def call(*args: Any, **named: Any) -> Any:
+            try:
+                return _at_once(name, theirs, *args, **named)
+            except PlaceError:
+                raise
+            except Exception as problem:
+                words = f"{name} raised {problem!r}"
+                self.note(words)
+                raise ContractError(words) from problem
+
+        return call
+
+
+async def foreign(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **named: Any) -> T:  # noqa: ARG001
+    """Await the third-party function `theirs` in a stack frame from which `calling` can read the name `call`."""
+    try:
+        return await theirs(*args, **named)
+    except (Stalled, SystemExit) as end:  # neither of which may end the event loop
+        raise RuntimeError(repr(end) if isinstance(end, SystemExit) else str(end)) from end
+
+
+def _at_once(call: str, theirs: Callable[..., T], *args: Any, **named: Any) -> T:  # noqa: ARG001
+    try:
+        return theirs(*args, **named)
+    except (Stalled, SystemExit) as end:
+        raise RuntimeError(repr(end) if isinstance(end, SystemExit) else str(end)) from end
+
+
+def calling(frame: FrameType | None) -> str | None:
+    """Return the name of the third-party call on this stack, or None."""
+    while frame is not None:
+        if frame.f_code in (foreign.__code__, _at_once.__code__):
+            return str(frame.f_locals["call"])
+        frame = frame.f_back
+    return None

@@ -1,0 +1,41 @@
+"""Formats `fencepost` command lines that the user can paste into a shell."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from fencepost.terminal_escaping import quoted
+
+NAME = "fencepost"
+#: Set in the environment of a run whose caller holds the other end of its standard input.
+CALLED = "FENCEPOST_CALLED"
+#: What `python -m fencepost` runs.
+MODULE = Path(__file__).with_name("__main__.py")
+
+
+def command(arguments: Sequence[str]) -> str:
+    """Return a quoted shell command.
+
+    The program is `fencepost` if PATH resolves that to this program. Otherwise it is written as it was started, such as
+    .venv/bin/fencepost or python -m fencepost.
+    """
+    return " ".join(map(quoted, [*_program(), *arguments]))
+
+
+def is_command() -> bool:
+    """Return whether Fencepost is running as the main program rather than as a library."""
+    started = Path(sys.argv[0])
+    return (started.name == NAME and started.is_file()) or started == MODULE
+
+
+def _program() -> Sequence[str]:
+    started = Path(sys.argv[0])
+    if started == MODULE:
+        return sys.executable, "-m", NAME
+    if not is_command():  # there is no script to name
+        return (NAME,)
+    found = shutil.which(NAME)
+    return (NAME if found is not None and started.samefile(found) else sys.argv[0],)

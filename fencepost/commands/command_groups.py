@@ -1,0 +1,112 @@
+"""The commands of `fencepost`, grouped by task. A command's module is imported only when the command is used."""
+
+from __future__ import annotations
+
+import importlib
+import os
+from typing import Any
+
+import typer
+from typer.core import TyperCommand, TyperGroup
+
+from cluster.cli_common import RootGroup
+from fencepost import option_defaults
+from fencepost.exits import UserError
+
+#: By section of the help: each command's name, the module whose `app` defines it, and its summary.
+SECTIONS = {
+    "Test a lock": [
+        ("new", "new_and_try", "Create an adapter, a scenario or other starter files."),
+        ("test", "test", "Test a lock with every fault at every request."),
+        ("try", "new_and_try", "Try an adapter on a healthy server."),
+        ("run", "run", "Run one scenario and give a verdict."),
+        ("fuzz", "fuzz", "Search for violations with many seeds."),
+        ("validate", "validate", "Validate files and show the faults that they plan."),
+        ("scenarios", "scenarios_and_docs", "List, show and copy the shipped scenarios."),
+    ],
+    "Investigate a violation": [
+        ("explain", "explain", "Explain a violation step by step."),
+        ("open", "explain", "Open a run's report in the browser."),
+        ("repro", "run", "Reproduce a run or a bug report from its YAML file."),
+        ("shrink", "shrink", "Minimize a failing scenario."),
+        ("runs", "run", "List the stored runs, newest first."),
+    ],
+    "Nightly suites and releases": [
+        ("suite", "suite", "Run many scenarios and report new findings."),
+        ("audit", "audit", "Test a release and keep verifiable evidence."),
+        ("diff", "diff_and_gc", "Compare two versions, scenario by scenario."),
+        ("serve", "serve", "Browse runs and findings."),
+    ],
+    "Check histories and logs": [
+        ("check", "histories", "Check a history, a recording or log files."),
+        ("lint", "histories", "Report suspicious entries in a history."),
+        ("export", "histories", "Convert a history to another format."),
+        ("verify", "histories", "Verify a certificate without trusting the checker."),
+    ],
+    "Set-up and maintenance": [
+        ("docs", "scenarios_and_docs", "Read the manual."),
+        ("doctor", "maintenance", "Show what this machine supports and what is missing."),
+        ("heal", "maintenance", "Undo the faults of a killed run."),
+        ("clean", "maintenance", "Remove the leftovers of all killed runs."),
+        ("gc", "diff_and_gc", "Delete old runs."),
+        ("image", "maintenance", "Build the Docker image for nodes."),
+    ],
+    "Develop lockd": [
+        ("mutants", "mutants", "Check that planted bugs are detected."),
+        ("explore", "explore", "Model-check a small cluster."),
+    ],
+}
+HIDDEN = {"field": "findings_page"}
+#: These only manage real processes. Commands that can also simulate leave the refusal to the place.
+NEED_PROCESSES = {"test", "try", "doctor", "heal", "clean", "image"}
+MODULES = {name: module for rows in SECTIONS.values() for name, module, _ in rows} | HIDDEN
+
+
+def load(name: str) -> Any:
+    """Import a command's module and return the command."""
+    holder = typer.Typer(rich_markup_mode=None)
+    holder.add_typer(importlib.import_module(f"fencepost.commands.{MODULES[name]}").app)
+    group = typer.main.get_command(holder)
+    assert isinstance(group, TyperGroup)
+    return group.commands[name]
+
+
+def _options(command: Any) -> dict[str, str]:
+    """Map each long option, without its dashes, to the name of its parameter."""
+    options = [one for one in command.params if one.param_type_name == "option"]
+    return {max(one.opts, key=len).removeprefix("--"): str(one.name) for one in options}
+
+
+def _all_names() -> set[str]:
+    return {*MODULES, *(option for name in MODULES for option in _options(load(name)))}
+
+
+class LazyGroup(RootGroup):
+    """Holds a placeholder per command, which is enough for completion and suggestions, until one is chosen."""
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        for rows in SECTIONS.values():
+            for name, _, summary in rows:
+                self.add_command(TyperCommand(name, help=summary))
+
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        if (name := args[0]) in MODULES:
+            if name in NEED_PROCESSES and not hasattr(os, "fork"):
+                raise UserError(f"`{name}` needs Linux (on Windows, use WSL)")
+            command = load(name)
+            if isinstance(command, TyperCommand):
+                options = _options(command)
+                option_defaults.warn_of_typos([name, *options], _all_names)
+                command.context_settings = {
+                    **command.context_settings,
+                    "default_map": option_defaults.of(name, options),
+                }
+            self.add_command(command)
+        return super().resolve_command(ctx, args)
+
+    def format_commands(self, ctx: Any, formatter: Any) -> None:
+        width = max(map(len, MODULES))
+        for title, rows in SECTIONS.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), summary) for name, _, summary in rows])

@@ -1,0 +1,98 @@
+"""`fencepost diff` and `fencepost gc`: compare and prune stored runs."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from rich.table import Table
+from rich.text import Text
+
+from cluster.quantities import parse_duration_ns
+from fencepost.commands.app import EPILOG, JsonOption, StoreOption, make_console, print_json
+from fencepost.exits import Exit, Finished, UserError
+from fencepost.maintenance import retention
+from fencepost.store import index
+from fencepost.store.index import Run
+from fencepost.suites import comparison
+from fencepost.suites.comparison import Change
+from fencepost.terminal_escaping import harmless
+
+app = typer.Typer()
+
+
+@app.command(epilog=EPILOG)
+def diff(
+    before: Annotated[str, typer.Argument(metavar="A", help="A version or commit of the subject, or a store.")],
+    after: Annotated[str, typer.Argument(metavar="B", help="The version, commit or store to compare with A.")],
+    folder: StoreOption = Path("store"),
+    as_json: JsonOption = False,
+) -> None:
+    """Compare two releases, scenario by scenario.
+
+    Exits with 1 if a scenario got worse, and with 2 if the releases have no scenario in common.
+    """
+    old, new = _runs(before, folder), _runs(after, folder)
+    rows = comparison.compare(old, new)
+    subjects = {"before": comparison.labels(old), "after": comparison.labels(new)}
+    console = make_console(as_json)
+    for side, labels in subjects.items():
+        console.print(Text(harmless(f"{side:<8}{'; '.join(labels)}")), soft_wrap=True)
+    table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
+    for column in ("scenario", "change", f"violated in {before}", f"in {after}"):
+        table.add_column(Text(column), overflow="fold")
+    styles = {Change.WORSE: "bold red", Change.BETTER: "bold green", Change.SAME: "dim"}
+    for row in rows:
+        change = Text(row.change, styles.get(row.change, "yellow"))
+        table.add_row(Text(row.scenario), change, row.before.words(), row.after.words())
+    console.print(table, soft_wrap=True)
+    if as_json:
+        print_json({"rows": [row.to_dict() for row in rows], **subjects})
+    if any(row.change is Change.WORSE for row in rows):
+        raise Finished(Exit.VIOLATED)
+    raise Finished(Exit.UNKNOWN if all(row.change is Change.MISSING for row in rows) else Exit.VALID)
+
+
+def _runs(of: str, store: Path) -> list[Run]:
+    """Return the runs in the directory `of`, or else those in `store` with that version or commit.
+
+    Raises UserError if there are none.
+    """
+    if Path(of).is_dir():
+        found = index.runs(Path(of))
+    else:
+        found = comparison.of(index.runs(store), of) if store.is_dir() else []
+    if not found:
+        known = dict.fromkeys(run.version for run in index.runs(store, keep=False) if run.version)
+        choice = f"; it has runs of {', '.join([*known][:10])}" if known else ""
+        raise UserError(f"{of}: no run in {store} has that version or commit, and no store has that name{choice}")
+    return found
+
+
+@app.command()
+def gc(
+    keep: Annotated[int, typer.Option(min=1, help="Keep this many runs per scenario and version.")] = 20,
+    age: Annotated[str, typer.Option(metavar="DURATION", help="Keep runs younger than this, such as 24h.")] = "720h",
+    delete: Annotated[bool, typer.Option("--delete", help="Delete the runs instead of only listing them.")] = False,
+    folder: StoreOption = Path("store"),
+) -> None:
+    """Delete old runs.
+
+    Findings and runs with an unexpected violation are always kept.
+    """
+    try:
+        young = timedelta(microseconds=parse_duration_ns(age) / 1000)
+    except ValueError as problem:
+        raise UserError(f"--age: found {age!r}; expected {problem}") from None
+    runs = index.runs(folder) if folder.is_dir() else []
+    found = retention.deletable(runs, keep, young, datetime.now(UTC))
+    if delete:
+        freed = retention.remove(folder, found)
+        print(f"{len(found)} of {len(runs)} runs deleted, {freed / 1e6:,.1f} MB")
+    else:
+        for run in found:
+            print(folder / run.folder)
+        print(f"{len(found)} of {len(runs)} runs would be deleted; --delete deletes them")
+    raise Finished(Exit.VALID)

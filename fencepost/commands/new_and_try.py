@@ -1,0 +1,124 @@
+"""`fencepost new` and `fencepost try`: create an adapter and try it on a healthy server."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+from pathlib import Path
+from typing import Annotated
+
+import typer
+from rich.text import Text
+
+from checker import PromiseError
+from checker.promises import OF_SEVERAL
+from cluster.pip_requirements import INSTALLED
+from cluster.registry import UnknownNameError, look_in
+from cluster.venvs import InstallError
+from fencepost.ci import workflow
+from fencepost.commands.app import StoreOption, make_console
+from fencepost.exits import Exit, Finished, UserError
+from fencepost.libraries import starter_files, try_session
+from fencepost.libraries.adapter_checks import CLIENTS, Mark, Trial
+from fencepost.scenario import adapters
+from fencepost.store import layout
+from fencepost.terminal_escaping import harmless
+
+app = typer.Typer()
+
+KINDS = ("library", "system", "scenario", "ci")
+
+
+@app.command()
+def new(
+    kind: Annotated[str, typer.Argument(metavar="library|system|scenario|ci", help="What to create.")],
+    name: Annotated[str | None, typer.Argument(metavar="NAME", help="Its name. For ci: github or gitlab.")] = None,
+    folder: Annotated[
+        Path, typer.Option("--folder", metavar="DIR", help="The directory to write the files to.")
+    ] = Path(),
+    language: Annotated[
+        str, typer.Option(metavar="NAME", help=f"The language of a library: {', '.join(starter_files.LANGUAGES)}.")
+    ] = "python",
+) -> None:
+    """Create starter files for a library, a system, a scenario or CI.
+
+    The files run unchanged, against an example lock.
+    """
+    if kind == "ci":
+        print("\n".join(workflow.write(name, folder)))
+        return
+    if kind not in KINDS:
+        raise UserError(f"new: found {kind!r}; expected one of {', '.join(KINDS)}")
+    if name is None:
+        raise UserError(f"new {kind}: a NAME is required")
+    write = {"library": starter_files.library, "system": starter_files.system, "scenario": starter_files.scenario}[kind]
+    language = language.lower()
+    if language != "python" and kind != "library":
+        raise UserError("new: --language applies only to a library")
+    written = write(name, folder) if language == "python" else starter_files.program(name, folder, language)
+    print(f"wrote {', '.join(map(str, written.files))}")
+    print("they run unchanged; replace the example with your lock, and check each step with:")
+    for command in written.next:
+        print(f"  {command}")
+
+
+@app.command("try")
+def try_adapter(
+    library: Annotated[str, typer.Argument(metavar="ADAPTER", help="MODULE:CLASS, or the YAML file of a program.")],
+    system: Annotated[str | None, typer.Option(metavar="NAME", help="The system, instead of the adapter's.")] = None,
+    installed: Annotated[
+        bool, typer.Option("--installed", help="Use the library that is installed beside Fencepost.")
+    ] = False,
+    store: StoreOption = Path("store"),
+) -> None:
+    """Try an adapter on a healthy server, and describe how the lock behaves.
+
+    Exits with 1 if the lock or its adapter misbehaves.
+    """
+    console = make_console(False)
+    look_in(Path.cwd())
+    try:
+        found = adapters.find(library, None)
+        promises = adapters.promised(found)
+        found = replace(found, packages=(INSTALLED,)) if installed else found
+    except (UnknownNameError, PromiseError) as problem:
+        raise UserError(str(problem)) from problem
+    if found.makes_locks:
+        raise UserError(f"{library} is a function, whose locks accept no wait timeout; `try` needs an adapter class")
+    served_by = system or found.server
+    if served_by is None:
+        raise UserError(f'{found.file} names no server: give it `server = "redis"`, or use --system')
+    folder = layout.create(store, f"try-{found.class_name}", link=False).path
+    colours = {Mark.FINE: "green", Mark.NOTE: "yellow", Mark.WRONG: "bold red"}
+    wrong = 0
+
+    def say(line: str) -> None:
+        console.print(Text(harmless(line), style="dim"), soft_wrap=True)
+
+    async def tried() -> Trial:
+        nonlocal wrong
+        async with try_session.opened(found, served_by, folder, CLIENTS, say) as clients:
+            trial = Trial(clients, promises)
+            async for answer in trial.run():
+                wrong += answer.mark is Mark.WRONG
+                mark = Text(f"{answer.mark:<6}", style=colours[answer.mark])
+                console.print(mark + Text(harmless(f"{answer.tried}: {answer.found}"), style=""), soft_wrap=True)
+            return trial
+
+    try:
+        asyncio.run(tried())
+    except (UnknownNameError, InstallError) as problem:
+        raise UserError(str(problem)) from problem
+    console.print()
+    for claim in adapters.CLAIMS:
+        if claim in OF_SEVERAL and not promises.several:
+            continue  # these claims apply only to locks with several holders
+        if (reason := adapters.unjudged(claim, found, promises)) is None:
+            console.print(f"can be judged      {claim}", soft_wrap=True)
+        else:
+            console.print(f"cannot be judged   {claim}: {reason}", soft_wrap=True)
+    if wrong:
+        console.print(
+            f"fix the checks marked wrong first; the clients' logs are in {folder / 'clients'}", soft_wrap=True
+        )
+    raise Finished(Exit.VIOLATED if wrong else Exit.VALID)

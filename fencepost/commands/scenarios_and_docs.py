@@ -1,0 +1,151 @@
+"""`fencepost scenarios` and `fencepost docs`: the shipped scenarios and manual."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+from textwrap import shorten
+from typing import Annotated
+
+import typer
+from rich.markdown import Markdown
+
+from fencepost import command_hints
+from fencepost.commands.app import JsonOption, make_console, print_json, write_file
+from fencepost.exits import Exit, Finished, UserError
+from fencepost.scenario import shipped
+
+app = typer.Typer()
+
+
+scenarios_app = typer.Typer(
+    help="List, show and copy the scenarios that come with Fencepost.", invoke_without_command=True
+)
+app.add_typer(scenarios_app, name="scenarios")
+
+Names = Annotated[list[str], typer.Argument(metavar="NAME...", help="Names, as `fencepost scenarios` lists them.")]
+
+DOCS = Path(__file__).parents[1] / "docs"
+SECTIONS = {
+    "start": "Getting started",
+    "guides": "Guides",
+    "reference": "Reference",
+    "internals": "Internals",
+    "": "Contents and results",
+}
+
+
+@scenarios_app.callback()
+def scenarios(context: typer.Context, as_json: JsonOption = False) -> None:
+    """List the scenarios if no subcommand is given. Every command that takes a scenario accepts these names."""
+    if context.invoked_subcommand is None:
+        _list(as_json)
+
+
+@scenarios_app.command("list")
+def list_scenarios(as_json: JsonOption = False) -> None:
+    """List the scenarios with their descriptions."""
+    _list(as_json)
+
+
+def _list(as_json: bool) -> None:
+    kinds = {"suites": shipped.suites(), "scenarios": shipped.scenarios()}
+    if as_json:
+        print_json({kind: {name: shipped.about(file) for name, file in files.items()} for kind, files in kinds.items()})
+        raise Finished(Exit.VALID)
+    columns = make_console(False).width
+    longest = max(len(name) for files in kinds.values() for name in files)
+    for kind, files in kinds.items():
+        print(f"{kind}:")
+        for name, file in files.items():
+            print(f"  {name:<{longest}}  {shorten(shipped.about(file), columns - longest - 4, placeholder=' ...')}")
+    print(f"run one: {command_hints.command(['run', 'mutex-kills'])}, {command_hints.command(['suite', 'smoke'])}")
+    raise Finished(Exit.VALID)
+
+
+@scenarios_app.command()
+def show(names: Names) -> None:
+    """Print scenario files."""
+    print("\n".join(file.read_text(encoding="utf-8") for file in _files(names).values()), end="")
+    raise Finished(Exit.VALID)
+
+
+@scenarios_app.command()
+def copy(
+    names: Names,
+    folder: Annotated[Path, typer.Option("--to", metavar="DIR", help="The directory to copy to.")] = Path(),
+) -> None:
+    """Copy scenario files, so that you can edit them."""
+    found = {folder / f"{name}.yaml": file for name, file in _files(names).items()}
+    for target in found:
+        if target.exists():
+            raise UserError(f"{target}: already exists")
+    folder.mkdir(parents=True, exist_ok=True)
+    for target, file in found.items():
+        write_file(target, lambda path, file=file: shutil.copyfile(file, path))  # type: ignore[misc]
+        print(f"wrote {target}")
+    raise Finished(Exit.VALID)
+
+
+def _files(names: list[str]) -> Mapping[str, Path]:
+    known = {**shipped.suites(), **shipped.scenarios()}
+    return {name: known[name] if name in known else _reject_unknown(name) for name in names}
+
+
+def _reject_unknown(name: str) -> Path:
+    raise UserError(f"{name}: no scenario of that name is shipped; `fencepost scenarios` lists them")
+
+
+@app.command()
+def docs(
+    page: Annotated[str | None, typer.Argument(metavar="PAGE", help="The page's name, such as faults.")] = None,
+    examples: Annotated[
+        Path | None, typer.Option(metavar="DIR", help="Copy the manual's example files there; keep existing ones.")
+    ] = None,
+) -> None:
+    """Read the manual.
+
+    Without a page, list the pages.
+    """
+    if examples is not None:
+        _copy_examples(examples)
+    if page is not None:
+        _show_page(page)
+    elif examples is None:
+        _list_pages()
+    raise Finished(Exit.VALID)
+
+
+def _list_pages() -> None:
+    for folder, title in SECTIONS.items():
+        print(f"{title}:")
+        for file in sorted((DOCS / folder).glob("*.md")):
+            heading = file.read_text(encoding="utf-8").partition("\n")[0].lstrip("# ")
+            print(f"  {file.stem:<16}  {heading}")
+
+
+def _show_page(page: str) -> None:
+    """Print a page, given its name or any link to it."""
+    pages = {file.stem: file for file in DOCS.rglob("*.md")}
+    name = Path(page.partition("#")[0]).name.removesuffix(".md")
+    if name not in pages:
+        raise UserError(f"{page}: there is no such page; there are {', '.join(sorted(pages))}")
+    text = pages[name].read_text(encoding="utf-8")
+    if sys.stdout.isatty():
+        make_console(False).print(Markdown(text))
+    else:
+        print(text, end="")
+
+
+def _copy_examples(folder: Path) -> None:
+    for file in sorted(filter(Path.is_file, (DOCS / "examples").iterdir())):
+        target = folder / file.name
+        try:
+            folder.mkdir(parents=True, exist_ok=True)
+            if not (kept := target.exists()):
+                shutil.copyfile(file, target)
+        except OSError as problem:
+            raise UserError(f"--examples: cannot write {target}: {problem.strerror}") from None
+        print(f"{'kept' if kept else 'wrote'} {target}")

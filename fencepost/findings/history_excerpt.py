@@ -1,0 +1,66 @@
+"""The part of a history that a finding keeps.
+
+The cited operations alone are not enough: others decide when a lease began or a hold ended. So the excerpt is a prefix
+of the key's history, and it is used only if checking it gives the same explanation.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+import msgspec
+
+import checker
+from checker.history import NEMESIS, Event, HistoryError
+from fencepost.exits import UserError
+from fencepost.findings.signature import separate_bugs
+from fencepost.report import explanation
+from fencepost.report.explanation import Story
+from fencepost.run_folder import RunFolder
+from fencepost.runs import node_evidence, source_files
+from fencepost.runs.stored_run import StoredRun
+from fencepost.scenario import ScenarioError
+
+
+def write(run: RunFolder, events: Sequence[Event], told: Story, target: RunFolder) -> None:
+    """Write to `target` a part of the history that gives the same explanation as `told`. Raises OSError.
+
+    If no part does, copy the whole history with the nodes' logs.
+    """
+    with contextlib.suppress(HistoryError, ScenarioError, UserError):
+        stored = StoredRun.of(run)
+        options = replace(stored.options, evidence=None)
+        for part in _candidates(events, told):
+            results = checker.check(checker.History.of(part), stored.scenario.checks, options)
+            for violation in filter(None, map(explanation.chosen, separate_bugs(results.to_dict()))):
+                again = explanation.tell(*violation, part, options.clock_error)
+                if (again.claim, again.headline, again.steps) == (told.claim, told.headline, told.steps):
+                    target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))
+                    return
+    shutil.copyfile(run.history, target.history)
+    for pattern in (f"*/{node_evidence.APPLIED}", node_evidence.FAILURES, node_evidence.ORIGIN):
+        source_files.copy(run.path.glob(f"nodes/{pattern}"), run.path, target.path)
+
+
+def _candidates(events: Sequence[Event], told: Story) -> Iterator[list[Event]]:
+    cited = set(told.cited)
+    keys = {event.key for event in events if event.index in cited}
+    related = [event for event in events if event.process == NEMESIS or event.key in keys]
+    for part in (_begun_by(related, told.end), related):
+        yield [msgspec.structs.replace(event, index=index) for index, event in enumerate(part)]
+
+
+def _begun_by(events: Sequence[Event], end_ns: int) -> Iterator[Event]:
+    """Yield the events up to the first one after `end_ns` at which all earlier calls have completed."""
+    pending: set[int | str] = set()
+    for event in events:
+        yield event
+        if event.type != "invoke":
+            pending.discard(event.process)
+        elif event.time <= end_ns:
+            pending.add(event.process)
+        if event.time > end_ns and not pending:
+            return

@@ -1,0 +1,50 @@
+"""Makes each case's directory an ordinary run directory, which `repro`, `explain`, findings and audits can use."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+
+import checker
+from fencepost import scenario as scenarios
+from fencepost.atomic_files import write_json, write_text
+from fencepost.run_folder import RunFolder
+from fencepost.runs import analysis, bug_report
+from fencepost.runs.outcome import Outcome
+from fencepost.runs.provenance import Provenance
+from fencepost.runs.service_under_test import Service
+from fencepost.runs.versions import versions
+from fencepost.scenario import Scenario
+
+
+def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
+    """Store the identity and a copy of the code under test, once for all cases."""
+    provenance = Provenance(base, test)
+    provenance.add_system(server.system)
+    version = server.serving or server.version()
+    system = {"name": base.system, "version": version, "tokens_span_keys": server.system.tokens_span_keys}
+    recorded = versions(system, base.place, server.clients.record(provenance))
+    write_json(test.versions, recorded | provenance.to_dict(version, server.place))
+
+
+def prepare_case(scenario: Scenario, title: str, folder: RunFolder, test: RunFolder) -> None:
+    write_text(folder.scenario, f"# {title}\n{scenarios.dump(scenario)}")
+    shutil.copy(folder.scenario, folder.repro)
+    shutil.copytree(test.code, folder.code, copy_function=_link)
+    for file in (test.versions, test.requirements):
+        if file.exists():
+            _link(file, folder.path / file.name)
+
+
+def write_reports(outcome: Outcome) -> None:
+    events, results = checker.read(outcome.folder.history).events, outcome.to_dict()
+    bug_report.write(outcome.folder, results, events, outcome.scenario.clock_error)
+    analysis.write_report(outcome.folder.report, events, results, analysis.about(outcome))
+
+
+def _link(source: str | Path, target: str | Path) -> None:
+    try:
+        os.link(source, target)
+    except OSError:  # a file system without hard links
+        shutil.copy2(source, target)

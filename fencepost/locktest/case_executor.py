@@ -1,0 +1,157 @@
+"""Runs cases in one event loop, each in its own run directory, most of them on one shared server."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import logging
+import os
+import time
+from collections import Counter
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, replace
+
+import checker
+from checker.history import Event
+from cluster.errors import PlaceError
+from cluster.wire import log
+from fencepost.atomic_files import write_json
+from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, Answer, Trial
+from fencepost.locktest import case_directories, case_subprocess, proxy_false_alarms
+from fencepost.locktest.case_builder import Case
+from fencepost.locktest.lock_under_test import Subject
+from fencepost.run_folder import RunFolder
+from fencepost.runs import analysis, phases
+from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.outcome import Outcome
+from fencepost.runs.service_under_test import Service
+from fencepost.runs.time_budgets import PhaseError
+from fencepost.scenario import Scenario
+from fencepost.store.layout import folder_name
+
+#: The shared server meets no faults, so its leader need not be watched.
+SHARED_MONITOR_INTERVAL_S = 60.0
+#: No case starts while timers are later than this, unless it has waited for ADMISSION_S_MAX.
+LAG_S_MAX, ADMISSION_S_MAX = 0.02, 3.0
+
+logger = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """One run of a case."""
+
+    case: Case
+    outcome: Outcome
+    history: checker.History | None
+    seconds: float
+
+    @property
+    def violated(self) -> tuple[str, ...]:
+        return () if self.outcome.results is None else self.outcome.results.violated
+
+
+class Executor:
+    def __init__(self, subject: Subject, folder: RunFolder, server: Service) -> None:
+        self._subject = subject
+        self._folder = folder
+        self._servers = tuple(str(server.place.address(node)) for node in server.place.nodes)
+        self._numbers = itertools.count(1)
+        self._tokens_span_keys = server.system.tokens_span_keys
+        self._names: Counter[str] = Counter()
+        # Starting is the only part of a case that needs a processor. Too much of it would starve the running cases.
+        self._starting = asyncio.Semaphore(len(os.sched_getaffinity(0)) + 1)
+
+    async def run(self, case: Case) -> Attempt:
+        folder = self._new_folder(case.name)
+        scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
+        options = analysis.options(scenario, self._tokens_span_keys)
+        await asyncio.to_thread(case_directories.prepare_case, scenario, case.title, folder, self._folder)
+        began, interrupts = time.monotonic(), Interrupts()
+        if case.own_server and case_subprocess.needs_namespaces(scenario):
+            failure = await case_subprocess.run(scenario, folder)
+        else:
+            placed = scenario if case.own_server else self._shared(scenario, folder)
+            failure = await self._record(placed, folder, options, interrupts)
+        history = checker.read(folder.history) if folder.history.exists() else None
+        results = None
+        if history is not None:
+            results = checker.check(history, scenario.checks, options)
+            if results.violated:
+                results = proxy_false_alarms.discounted(results, log.read(folder.wire), scenario.workload.clients)
+            results = replace(results, warnings=(*results.warnings, *analysis.overload_warning(history.events)))
+        outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
+        await asyncio.to_thread(write_json, folder.results, outcome.to_dict())
+        seconds = time.monotonic() - began
+        logger.info("case %s: %s after %.1f s", folder.path.name, failure or outcome.status, seconds)
+        return Attempt(case, outcome, history, seconds)
+
+    async def _record(
+        self, scenario: Scenario, folder: RunFolder, options: checker.Options, interrupts: Interrupts
+    ) -> str | None:
+        """Run a case and record its history. Return the description of a harness failure, or None.
+
+        A violation during the scripted steps skips the final phase.
+        """
+
+        def observe(event: Event) -> None:
+            starting.close()
+            steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
+            if steps_over and checker.check(checker.read(folder.history), scenario.checks, options).violated:
+                interrupts.stop_early("the steps showed a violation")
+
+        with contextlib.ExitStack() as starting:
+            if scenario.servers:
+                await self._starting.acquire()
+                starting.callback(self._starting.release)
+                await _spare_capacity()
+            try:
+                run = phases.Run(scenario, folder, interrupts, observe, lambda _: None)
+                if scenario.servers:
+                    run.service.clients.monitor_interval_s = SHARED_MONITOR_INTERVAL_S
+                await run.run()
+            except (PhaseError, PlaceError) as problem:
+                return str(problem)
+        return None
+
+    async def basics(self) -> list[Answer]:
+        """Run the checks of `fencepost try`. Raises PhaseError, PlaceError."""
+        base, folder = self._subject.base, self._new_folder("try")
+        workload = replace(base.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))
+        async with started(self._shared(replace(base, workload=workload), folder), folder) as service:
+            assert service.clients.processes is not None
+            return [answer async for answer in Trial(service.clients.processes, self._subject.promises).run()]
+
+    def _new_folder(self, name: str) -> RunFolder:
+        name = folder_name(name)
+        self._names[name] += 1
+        path = self._folder.path / "cases" / (name if self._names[name] == 1 else f"{name}.{self._names[name]}")
+        path.mkdir(parents=True)
+        return RunFolder(path)
+
+    def _shared(self, scenario: Scenario, folder: RunFolder) -> Scenario:
+        for node in scenario.node_names():  # `server.folder`, where file locks live
+            (folder.path / "nodes" / node / "data").mkdir(parents=True)
+        return replace(scenario, place="existing", servers=self._servers, network=None, server_version=None)
+
+
+@contextlib.asynccontextmanager
+async def started(scenario: Scenario, folder: RunFolder) -> AsyncIterator[Service]:
+    """Start a scenario's servers and clients without a workload. Raises PhaseError, PlaceError."""
+    service = Service(scenario, folder)
+    try:
+        await service.start()
+        yield service
+    finally:
+        for problem in await service.close():
+            logger.error("%s", problem)
+
+
+async def _spare_capacity() -> None:
+    """Wait, for a bounded time, until the event loop keeps up with the running cases."""
+    deadline = time.monotonic() + ADMISSION_S_MAX
+    while (before := time.monotonic()) < deadline:
+        await asyncio.sleep(LAG_S_MAX)
+        if time.monotonic() - before < 2 * LAG_S_MAX:
+            return

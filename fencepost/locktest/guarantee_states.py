@@ -1,0 +1,63 @@
+"""Translates the checker's results on one case into the states of the table of guarantees."""
+
+from __future__ import annotations
+
+from checker import COVERAGE, Finding, Verdict
+from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
+from fencepost.locktest.case_builder import KEY
+from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.result import State
+
+#: Kinds of `unknown` that follow from the lock's own terms: it never expires, or relies on the server's clock.
+_BY_DESIGN = ("held-forever", ASSUMPTION_BROKEN)
+#: Claims whose exemptions are real overlaps. Those of other claims only count calls that a fault disturbed.
+EXCLUSION = ("mutual-exclusion", "permits", "read-write")
+
+
+def guarantees(attempt: Attempt) -> dict[str, State]:
+    results = attempt.outcome.results
+    if results is None:
+        return {}
+    whole = attempt.outcome.failure is None and not results.below_floor
+    states = {
+        name: _state(name, claim, attempt.case.promised) if whole or name in results.violated else State.NOT_EXERCISED
+        for name, claim in results.claims.items()
+        if name != COVERAGE
+    }
+    questions = (step for step in attempt.case.scenario.workload.steps or () if step.do in ("lost", "renew"))
+    if states.get("told") is State.HELD and not any(step.key == KEY for step in questions):
+        states["told"] = State.NOT_EXERCISED  # only the warm-up asked
+    return states
+
+
+def _state(name: str, claim: ClaimResult, promised: bool) -> State:
+    if claim.verdict is Verdict.INVALID:
+        return State.BROKEN if promised else State.NOT_PROMISED
+    if claim.verdict is Verdict.UNKNOWN:
+        by_design = all(one.data.get("kind") in _BY_DESIGN for one in claim.findings if one.verdict is Verdict.UNKNOWN)
+        return State.NOT_PROMISED if (claim.findings and by_design) or not promised else State.UNKNOWN
+    if claim.verdict is Verdict.NOT_PROMISED or (name in EXCLUSION and any(claim.exempted.values())):
+        return State.NOT_PROMISED
+    return State.HELD if claim.verdict is Verdict.VALID else State.NOT_EXERCISED
+
+
+def state_of(attempt: Attempt) -> tuple[State, str]:
+    """Return the state of a whole case, and the reason for any state but `held`."""
+    outcome = attempt.outcome
+    results = outcome.results
+    if results is None or (outcome.failure is not None and not results.violated):
+        return State.ERROR, outcome.failure or "nothing was recorded"
+    if results.below_floor and not results.violated:
+        return State.NOT_EXERCISED, results.below_floor[0]
+    states = guarantees(attempt)
+    state = State.worst(states.values())
+    if state in (State.HELD, State.NOT_EXERCISED):
+        return state, "" if state is State.HELD else "no claim had anything to judge"
+    claim = results.claims[next(name for name in (*results.violated, *states) if states[name] is state)]
+    reasons = (headline(one) for one in claim.findings if one.verdict is not Verdict.VALID)
+    return state, next(reasons, f"two clients held the lock; exempted: {', '.join(claim.exempted)}")
+
+
+def headline(finding: Finding) -> str:
+    """Return a finding's first line without the key, whose name means nothing to the user."""
+    return finding.message.partition("\n")[0].removeprefix(f"key {finding.key!r}: ")

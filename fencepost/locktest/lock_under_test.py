@@ -1,0 +1,78 @@
+"""The lock under test."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from checker import Promises
+from cluster import systems
+from cluster.libraries.adapter_metadata import Adapter
+from cluster.places.networks.selection import PROXIES
+from cluster.systems.base import node_counts
+from fencepost.exits import UserError
+from fencepost.locktest.case_subprocess import needs_namespaces
+from fencepost.scenario import Expectation, Scenario, adapters
+from fencepost.scenario.lock_test import LockTestSpec
+
+#: How long cases wait for a session to expire if the adapter declares no timeout.
+SESSION_S = 10.0
+#: Each permit of a semaphore takes one client process in every case.
+PERMITS_MAX = 16
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The lock under test: its adapter, its promises and the test's options.
+
+    `base` is a scenario with the fields that all cases share.
+    """
+
+    adapter: Adapter
+    promises: Promises
+    base: Scenario
+    spec: LockTestSpec
+
+    @property
+    def lease_s(self) -> float:
+        return self.spec.lease_ms / 1000
+
+    @property
+    def thorough(self) -> bool:
+        return self.spec.thorough
+
+    @property
+    def networked(self) -> bool:
+        """Whether clients reach the lock through connections, rather than through one machine's files."""
+        return self.base.system != "files"
+
+    def can(self, call: str) -> bool:
+        return call in self.adapter.can or self.adapter.may_have_more
+
+    @property
+    def kept_alive(self) -> bool:
+        """Whether a grant depends on background traffic or on a connection."""
+        return self.promises.lease in ("renewed", "session")
+
+    def expiry_s(self, lease_s: float) -> float:
+        """Return the seconds that an abandoned grant may take to expire; 0 if grants never expire."""
+        if self.promises.lease == "session":
+            return self.promises.session_timeout_s or max(SESSION_S, lease_s)
+        return 0 if self.promises.lease == "never" else lease_s
+
+
+def subject_of(scenario: Scenario) -> Subject:
+    """Return the subject of a validated scenario that has `test`. Raises UserError."""
+    adapter, test = adapters.of(scenario), scenario.test
+    assert adapter is not None
+    assert test is not None
+    promises = adapters.promised(adapter)
+    if promises.permits > PERMITS_MAX:
+        raise UserError(f"{adapter.name} has {promises.permits} permits; configure at most {PERMITS_MAX} for the test")
+    nodes = node_counts(systems.create(scenario.system)).least
+    return Subject(adapter, promises, with_nodes(replace(scenario, test=None, expect=Expectation()), nodes), test)
+
+
+def with_nodes(scenario: Scenario, nodes: int) -> Scenario:
+    """Return the scenario with that many nodes, and without namespaces unless they need them."""
+    sized = replace(scenario, nodes=nodes)
+    return replace(sized, network=None if needs_namespaces(sized) else PROXIES)

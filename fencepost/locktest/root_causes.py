@@ -1,0 +1,69 @@
+"""Attributes a violation to a request, so that the cases that expose one bug form one failure."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from checker import Finding, Verdict
+from cluster.wire import log
+from fencepost.locktest.baseline_cases import NO_FAULT
+from fencepost.locktest.case_builder import Suspect
+from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
+from fencepost.report import request_diagram
+
+#: Safety first.
+SEVERITY = ("mutual-exclusion", "permits", "read-write", "fencing", "told", "answers", "available", "timely")
+#: The cases of these rows are variations of one event.
+_ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
+
+
+class Cause(NamedTuple):
+    """The key by which violating cases are grouped into one failure.
+
+    `origin` is the client call that sent the suspected request, because a race or a half-finished call involves several
+    requests. If no request can be named, `origin` identifies the case, and `late` is None.
+    """
+
+    claim: str
+    origin: str
+    late: bool | None
+    promised: bool
+
+
+def severity(claim: str) -> int:
+    return SEVERITY.index(claim) if claim in SEVERITY else len(SEVERITY)
+
+
+def finding_of(attempt: Attempt, claim: str) -> Finding:
+    assert attempt.outcome.results is not None
+    findings = attempt.outcome.results.claims[claim].findings
+    return next(finding for finding in findings if finding.verdict is Verdict.INVALID)
+
+
+def suspect(attempt: Attempt) -> Suspect | None:
+    """Return the request to blame for a violation: a release that freed another client's lock, else the fault's target.
+
+    Return None if there is no such release, and the fault missed or was not aimed at a request.
+    """
+    assert attempt.history is not None
+    assert attempt.outcome.results is not None
+    finding = finding_of(attempt, min(attempt.violated, key=severity))
+    if label := request_diagram.intruder(
+        finding.to_dict(), attempt.history.events, log.read(attempt.outcome.folder.wire)
+    ):
+        return Suspect(label, "release", late=True)
+    return None if missed_fault(attempt) else attempt.case.request
+
+
+def missed_fault(attempt: Attempt) -> bool:
+    """Return whether the case has faults, none of which took effect."""
+    assert attempt.outcome.results is not None
+    return bool(attempt.case.scenario.nemesis) and not attempt.outcome.results.coverage.get("faults")
+
+
+def of(attempt: Attempt) -> Cause:
+    request, case = suspect(attempt), attempt.case
+    event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
+    origin, late = (event, None) if request is None else (request.call, request.late)
+    return Cause(min(attempt.violated, key=severity), origin, late, case.promised)

@@ -1,0 +1,427 @@
+"""Explains a violation to a newcomer: a headline, numbered steps and the data for a timeline.
+
+It needs only one finding and the history, so it works for recorded histories as well as runs.
+`fencepost.report.timeline_drawing` draws the timeline.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Any
+
+from checker.history import Event
+from checker.options import Options
+from checker.promises import EVERYTHING, Promises
+from cluster.wire.log import Record
+from fencepost.report import plot_data, slow_calls
+from fencepost.report.call_pairing import Call, Ending, pair
+from fencepost.report.glossary import MEANING_WITHOUT_LEASE, MEANINGS
+from fencepost.report.hold_intervals import Grant, grants_of
+from fencepost.report.leaders import Reign, leaders
+from fencepost.report.phrases import asked_and_answered, describe_fault, headline, lasting
+from fencepost.report.request_diagram import Diagram, diagram
+
+#: The order in which violations are explained: those that directly harm a client come first.
+EXPLAINED_FIRST = (
+    "alone",
+    "mutual-exclusion",
+    "permits",
+    "read-write",
+    "protects",
+    "resource",
+    "available",
+    "told",
+    "leases",
+    "answers",
+    "timely",
+    "fencing",
+    "ghosts",
+    "recovery",
+    "linearizable",
+)
+#: Limits that keep an explanation short.
+STEPS_MAX = 8
+FAULTS_MAX = 3
+LEADER_ROWS_MAX = 3
+
+#: Stands in for an event index in the step that ends the first hold.
+END_OF_FIRST = -2
+
+
+class Kind(StrEnum):
+    FAULT = "fault"
+    LEADER = "leader"
+    HELD = "held"
+    CALL = "call"
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One step. `time` is in ns since the run began; `what` is the main fact and `more` the rest of the sentence."""
+
+    time: int
+    what: str
+    more: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Bar:
+    """An interval on the timeline. `step` and `ends` are the numbers of the steps for its start and end."""
+
+    kind: Kind
+    start: int
+    end: int
+    words: str
+    step: int | None = None
+    ends: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    name: str
+    bars: tuple[Bar, ...]
+    where: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Story:
+    """A violation's explanation.
+
+    `both` is the interval in which two clients held the lock, and `start` and `end` bound the timeline, all in ns.
+    """
+
+    claim: str
+    headline: str
+    steps: tuple[Step, ...]
+    rows: tuple[Row, ...]
+    start: int
+    end: int
+    both: tuple[int, int] | None = None
+    meaning: Sequence[str] = ()
+    #: The event indexes of the cited operations.
+    cited: Sequence[int] = ()
+    requests: Diagram | None = None
+    #: Whether a step names a call that may have caused the violation.
+    has_cause: bool = False
+
+
+@dataclass(slots=True)
+class _Scene:
+    """The calls and grants of a finding, and the steps collected so far."""
+
+    key: str | None
+    calls: list[Call]
+    grants: dict[int, Grant]
+    end: int
+    clock_error: float
+    #: Whether the history was recorded by the programs themselves, so `node` names a program rather than a server.
+    self_recorded: bool = False
+    cause: Call | None = None
+    steps: list[tuple[Step, int]] = field(default_factory=list)
+
+    def tell(self, time: int, what: str, more: str = "", about: int = -1) -> None:
+        """Add a step. `about` is the index of the event that starts the step's bar on the timeline."""
+        self.steps.append((Step(time, what, more), about))
+
+
+def rank(claim: str) -> int:
+    """Return a claim's position in the order of explanation; lower comes first."""
+    return EXPLAINED_FIRST.index(claim) if claim in EXPLAINED_FIRST else len(EXPLAINED_FIRST)
+
+
+def chosen(results: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]] | None:
+    """Return the claim and finding of the violation to explain first, or None if there is none."""
+    claims = results.get("claims") or {}
+    for name in sorted(claims, key=rank):
+        found = [finding for finding in claims[name].get("findings") or [] if finding.get("verdict") == "invalid"]
+        if found:
+            return name, next((finding for finding in found if finding.get("operations")), found[0])
+    return None
+
+
+def found(results: Mapping[str, Any], claim: str, number: int) -> tuple[str, Mapping[str, Any]] | None:
+    """Return the `number`-th violation of a claim, counting from 1, or None if there are fewer."""
+    findings = ((results.get("claims") or {}).get(claim) or {}).get("findings") or []
+    violations = [finding for finding in findings if finding.get("verdict") == "invalid"]
+    return (claim, violations[number - 1]) if number <= len(violations) else None
+
+
+def tell(
+    claim: str,
+    finding: Mapping[str, Any],
+    events: Sequence[Event],
+    clock_error: float = 0.0,
+    wire: Sequence[Record] = (),
+) -> Story:
+    """Explain a finding, given in the form that it has in `results.json`."""
+    calls = pair(events)
+    cited = {operation["index"] for operation in finding.get("operations") or ()}
+    cited |= _origins(finding, calls)
+    last = max((event.time for event in events), default=0)
+    data = finding.get("data") or {}
+    endless = bool(data.get("endless"))
+    promises = Promises(lease="never", survives=EVERYTHING) if endless else None
+    grants = grants_of(events, Options(clock_error, promises=promises))
+    scene = _Scene(
+        finding.get("key"),
+        [call for call in calls if call.invoke.index in cited],
+        {one.index: one for one in grants if one.index in cited},
+        last,
+        clock_error,
+        claim == "alone",
+    )
+    if scene.self_recorded:  # what matters is how long the programs kept working
+        for grant in scene.grants.values():
+            grant.in_force_until = grant.believed
+    if {"operations", "in_force_until_s"} <= data.keys():
+        _end_as_found(scene, data)
+    both = _both(list(scene.grants.values())) if claim in _AT_ONCE else None
+    if both is not None:
+        # The second holder relied on the lock during the overlap, even if its own lease may have started long before.
+        second = list(scene.grants.values())[1]
+        second.in_force_until = max(second.in_force_until, both[1])
+    _operations(scene, finding, both)
+    cause = _cause(claim, scene, both, calls, grants)
+    if cause is not None and cause.call.invoke.index not in cited:
+        cited.add(cause.call.invoke.index)
+        scene.calls.append(cause.call)
+        scene.cause = cause.call
+        scene.tell(cause.time, cause.what, cause.more, cause.call.invoke.index)
+    if claim == "available":
+        _add_last_holder(scene)
+    start, end = _frame(scene, both)
+    faults = [
+        fault
+        for fault in plot_data.faults(events)
+        if fault.state != "skipped" and fault.start <= end and (fault.healed is None or fault.healed >= start)
+    ]
+    reigns = [reign for reign in leaders(events, last) if reign.time <= end and reign.end >= start]
+    for position, fault in enumerate(faults[:FAULTS_MAX]):
+        what = describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
+        until = "" if fault.healed is None or fault.healed > end else f", until {fault.healed / 1e9:.3f} s"
+        scene.tell(fault.start, what, f"{until}.", -10 - position)
+    for place, reign in enumerate(reigns):
+        rivals = [other.node for other in reigns if other.term == reign.term is not None]
+        if len(rivals) > 1 and rivals[0] == reign.node:
+            scene.tell(
+                reign.time,
+                f"{', '.join(rivals[:-1])} and {rivals[-1]} lead at once",
+                ", in the same term.",
+                -100 - place,
+            )
+        elif len(rivals) < 2 and reign.time > start:
+            scene.tell(reign.time, f"{reign.node} leads", ".", -100 - place)
+    steps = _chosen_steps(scene.steps)
+    numbers = {about: number for number, (_, about) in enumerate(steps, 1) if about != -1}
+    rows = [
+        *_fault_rows(faults, last, numbers),
+        *_leader_rows(reigns, numbers),
+        *_client_rows(scene, numbers),
+    ]
+    margin = max((end - start) // 12, 1_000_000)
+    return Story(
+        claim,
+        headline(claim, finding, None if both is None else both[1] - both[0]),
+        tuple(step for step, _ in steps),
+        tuple(rows),
+        max(0, start - margin),
+        min(max(last, end), end + margin),
+        both,
+        MEANING_WITHOUT_LEASE if endless and claim == "mutual-exclusion" else MEANINGS.get(claim, ()),
+        sorted(cited),
+        diagram(finding, events, wire),
+        has_cause=cause is not None,
+    )
+
+
+def _end_as_found(scene: _Scene, data: Mapping[str, Any]) -> None:
+    """Put the finding's two holders first, and end the first one's hold where the checker did.
+
+    The finding knows the lock's promises and exemptions, which the history alone does not show.
+    """
+    overlapping = data["operations"][-2:]
+    scene.grants = dict(sorted(scene.grants.items(), key=lambda item: item[0] not in overlapping))
+    if (first := scene.grants.get(overlapping[0])) is not None:
+        until = scene.end if data["in_force_until_s"] is None else round(data["in_force_until_s"] * 1e9)
+        if abs(until - first.in_force_until) > 1_000:
+            first.in_force_until, first.released = until, first.released if until > first.in_force_until else ""
+
+
+def _origins(finding: Mapping[str, Any], calls: Sequence[Call]) -> set[int]:
+    """Return the indexes of the acquires that got the tokens which the finding's operations use."""
+    operations = finding.get("operations") or ()
+    named = {(operation.get("key"), operation.get("token")) for operation in operations}
+    got = {
+        (operation.get("key"), operation.get("token")) for operation in operations if operation.get("f") == "acquire"
+    }
+    last = max((operation["index"] for operation in operations), default=-1)
+    return {
+        call.invoke.index
+        for call in calls
+        if call.invoke.f == "acquire"
+        and call.invoke.index < last
+        and (token := call.answered("token")) is not None
+        and (call.invoke.key, token) in named - got
+    }
+
+
+#: Claims that are violated when two clients hold one lock.
+_AT_ONCE = frozenset({"alone", "mutual-exclusion", "read-write", "fencing", "linearizable"})
+
+
+def _both(grants: Sequence[Grant]) -> tuple[int, int] | None:
+    """Return the interval in which the first two grants overlap on one key, or None."""
+    if len(grants) < 2 or len({grant.key for grant in grants[:2]}) > 1:
+        return None
+    one, other = sorted(grants[:2], key=lambda grant: grant.start)
+    until = min(one.in_force_until, max(other.in_force_until, other.believed))
+    return (other.start, until) if until > other.start else None
+
+
+def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int] | None) -> None:
+    roles = {operation["index"]: operation.get("role", "") for operation in finding.get("operations") or ()}
+    earlier: Grant | None = None
+    for call in sorted(
+        scene.calls, key=lambda call: call.invoke.time if call.completion is None else call.completion.time
+    ):
+        grant = scene.grants.get(call.invoke.index)
+        client = f"Client {call.client}"
+        if grant is None:
+            # Without a reply, only the call's start is known.
+            time = call.invoke.time if call.completion is None or call.ending is Ending.INFO else call.completion.time
+            what = f"{client} {asked_and_answered(call)}"
+            scene.tell(time, what, _role(roles, call), call.invoke.index)
+            continue
+        lease = "" if grant.lease is None else f", for {_seconds(grant.lease)}"
+        where = ""
+        if grant.node:
+            where = f" ({grant.node})" if scene.self_recorded else f" from {grant.node}"
+        again = both is not None and earlier is not None
+        number = f" It is token {grant.token}." if grant.fenced else ""
+        still = ""
+        if both is not None and earlier is not None and grant.start == both[0]:
+            # A recording does not say whether the lock was given too early or kept too long.
+            early = (
+                "" if scene.self_recorded else f", so this is {lasting(earlier.in_force_until - grant.start)} too early"
+            )
+            still = f" Client {earlier.client} still holds it{early}."
+        scene.tell(
+            grant.start,
+            f"{client} gets {grant.key}{' as well' if again else ''}",
+            f"{where}{lease}.{number}{still}",
+            grant.index,
+        )
+        if earlier is None and grant in list(scene.grants.values())[:2]:
+            earlier = grant
+    if both is None or earlier is None or earlier.in_force_until > both[1]:
+        return
+    if scene.self_recorded or earlier.lease is not None or (earlier.released and earlier.in_force_until < scene.end):
+        whole = None if earlier.lease is None else earlier.invoked + int(earlier.lease * (1 - scene.clock_error))
+        released = scene.self_recorded or whole is None or earlier.in_force_until < whole
+        client = f"Client {earlier.client}"
+        over = f"{client} releases {earlier.key}" if released else f"{client}'s lease expires"
+        if released and not (scene.self_recorded or earlier.released):
+            over = f"{client} no longer relies on {earlier.key}"
+        scene.tell(both[1], over, ".", END_OF_FIRST)
+
+
+def _cause(
+    claim: str, scene: _Scene, both: tuple[int, int] | None, calls: Sequence[Call], grants: Sequence[Grant]
+) -> slow_calls.Cause | None:
+    if both is not None:
+        first, second = sorted([*scene.grants.values()][:2], key=lambda grant: grant.start)
+        return slow_calls.of_two_holders(first, second, calls, grants)
+    if claim == "available" and scene.calls:
+        return slow_calls.of_a_lock_without_holder(scene.calls[-1], calls)
+    return None
+
+
+def _add_last_holder(scene: _Scene) -> None:
+    """Add the step in which the last holder released the lock, which shows that it was free."""
+    last = min(scene.grants.values(), key=lambda grant: grant.start, default=None)
+    if last is not None and last.released == "ok":
+        scene.tell(last.believed, f"Client {last.client} releases {last.key}", ".", END_OF_FIRST)
+
+
+def _role(roles: Mapping[int, str], call: Call) -> str:
+    """Return the end of a step's sentence, with the operation's role in the finding if it has one."""
+    role = roles.get(call.invoke.index, "")
+    return f" ({role})." if role else "."
+
+
+def _seconds(ns: int) -> str:
+    return f"{ns / 1e9:.3f}".rstrip("0").rstrip(".") + " s"
+
+
+def _frame(scene: _Scene, both: tuple[int, int] | None) -> tuple[int, int]:
+    """Return the time range of the finding's calls and overlap."""
+    times = [call.invoke.time for call in scene.calls]
+    times += [call.completion.time for call in scene.calls if call.completion is not None]
+    times += [] if both is None else list(both)
+    return min(times, default=0), max(times, default=scene.end)
+
+
+def _chosen_steps(steps: list[tuple[Step, int]]) -> list[tuple[Step, int]]:
+    """Return at most `STEPS_MAX` steps in time order, dropping fault and leader steps first."""
+    ordered = sorted(steps, key=lambda pair: pair[0].time)
+    spare = [pair for pair in ordered if pair[1] <= -10]
+    dropped = spare[len(spare) - max(0, len(ordered) - STEPS_MAX) :] if len(ordered) > STEPS_MAX else []
+    return [pair for pair in ordered if pair not in dropped][:STEPS_MAX]
+
+
+def _fault_rows(faults: Sequence[plot_data.Fault], last: int, numbers: Mapping[int, int]) -> list[Row]:
+    rows = []
+    for position, fault in enumerate(faults[:FAULTS_MAX]):
+        text = describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
+        end = last if fault.healed is None else fault.healed
+        bar = Bar(Kind.FAULT, fault.start, end, text, numbers.get(-10 - position))
+        rows.append(Row("fault", (bar,)))
+    if len(faults) > FAULTS_MAX:
+        rest = faults[FAULTS_MAX:]
+        ends = max(last if fault.healed is None else fault.healed for fault in rest)
+        text = f"and {len(rest)} more: {', '.join(sorted({fault.kind for fault in rest}))}"
+        rows.append(Row("fault", (Bar(Kind.FAULT, min(fault.start for fault in rest), ends, text),)))
+    return rows
+
+
+def _leader_rows(reigns: Sequence[Reign], numbers: Mapping[int, int]) -> list[Row]:
+    rows: dict[int, list[Bar]] = {}
+    for place, reign in enumerate(reigns):
+        text = reign.node if reign.term is None else f"{reign.node}, term {reign.term}"
+        rows.setdefault(reign.row, []).append(Bar(Kind.LEADER, reign.time, reign.end, text, numbers.get(-100 - place)))
+    chosen = sorted(rows)[:LEADER_ROWS_MAX]
+    return [Row("leader" if not position else "leader too", tuple(rows[row])) for position, row in enumerate(chosen)]
+
+
+def _begins(scene: _Scene, call: Call) -> int:
+    """Return the time in ns at which a call's bar starts: when it got its grant, or else when it was invoked."""
+    grant = scene.grants.get(call.invoke.index)
+    return call.invoke.time if grant is None else grant.start
+
+
+def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
+    rows: dict[tuple[int | str, bool], list[Bar]] = {}
+    where: dict[int | str, str] = {}
+    drawn: list[Grant] = []
+    first = next(iter(scene.grants.values()), None)
+    # The client that asked first may have got the lock last.
+    for call in sorted(scene.calls, key=lambda call: _begins(scene, call)):
+        invoke = call.invoke
+        node = invoke.node or (call.completion.node if call.completion is not None else None)
+        where.setdefault(call.client, f"{'' if scene.self_recorded else 'at '}{node}" if node else "")
+        grant, step = scene.grants.get(invoke.index), numbers.get(invoke.index)
+        if grant is not None:
+            token = f", token {grant.token}" if grant.fenced else ""
+            too = any(other.key == grant.key and other.start <= grant.start < other.in_force_until for other in drawn)
+            text = f"holds {grant.key}{' too' * too}{token}"
+            end = max(grant.in_force_until, grant.start)
+            bar = Bar(Kind.HELD, grant.start, end, text, step, numbers.get(END_OF_FIRST) if grant is first else None)
+            drawn.append(grant)
+        else:
+            end = scene.end if call.completion is None else call.completion.time
+            bar = Bar(Kind.CALL, invoke.time, end, asked_and_answered(call), step)
+        # A late releaser often reacquires at once. In one row, one bar's label would hide the other's.
+        rows.setdefault((call.client, call is scene.cause), []).append(bar)
+    return [Row(f"client {process}", tuple(bars), where[process]) for (process, _), bars in rows.items()]

@@ -1,0 +1,115 @@
+"""The checker's hold intervals, with the details that a report draws."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from checker.check import exemptions_of
+from checker.history import Event
+from checker.lock import overlaps
+from checker.lock.grant_intervals import Terms, by_time, reentries, uses
+from checker.lock.ordered_exclusion import Clash, Hold, Undecided
+from checker.lock.sharing_policies import Permits, ReadersAndWriters
+from checker.lock.tokenless_exclusion import in_any_order
+from checker.operations import Operation, readable_operations
+from checker.options import Options
+from checker.promises import Promises
+from checker.timeline import Timeline
+
+
+@dataclass(slots=True)
+class Grant:
+    """One hold. Times are nanoseconds since the start of the run; `index` is the position of the acquire.
+
+    The client got the grant at `start`, certainly held it until `in_force_until`, and may have relied on it until
+    `believed`. `end` is `in_force_until` limited to what can be drawn. `released` is the outcome of its last release.
+    Unless the grant is `fenced`, `token` only identifies it. `red` marks a grant that is part of a violation.
+    """
+
+    key: str
+    token: int
+    client: int
+    node: str | None
+    index: int
+    invoked: int
+    start: int
+    lease: int | None
+    end: int
+    believed: int
+    released: str
+    in_force_until: int
+    red: bool = False
+    row: int = 0
+    fenced: bool = True
+
+
+def grants_of(events: Sequence[Event], options: Options) -> list[Grant]:
+    """Return the grants as the checker sees them under these options, by start time. The history may be damaged."""
+    operations, timeline = readable_operations(events), Timeline.of(events)
+    exemptions = exemptions_of(operations, timeline, options)
+    end = max((event.time for event in events), default=0)
+    by_key: dict[str, list[Operation]] = {}
+    for one in operations:
+        by_key.setdefault(one.key, []).append(one)
+    grants = (
+        grant
+        for of_key in by_key.values()
+        for grant in _grants_of_key(of_key, exemptions.terms, exemptions.promises, timeline, end)
+    )
+    return sorted(grants, key=lambda grant: grant.start)
+
+
+def _grants_of_key(
+    operations: Sequence[Operation], terms: Terms, promises: Promises, timeline: Timeline, end: int
+) -> Iterator[Grant]:
+    holds, releases = by_time(operations, terms), uses(operations, ("release",))
+    clashes = _clashes(operations, holds, terms, promises)
+    red = {hold.grant for clash in clashes for hold in (clash.first, clash.second, *clash.beside)}
+    # A waiter's lease starts late, so a clash can prove a longer hold than its own calls do.
+    proven = {clash.first.grant: clash.until for clash in clashes}
+    repeated = set() if promises.several or promises.tokens == "none" else _repeated_tokens(operations, holds)
+    for hold in holds:
+        acquire = operations[hold.grant]
+        own = releases[acquire.index]
+        until = proven.get(hold.grant, hold.over(hold.asked))[0]
+        drawn = max(hold.shown[0], min(until, end))
+        latest = hold.over(hold.shown)[0] if own or terms.endless or acquire.lease_ns is not None else end
+        yield Grant(
+            key=acquire.key,
+            token=_number(acquire),
+            client=timeline.client(acquire.process),
+            node=acquire.node,
+            index=acquire.index,
+            invoked=hold.asked[0],
+            start=hold.shown[0],
+            lease=None if terms.endless else acquire.lease_ns,
+            end=drawn,
+            believed=min(end, max(drawn, latest, *(release.invoke.time for release in own))),
+            released=": ".join(filter(None, (own[-1].outcome, own[-1].error))) if own else "",
+            in_force_until=min(until, end) if terms.endless else until,
+            red=hold.grant in red or acquire.token in repeated,
+            fenced=acquire.token is not None,
+        )
+
+
+def _clashes(operations: Sequence[Operation], holds: Sequence[Hold], terms: Terms, promises: Promises) -> list[Clash]:
+    if promises.several:
+        found = in_any_order(holds, ReadersAndWriters() if promises.shared else Permits(promises.permits))
+    else:
+        found = overlaps.clashes(operations, terms, ordered=promises.tokens != "none", prefilter=True)
+    return [] if isinstance(found, Undecided) else found
+
+
+def _repeated_tokens(operations: Sequence[Operation], holds: Iterable[Hold]) -> set[int]:
+    nested = reentries(operations)
+    counts = Counter(one.token for hold in holds if (one := operations[hold.grant]).index not in nested)
+    return {token for token, count in counts.items() if token is not None and count > 1}
+
+
+def _number(acquire: Operation) -> int:
+    """Return a number that identifies a grant: its token, else its handle's number, else its acquire's index."""
+    assert acquire.completion is not None
+    handle = (acquire.completion.value or {}).get("grant")
+    return next(number for number in (acquire.token, handle, acquire.index) if type(number) is int)

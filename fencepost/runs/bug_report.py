@@ -1,0 +1,61 @@
+"""`issue.md`: a violation as a short text for an issue tracker."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from checker.history import Event
+from cluster.wire import log
+from fencepost.atomic_files import write_text
+from fencepost.report import explanation
+from fencepost.report.explanation import Step
+from fencepost.run_folder import RunFolder
+from fencepost.terminal_escaping import harmless
+
+#: Longer scenarios are only attached.
+SCENARIO_LINES_MAX = 40
+
+
+def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event], clock_error: float) -> None:
+    """Write the run's `issue.md` if the results have a violation. Raises OSError."""
+    if (violation := explanation.chosen(results)) is not None:
+        write_text(
+            folder.issue,
+            "\n".join(_lines(folder, explanation.tell(*violation, events, clock_error, log.read(folder.wire)))) + "\n",
+        )
+
+
+def steps(explanation: Sequence[Step]) -> str:
+    """Return the steps of an explanation as a numbered Markdown list."""
+    lines = (f"{step.time / 1e9:.3f} s: **{escaped(step.what)}**{escaped(step.more)}" for step in explanation)
+    return "\n".join(f"{number}. {line}" for number, line in enumerate(lines, 1))
+
+
+def escaped(text: str) -> str:
+    """Return text on one line, in a form that neither Markdown nor HTML interprets."""
+    line = harmless(text).replace("&", "&amp;").replace("<", "&lt;").replace("\n", " ")
+    return re.sub(r"[\\`*_|\[\]#]", r"\\\g<0>", line)
+
+
+def _lines(folder: RunFolder, explanation: explanation.Story) -> Iterator[str]:
+    subject, recorded = folder.subject(), folder.recorded()
+    yield f"# {escaped(f'{subject.release}: {explanation.headline}' if subject else explanation.headline)}\n"
+    happened = steps(explanation.steps)
+    yield f"Violated guarantee: `{explanation.claim}`.\n\n## What happened\n\n{happened}\n\n## Versions\n"
+    facts = {
+        "Tested": subject and subject.label,
+        "Commit": subject and subject.commit,
+        "SHA-256": subject and subject.sha256,
+        "Server": folder.section("system").get("version"),
+        "Clients' Python": folder.section("library").get("python"),
+        "Fencepost": f"{recorded.get('fencepost')} on {recorded.get('platform')}",
+    }
+    yield from (f"- {name}: {escaped(str(value))}" for name, value in facts.items() if value)
+    yield "\n## To reproduce\n\nInstall Fencepost and the server, then run this inside the attached directory."
+    yield "Exit code 1 means that a violation occurred.\n\n    fencepost repro repro.yaml --times 5"
+    scenario = folder.repro.read_text("utf-8").splitlines()
+    if len(scenario) <= SCENARIO_LINES_MAX:
+        yield "\n`repro.yaml`:\n"
+        yield from (f"    {line}" for line in scenario)

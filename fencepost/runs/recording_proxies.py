@@ -1,0 +1,56 @@
+"""The recording proxies of a run, one per client."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cluster.systems.base import Address
+from cluster.wire.log import WireLog
+from cluster.wire.proxy import WireProxy
+from fencepost.scenario import Scenario, fault_plan
+from nemesis import kinds
+from nemesis.faults.clients import Freezer, client_name
+from nemesis.faults.requests import ClientDisconnects, MessageFaults
+from nemesis.injector import FaultInjector
+from nemesis.named_events import Signals
+
+#: Faults that make libraries retry, which only the wire shows.
+_CAUSE_RETRIES = {kinds.PAUSE, kinds.LOSE_REPLY}
+#: Faults that look the same through a proxy. A dead server does not: connections are reset rather than refused.
+_UNCHANGED = {*_CAUSE_RETRIES, kinds.CLIENT_PAUSE, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK}
+
+
+def wanted(scenario: Scenario) -> bool:
+    faults = {fault.fault for fault in fault_plan.faults(scenario)}
+    if not faults.isdisjoint(kinds.WIRE_FAULTS):
+        return True
+    if scenario.workload.wire is not None:
+        return scenario.workload.wire
+    simple = scenario.library is not None and scenario.place == "local" and scenario.nodes == 1
+    return simple and faults <= _UNCHANGED and bool(faults & _CAUSE_RETRIES)
+
+
+class Wiretap:
+    """A run's recording proxies, by client name, and their shared log. It has no proxies until `open` is called."""
+
+    def __init__(self) -> None:
+        self.log = WireLog()
+        self.proxies: dict[str, WireProxy] = {}
+
+    async def open(self, clients: int, nodes: Mapping[str, Address]) -> None:
+        for name in map(client_name, range(clients)):
+            self.proxies[name] = WireProxy(name, nodes, self.log)
+            await self.proxies[name].open()
+
+    def address(self, thread: int, node: str) -> Address | None:
+        proxy = self.proxies.get(client_name(thread))
+        return None if proxy is None else proxy.addresses[node]
+
+    def injectors(self, clients: Freezer, signals: Signals) -> list[FaultInjector]:
+        messages = (MessageFaults(kind, clients, self.proxies, signals) for kind in kinds.MESSAGE_FAULTS)
+        return [*messages, ClientDisconnects(clients, self.proxies)]
+
+    def close(self) -> None:
+        self.log.close()
+        for proxy in self.proxies.values():
+            proxy.close()

@@ -1,0 +1,125 @@
+"""The service under test in one run: a system's nodes at a place, and the clients' routes to them."""
+
+from __future__ import annotations
+
+import logging
+
+from cluster import places, redaction, systems
+from cluster.errors import PlaceError
+from cluster.places.base import CutsClients, Equippable, KnowsVersion, Place
+from cluster.places.proxies.client_proxies import ClientProxies
+from cluster.places.simulation_options import SupportsSimulationOptions
+from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
+from cluster.systems.contract_checks import Contract
+from cluster.systems.server import Server, serving
+from fencepost.run_folder import RunFolder
+from fencepost.runs import client_providers, recording_proxies
+from fencepost.runs.shared_connections import Open, Sharing
+from fencepost.runs.time_budgets import (
+    PhaseError,
+    bounded,
+    readiness,
+    ready_budget_s,
+    start_budget_s,
+    stop_budget_s,
+)
+from fencepost.scenario import Scenario, credentials, deployments, fault_plan, hosts_file
+from fencepost.scenario.model import addresses
+from nemesis.kinds import LOSE_REPLY
+
+logger = logging.getLogger(__name__)
+
+
+class Service:
+    def __init__(self, scenario: Scenario, folder: RunFolder) -> None:
+        """Create the system, the place and the clients. Raises PhaseError if a library cannot be installed."""
+        self._scenario = scenario
+        self.system = systems.create(scenario.system, scenario.mutant, scenario.server_version)
+        self._folder = folder
+        servers, access = credentials.resolve(scenario.servers, scenario.auth, scenario.tls, self.system)
+        if isinstance(self.system, Server):
+            self.system.access = access
+        self.contract = Contract()
+        if scenario.system != "lockd":  # lockd's module is trusted, and the checks would slow down simulations
+            self.contract.enforce(self.system)
+        if isinstance(self.system, TakesSnapshots):
+            self.system.snapshot_every = scenario.snapshot_every
+        self.place: Place = places.create(
+            scenario.place,
+            self.system,
+            scenario.node_names(),
+            folder.path,
+            scenario.seed,
+            hosts_file.of(scenario),
+            servers=servers,
+            deployment=deployments.of(scenario),
+            network=scenario.network,
+            outside=addresses(scenario.outside),
+        )
+        if isinstance(self.place, SupportsSimulationOptions):
+            self.place.oddities = scenario.simulation
+        if isinstance(self.place, Equippable):
+            self.place.equip(fault_plan.needs(scenario))
+        self.clients = client_providers.create(scenario, self.system, self._route, folder.path)
+        #: The version that the running server reports; None before start-up or if it reports none.
+        self.serving: str | None = None
+        self._connect: Open = self.clients.connect
+        if (shared := scenario.workload.shared) > 1:
+            nodes = client_nodes(self.system, self.place.nodes)
+            self._connect = Sharing(self.clients.connect, len(nodes), shared).connect
+        #: The proxies in front of the nodes, used only if the scenario drops replies.
+        self.doors: ClientProxies | None = None
+        self.wiretap = recording_proxies.Wiretap()
+
+    def version(self) -> str:
+        there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None
+        return there or self.system.version()
+
+    async def start(self) -> None:
+        """Start the nodes and clients, and return once every node serves. Raises PhaseError, PlaceError."""
+        await bounded(self.place.start(), start_budget_s(self._scenario), "the place did not start")
+        logger.info("nodes: %s", ", ".join(f"{node} at {self.place.address(node)}" for node in self.place.nodes))
+        ready = await readiness(self.place, self.place.nodes, ready_budget_s(self._scenario))
+        logger.info("%s", ready.describe())
+        if not ready.complete:
+            problems = [f"the cluster did not get ready: {ready.describe()}", *self.contract.breaches()]
+            slow = ready.seconds >= ready_budget_s(self._scenario)
+            raise PhaseError("; ".join(problems) + "\nif it needs more time, set ready_timeout" * slow)
+        self.serving = await serving(self.system, self.place.address(self.place.nodes[0]))
+        if any(fault.fault == LOSE_REPLY for fault in fault_plan.faults(self._scenario)):
+            doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
+            await doors.open()
+            self.doors = doors
+        if recording_proxies.wanted(self._scenario):
+            nodes = {node: self.client_address(node) for node in self.place.nodes}
+            await self.wiretap.open(self._scenario.workload.clients, nodes)
+        # Clients on their own hosts would bypass the proxies, which are on this host.
+        await self.clients.start(self.place if self.doors is None and not self.wiretap.proxies else None)
+
+    def client_address(self, node: str) -> Address:
+        """Return the address at which clients reach the node."""
+        if self.doors is not None:
+            return self.doors.address(node)
+        return self.place.client_address(node) if isinstance(self.place, CutsClients) else self.place.address(node)
+
+    def _route(self, thread: int, node: str) -> Address:
+        return self.wiretap.address(thread, node) or self.client_address(node)
+
+    async def connect(self, node: str, thread: int) -> LockClient:
+        """Open a client for a workload thread. The system's exceptions propagate."""
+        return await self._connect(node, thread)
+
+    async def close(self) -> list[str]:
+        """Stop the proxies, clients and nodes. Return the error messages."""
+        problems: list[str] = []
+        self.wiretap.close()
+        if self.doors is not None:
+            self.doors.close()
+        for part, who in ((self.clients, "clients"), (self.place, "nodes")):
+            try:
+                await bounded(part.close(), stop_budget_s(self._scenario), f"the {who} did not stop")
+            except (PlaceError, PhaseError) as problem:
+                problems.append(str(problem))
+        for written_by_others in ("clients/*.log", "nodes/*/*.log", ".wrap-*/errors"):
+            redaction.redact_files(self._folder.path.glob(written_by_others))
+        return problems

@@ -1,0 +1,206 @@
+"""Reads the YAML file that makes a program, or a command that runs a command under a lock, an adapter."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any, get_args
+
+import yaml
+
+from checker import promises
+from cluster import redaction
+from cluster.libraries import adapter_metadata
+from cluster.libraries.adapter_metadata import NEEDED_CALLS, OPTIONAL_CLAIMS, SAFE_FOR, Adapter
+from cluster.libraries.program_adapter import Program, matches
+from cluster.libraries.runtime.command_wrapper import PLACEHOLDERS, SUBSTITUTION
+from cluster.registry import UnknownNameError
+from fencepost.scenario.yaml_document import Fields, InvalidValueError, Item, ScenarioError, choice, one_of, open_yaml
+
+SUFFIXES = (".yaml", ".yml")
+FIELDS = (
+    *("server", "command", "build", "sources", "calls", "promises", "unpromised", "safe_for", "name", "version", "env"),
+    *("wrap", "refused", "token"),
+)
+OPTIONAL_CALLS = ("renew", "held", "token", "acquire_shared", "lost")
+
+
+def find(name: str, folders: Sequence[Path]) -> Adapter:
+    """Return the adapter of either kind. A name without a suffix prefers Python. Raises UnknownNameError."""
+    stem, _, variant = name.rpartition(":") if re.search(r":\w+$", name) else (name, "", "")
+    if stem.lower().endswith(SUFFIXES):
+        for folder in folders:
+            if (file := folder / Path(stem).expanduser()).is_file():
+                return read(name, file, variant)
+        raise UnknownNameError(f"there is no {stem} in {', '.join(dict.fromkeys(map(str, folders)))}")
+    try:
+        return adapter_metadata.find(name, folders)
+    except adapter_metadata.NoSuchAdapterError:
+        for file in (folder / f"{stem}{suffix}" for folder in folders for suffix in SUFFIXES):
+            if file.is_file() and not _is_scenario(file):
+                return read(name, file, variant)
+        raise
+
+
+def _is_scenario(file: Path) -> bool:
+    try:
+        root = open_yaml(file, "an adapter")
+    except ScenarioError:
+        return False
+    return root.has_field("workload") or root.has_field("scenarios")
+
+
+def read(name: str, file: Path, variant: str = "") -> Adapter:
+    """Read a program adapter. Raises UnknownNameError listing every problem in the file."""
+    if _is_scenario(file):
+        raise UnknownNameError(f"{file} is a scenario or a suite; an adapter has `server` and `command`")
+    try:
+        root = open_yaml(file, "an adapter")
+        fields = root.fields((*FIELDS, "variants"))
+        variants: dict[str, Fields] = fields.get("variants", _variants, {})
+        if variant in variants:
+            fields = replace(fields, items=fields.items | variants[variant].items)
+        elif variant:
+            root.document.finish()  # a mistake in `variants` is the better explanation
+            raise InvalidValueError(f"no variant {variant!r}", choice(variant, variants) if variants else "`variants`")
+        found = _adapter(name, file.resolve(), fields)
+        root.document.finish()
+    except InvalidValueError as problem:
+        raise UnknownNameError(f"{file}: found {problem.found}; expected {problem.remedy}") from None
+    except ScenarioError as problem:
+        raise UnknownNameError(str(problem)) from None
+    return replace(found, module=f"{found.module}:{variant}") if variant else found
+
+
+def _variants(item: Item) -> dict[str, Fields]:
+    if not isinstance(item.node, yaml.MappingNode):
+        raise InvalidValueError(item.found(), "a mapping such as {NAME: {command: ...}}")
+    names = [Item(item.document, item.path, key).text("a name") for key, _ in item.node.value]
+    if wrong := [name for name in names if not name.isidentifier()]:
+        raise InvalidValueError(repr(wrong[0]), "a name of letters, digits and underscores")
+    return {name: one.fields(FIELDS) for name, one in item.fields(names).items.items()}
+
+
+def _adapter(name: str, file: Path, fields: Fields) -> Adapter:
+    wraps = "wrap" in fields
+    for field in ("command", "calls") if wraps else ("refused", "token"):
+        if field in fields:
+            fields.document.complain(field, f"it {'with' if wraps else 'without'} `wrap`", "it to be left out")
+    promised: dict[str, Any] = fields.get("promises", _promises, {})
+    calls = {*NEEDED_CALLS, *fields.get("calls", _some_of((*OPTIONAL_CALLS, *NEEDED_CALLS)), ())}
+    unpromised: tuple[str, ...] = fields.get("unpromised", _some_of(OPTIONAL_CLAIMS), ())
+    if "token" in fields or promised.get("tokens", "none") != "none":
+        calls.add("token")
+    if wraps:
+        command = fields.get("wrap", _wrapped, "")
+        calls.add("lost")
+        promised.setdefault("lease", "session")
+        unpromised = (*unpromised, "answers", *([] if "{wait_" in command else ["timely"]))
+    else:
+        command = fields.need("command", _command, "", "the command that starts the client, or `wrap`")
+    program = Program(
+        file,
+        library=fields.get("name", _text, file.stem),
+        command=command,
+        calls=frozenset(calls),
+        build=fields.get("build", _command, None),
+        version=fields.get("version", _command, None),
+        source_patterns=fields.get("sources", lambda item: item.each("paths", partial(_source, file.parent)), ()),
+        env=fields.get("env", _environment, ()),
+        wrapper_options=_wrapper_options(fields) if wraps else None,
+    )
+    return Adapter(
+        name,
+        file,
+        root=file.parent,
+        module=file.name,
+        class_name=file.stem,
+        server=fields.get("server", _text, None),
+        packages=(),
+        promises=promised,
+        can=frozenset("held" if call == "lost" else call for call in calls),
+        unpromised=unpromised,
+        form="program",
+        safe_for=fields.get("safe_for", _some_of(SAFE_FOR), ()),
+        program=program,
+    )
+
+
+def _text(item: Item) -> str:
+    text = item.text("text").strip()
+    if not text or "\0" in text:
+        raise InvalidValueError(item.found(), "text")
+    return text
+
+
+def _some_of(known: Sequence[str]) -> Any:
+    return lambda item: item.each("names", one_of(known))
+
+
+def _command(item: Item) -> str:
+    """Read a shell command or, as in a Compose file, a list of arguments."""
+    if item.is_list() and not item.is_empty():
+        return shlex.join(item.each("arguments", lambda word: word.text("an argument; quote one that has braces")))
+    return _text(item)
+
+
+def _wrapped(item: Item) -> str:
+    command = _command(item)
+    try:
+        shlex.split(command)
+    except ValueError as problem:
+        raise InvalidValueError(str(problem).lower(), "a command line") from None
+    used = [match[3] for match in SUBSTITUTION.finditer(command) if match[3]]
+    if unknown := [name for name in used if name not in PLACEHOLDERS]:
+        raise InvalidValueError(f"{{{unknown[0]}}}", choice(unknown[0], PLACEHOLDERS))
+    if "key" not in used:
+        raise InvalidValueError("no {key}", "{key} where the command takes the lock's name")
+    return command
+
+
+def _wrapper_options(fields: Fields) -> tuple[str, ...]:
+    def codes(item: Item) -> list[str]:
+        return [f"--refused={one.integer(1, 255)}" for one in (item.items("exit codes") if item.is_list() else [item])]
+
+    token: list[str] = fields.get("token", lambda item: [f"--token={_variable(_text(item).removeprefix('$'))}"], [])
+    return *token, *fields.get("refused", codes, list[str]())
+
+
+def _variable(name: str) -> str:
+    if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name):
+        raise InvalidValueError(repr(name), "the name of an environment variable")
+    return name
+
+
+def _environment(item: Item) -> tuple[tuple[str, str], ...]:
+    if not isinstance(item.node, yaml.MappingNode):
+        raise InvalidValueError(item.found(), "a mapping such as {NAME: value}")
+    pairs = [[Item(item.document, item.path, node).text("text") for node in pair] for pair in item.node.value]
+    for name, value in pairs:
+        if redaction.is_secret(name, value) and "$" not in value:
+            raise InvalidValueError(f"a literal {name}", "$LOCK_PASSWORD or $VARIABLE: this file is copied into runs")
+    return tuple((_variable(name), value) for name, value in pairs)
+
+
+def _source(folder: Path, item: Item) -> str:
+    if not matches(pattern := _text(item), folder):
+        raise InvalidValueError(f"{pattern!r}, which matches nothing", f"a file, directory or pattern in {folder}")
+    return pattern
+
+
+def _promises(item: Item) -> dict[str, Any]:
+    readers = {
+        "tokens": one_of(get_args(promises.Tokens)),
+        "lease": one_of(get_args(promises.Lease)),
+        "survives": _some_of(promises.EVERYTHING),
+        "permits": lambda one: one.integer(1, promises.PERMITS_MAX),
+        "session_timeout_s": lambda one: one.number() or one.text("seconds"),  # Promises checks the range
+        "fair": Item.boolean,
+        "shared": Item.boolean,
+    }
+    fields = item.fields(readers)
+    return {name: fields.get(name, readers[name], None) for name in fields.items}

@@ -1,0 +1,68 @@
+"""`--subject`: a release artefact that replaces the package, program or image of the same name in a scenario."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from dataclasses import replace
+from pathlib import Path
+
+from cluster import systems
+from cluster.code_identity import Subject, digest
+from cluster.container_spec import split_reference
+from cluster.errors import PlaceError
+from cluster.systems.base import image
+from cluster.systems.server import Server
+from fencepost.exits import UserError
+from fencepost.scenario.model import Scenario
+
+METAVAR = "PATH|IMAGE|NAME@sha256:SUM"
+
+
+def identify(text: str) -> tuple[Subject, str]:
+    """Return the artefact's identity, and the reference to pass to `substituted`. Raises UserError."""
+    path = Path(os.path.abspath(os.path.expanduser(text)))
+    try:
+        if text and os.path.isdir(path):
+            return Subject.of_path("folder", path), str(path)
+        if os.path.isfile(path):
+            return Subject("file", path.name, sha256=digest(path)), str(path)
+    except OSError as problem:
+        raise UserError(f"--subject: {text} cannot be read: {problem.strerror or problem}") from None
+    if (found := _local_image(text)) is not None:
+        return found, text
+    if named := re.fullmatch(r"(.+)@sha256:([0-9a-fA-F]{64})", text):
+        return Subject("file", named[1], sha256=named[2].lower()), text
+    raise UserError(f"--subject: found {text!r}; expected an existing file, folder or local image, or NAME@sha256:SUM")
+
+
+def substituted(scenario: Scenario, reference: str | None) -> Scenario:
+    """Return the scenario with `reference` as its subject, and as its server if it names the same image or program.
+
+    Client code is substituted in `fencepost.scenario.adapters` instead.
+    """
+    if reference is None:
+        return scenario
+    scenario = replace(scenario, subject=reference)
+    system = systems.create(scenario.system, scenario.mutant)
+    if isinstance(system, Server) and scenario.place == "docker":
+        repository, _ = split_reference(reference)
+        if repository == split_reference(scenario.server_version or image(system) or "")[0]:
+            return replace(scenario, server_version=reference if ":" in reference else f"{reference}:latest")
+    if isinstance(system, Server) and scenario.place == "local" and os.path.isfile(reference):
+        names = {Path(program).name for program in (system.program, scenario.server_version) if program}
+        if Path(reference).name in names:
+            return replace(scenario, server_version=reference)
+    return scenario
+
+
+def _local_image(reference: str) -> Subject | None:
+    """Identify an image that the Docker engine has. Nothing is pulled."""
+    if not re.fullmatch(r"[a-z0-9][\w.:/@-]*", reference):
+        return None
+    from cluster.places.docker import engine, node_image  # the Docker SDK is slow to import
+
+    with contextlib.suppress(PlaceError), contextlib.closing(engine.connect()) as client, engine.explained(reference):
+        return replace(node_image.subject(reference, client.images.get(reference)), name=reference, version=None)
+    return None

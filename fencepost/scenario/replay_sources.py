@@ -1,0 +1,68 @@
+"""Which code runs when a scenario comes from a run directory or a finding.
+
+Such a directory has a copy of the code that ran. A working copy takes precedence, so that a fix can be tested and
+`git bisect` works. It is looked for at the recorded location relative to the current directory or repository, never at
+its old absolute path, which may be another checkout. From inside the directory itself, the stored copy always runs.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any
+
+from cluster.code_identity import repository_of
+from fencepost.run_folder import RunFolder
+
+#: The parts of versions.json that can have source files.
+LIBRARY, SYSTEM = "library", "system"
+
+
+def location(root: Path) -> dict[str, Any]:
+    """Return the paths of the source directory `root` relative to the current directory and to its repository.
+
+    A later replay looks for the working copy there.
+    """
+    if (run := run_containing(root)) is not None:
+        return _recorded_location(run, root.name)
+    repository = repository_of(root)
+    return {"cwd": os.path.relpath(root), "repository": repository and os.path.relpath(root, repository)}
+
+
+def source_folders(run: RunFolder, part: str) -> list[Path]:
+    """Return the directories that may hold a run's adapter or system module, the preferred one first."""
+    stored = run.code / part
+    if not stored.is_dir():  # written before runs kept their code
+        folder = run.section(part).get("folder")
+        return [Path(folder)] if isinstance(folder, str) else []
+    if Path.cwd().is_relative_to(run.path.resolve()):
+        return [stored]
+    recorded = _recorded_location(run, part)
+    candidates = [
+        (repository_of(Path.cwd()), recorded.get("repository")),
+        (Path.cwd(), recorded.get("cwd")),
+        (Path.cwd(), "."),
+        (repository_of(run.path), recorded.get("repository")),
+    ]
+    return [*(base / path for base, path in candidates if base is not None and isinstance(path, str)), stored]
+
+
+def run_containing(root: Path) -> RunFolder | None:
+    """Return the run directory or finding that stores `root` as its copy of the code, or None if there is none."""
+    run = RunFolder(root.parent.parent)
+    return run if root.parent == run.code and run.versions.is_file() else None
+
+
+def pins(run: RunFolder) -> list[str]:
+    """Return the exact versions of published packages that a run used."""
+    try:
+        lines = run.requirements.read_text("utf-8-sig").splitlines()
+    except (OSError, UnicodeError):
+        packages = run.section(LIBRARY).get("packages")
+        return [f"{name}=={version}" for name, version in packages.items()] if isinstance(packages, dict) else []
+    return [line for line in lines if line[:1].isalnum()]
+
+
+def _recorded_location(run: RunFolder, part: str) -> dict[str, Any]:
+    found = run.section("locations").get(part)
+    return found if isinstance(found, dict) else {}

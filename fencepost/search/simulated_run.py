@@ -1,0 +1,96 @@
+"""Runs and checks one scenario in simulated time, without output or a report, for fuzzing and shrinking."""
+
+from __future__ import annotations
+
+import functools
+import os
+import shutil
+import tempfile
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import psutil
+
+import checker
+from checker.history import Event, paused_collector
+from cluster import places
+from cluster.places.sim import SimPlace
+from fencepost.run_folder import RunFolder
+from fencepost.runs import analysis, event_loop, node_evidence, phases, time_budgets
+from fencepost.runs.interrupts import Interrupts
+from fencepost.scenario import Scenario
+from fencepost.search.client_coverage import call_edges
+from nemesis.spec import FaultSpec
+
+#: The prefix of temporary directories; the process ID follows it.
+_PREFIX = "fencepost-sim-"
+
+#: The approximate cost of a run's set-up and of each history event, in steps of a node's core.
+RUN_STEPS, EVENT_STEPS = 100, 12
+
+
+@dataclass(frozen=True, slots=True)
+class Simulated:
+    """The result of a run. After a harness `failure`, `results` is None. `resolved` are the faults that ran."""
+
+    scenario: Scenario
+    events: Sequence[Event]
+    results: checker.Results | None
+    resolved: tuple[FaultSpec, ...]
+    failure: str | None = None
+    #: The coverage edges reached, if requested (`cluster.places.sim.coverage_ids`), and the run's cost in core steps.
+    #: The cost is counted, not timed, so it is the same on every machine.
+    edges: frozenset[int] = frozenset()
+    effort: int = 1
+
+    @property
+    def violated(self) -> tuple[str, ...]:
+        return self.results.violated if self.results is not None else ()
+
+    @property
+    def simulated_s(self) -> float:
+        return self.events[-1].time / 1e9 if self.events else 0.0
+
+
+def simulate(scenario: Scenario, *, edges: bool = False) -> Simulated:
+    """Simulate and check a scenario whose place is `sim`. Errors in the run are returned as `failure`."""
+    with paused_collector():
+        return _simulate(scenario, edges)
+
+
+def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
+    events: list[Event] = []
+    _remove_stale_directories()
+    with tempfile.TemporaryDirectory(prefix=f"{_PREFIX}{os.getpid()}-") as folder:
+        run = phases.Run(scenario, RunFolder(Path(folder)), Interrupts(), events.append, _ignore, keeps=False)
+        place = run.service.place
+        if note_edges and isinstance(place, SimPlace):
+            place.note_edges()
+        try:
+            event_loop.run_until_interrupted(run.run, places.loop_factory(scenario.place))
+        except time_budgets.PhaseError as problem:
+            return Simulated(scenario, events, None, run.resolved, str(problem))
+        except Exception as problem:
+            return Simulated(scenario, events, None, run.resolved, f"{type(problem).__name__}: {problem}")
+        found = node_evidence.of(place, run.origin_ns)
+    options = analysis.options(scenario, run.service.system.tokens_span_keys, found)
+    results = checker.check(events, analysis.claims(scenario, found), replace(options, prefilter=True))
+    if not (note_edges and isinstance(place, SimPlace)):
+        return Simulated(scenario, events, results, run.resolved)
+    edges = place.edges().union(call_edges(events, scenario))
+    effort = RUN_STEPS + place.steps() + EVENT_STEPS * len(events)
+    return Simulated(scenario, events, results, run.resolved, edges=edges, effort=effort)
+
+
+@functools.cache
+def _remove_stale_directories() -> None:
+    """Remove the temporary directories of killed workers, once per process."""
+    for folder in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*"):
+        pid = folder.name.removeprefix(_PREFIX).partition("-")[0]
+        if pid.isdecimal() and not psutil.pid_exists(int(pid)):
+            shutil.rmtree(folder, ignore_errors=True)
+
+
+def _ignore(phase: str) -> None:
+    """Ignore a phase change, since there is no progress display."""

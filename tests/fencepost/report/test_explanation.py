@@ -1,0 +1,262 @@
+"""A violation as a story: on the report's first screen, and by `fencepost explain`."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import re
+
+import pytest
+
+import checker
+from checker.promises import Promises
+from fencepost.report import About, explanation, render, sequence_diagram, timeline_drawing
+from tests.fencepost.pages import HOSTILE, Page
+from tests.fencepost.synthetic import Script
+from tests.fencepost.typed import fencepost, written
+from tests.fencepost.violations import two_holders
+
+
+def told(script: Script, *claims: str) -> explanation.Story:
+    events = script.events()
+    results = checker.check(events, claims or ("linearizable", "mutual-exclusion", "fencing")).to_dict()
+    found = explanation.chosen(results)
+    assert found is not None
+    return explanation.tell(*found, events)
+
+
+def test_two_holders_are_told_as_what_a_client_suffers():
+    tale = told(two_holders())
+    assert tale.claim == "mutual-exclusion"
+    assert tale.headline == "Two clients held lock k1 at once, for 0.836 s"
+    assert [step.what for step in tale.steps] == [
+        "Client 3 gets k1",
+        "n1 is cut off (isolated-leader)",
+        "n2 leads",
+        "Client 8 gets k1 as well",
+        "Client 3's lease expires",
+    ]
+    assert (
+        tale.steps[3].more
+        == " from n2, for 1 s. It is token 42. Client 3 still holds it, so this is 0.836 s too early."
+    )
+    assert [row.name for row in tale.rows] == ["fault", "leader", "client 3", "client 8"]
+    assert tale.both == (9_126_000_000, 9_962_000_000)
+
+
+@pytest.mark.parametrize(("released", "lasts"), [(True, "80 µs"), (False, "0.008 s")])
+def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(released, lasts):
+    script = Script()
+    for at, process in ((10, 0), (20, 1)):
+        script.at(at, process, "invoke", "acquire", {"lease_ms": 2000}, key="k1", node="n1")
+        script.at(at + 2, process, "ok", "acquire", {"grant": process + 1}, key="k1")
+    if released:
+        script.at(22.08, 0, "invoke", "release", {"grant": 1}, key="k1")
+        script.at(25, 0, "ok", "release", key="k1")
+    script.at(30, 2, "invoke", "inspect", key="k2")
+    events = script.events()
+    options = checker.Options(promises=Promises(lease="never"))
+    found = explanation.chosen(checker.check(events, ("mutual-exclusion",), options).to_dict())
+    tale = explanation.tell(*found, events)
+    assert "lease" not in found[1]["message"]
+    assert tale.headline == f"Two clients held lock k1 at once, for {lasts}"
+    assert [step.what + step.more for step in tale.steps] == [
+        "Client 0 gets k1 from n1.",
+        f"Client 1 gets k1 as well from n1. Client 0 still holds it, so this is {lasts} too early.",
+        *["Client 0 releases k1."] * released,
+    ]
+
+
+@pytest.mark.parametrize(
+    ("lease_ms", "asked", "ending", "is_told"),
+    [
+        pytest.param(100, 300, "ok", True, id="after its lease"),
+        pytest.param(100, 300, "info", True, id="without an answer"),
+        pytest.param(100, 90, "ok", True, id="held up on its way"),
+        pytest.param(100, 300, "fail", False, id="refused"),
+        pytest.param(1000, 190, "ok", False, id="in time, and answered late"),
+        pytest.param(100, 500, "ok", False, id="after the second grant"),
+    ],
+)
+def test_a_late_release_between_two_holders_is_a_step(lease_ms, asked, ending, is_told):
+    script = Script()
+    for process, lease in enumerate((lease_ms, 1000, 1000)):
+        script.call(200 * process, 5, process, "acquire", {"lease_ms": lease}, "ok", {"token": process + 1}, key="k")
+    script.call(asked, 150, 0, "release", {"token": 1}, ending, key="k", error=None if ending == "ok" else "no")
+    tale = told(script, "mutual-exclusion")
+    late = ["Client 0 releases k too late"] * is_told
+    assert [step.what for step in tale.steps][:-1] == ["Client 1 gets k", *late, "Client 2 gets k as well"]
+    assert [row.bars[0].step for row in tale.rows if row.name == "client 0"] == [2] * is_told
+
+
+@pytest.mark.parametrize(
+    ("name", "takes_ms", "is_told"),
+    [
+        pytest.param("grant", 6_010, True, id="answered after the next grant"),
+        pytest.param("grant", 5_990, True, id="answered just before it"),
+        pytest.param("grant", 2_000, False, id="over before the next one asked"),
+        pytest.param("token", 6_010, False, id="it names its token"),
+    ],
+)
+def test_a_release_that_may_have_been_sent_twice_is_a_step(name, takes_ms, is_told):
+    script = Script()
+    for process, (at, takes) in enumerate(((0, 5), (4_000, 3_000), (9_000, 5))):
+        script.call(at, takes, process, "acquire", {"lease_ms": 30_000}, "ok", {name: process + 1}, key="k")
+    script.call(1_000, takes_ms, 0, "release", {name: 1}, "ok", key="k")
+    first = told(script, "mutual-exclusion").steps[0]
+    assert first.what == ("Client 0 releases k" if is_told else "Client 1 gets k")
+    assert ("which takes" in first.more) == is_told
+
+
+@pytest.mark.parametrize(("takes_ms", "is_told"), [(6_000, True), (1_050, False)])
+def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up(takes_ms, is_told):
+    script = Script()
+    script.call(0, 5, 0, "acquire", {"lease_ms": 20_000}, "ok", {"grant": 1}, key="k")
+    script.call(200, 5, 0, "release", {"grant": 1}, "ok", key="k")
+    for at, action in ((2_000, "inject"), (2_300, "injected"), (9_000, "healed")):
+        script.nemesis(at, "pause", action=action, fault="f1", targets=["n1"])
+    for process, at, wait_ms, takes in ((0, 3_000, 1_000, takes_ms), (1, 12_000, 6_000, 6_000)):
+        asked = {"lease_ms": 20_000, "wait_ms": wait_ms}
+        script.call(at, takes, process, "acquire", asked, "info", key="k", error="gave up")
+    steps = told(script, "available").steps
+    assert [(step.time // 1_000_000, step.what) for step in steps] == [
+        (5, "Client 0 gets k"),
+        (200, "Client 0 releases k"),
+        (2_000, "n1 is paused"),
+        *[(3_000, "Client 0 asks for k and gives up after 6.000 s")] * is_told,
+        (12_000, "Client 1 asks for k and gives up after 6.000 s"),
+    ]
+    assert steps[2].more == ", until 9.000 s."
+
+
+@pytest.mark.parametrize(
+    ("f", "ending", "error", "last"),
+    [
+        ("release", "ok", None, "Client 3 releases k1"),
+        ("release", "info", "timeout", "Client 3 releases k1"),
+        ("release", "fail", "not-held", "Client 3 releases k1"),
+        ("release", "fail", "unavailable", "Client 3's lease expires"),
+        ("renew", "fail", "not-held", "Client 3 no longer relies on k1"),
+    ],
+)
+def test_story_and_finding_agree_however_the_first_grant_ends(f, ending, error, last):
+    script = two_holders()
+    script.call(9_300, 5, 3, f, {"token": 41}, ending, key="k1", error=error)
+    _, finding = explanation.chosen(checker.check(script.events(), ("mutual-exclusion",)).to_dict())
+    tale = told(script)
+    assert tale.headline.endswith(f"for {finding['data']['early_s']:.3f} s")
+    assert tale.steps[-1].what == last
+
+
+def test_who_got_the_lock_first_is_drawn_first():
+    """Although the other one had asked before."""
+    script = Script()
+    script.at(100, 1, "invoke", "acquire", {"lease_ms": 1000}, key="k")
+    script.at(200, 0, "invoke", "acquire", {"lease_ms": 1000}, key="k")
+    script.at(210, 0, "ok", "acquire", {"token": 1}, key="k")
+    script.at(400, 1, "ok", "acquire", {"token": 2}, key="k")
+    tale = told(script)
+    assert [step.what for step in tale.steps][:2] == ["Client 0 gets k", "Client 1 gets k as well"]
+    bars = [(row.name, bar.words, bar.step) for row in tale.rows for bar in row.bars]
+    assert bars == [("client 0", "holds k, token 1", 1), ("client 1", "holds k too, token 2", 2)]
+
+
+def test_the_first_screen_has_the_headline_both_holders_and_the_fault():
+    script = two_holders()
+    events = script.events()
+    results = checker.check(events, ("mutual-exclusion",)).to_dict()
+    page = render(events, results, About(title="night", command="fencepost repro x", repro="name: night\n"))
+    first = page[: page.index('<section class="tiles"')]
+    assert re.search("<h1>Two clients held lock k1 at once, for 0.836 s</h1>", first)
+    for words in (
+        "client 3",
+        "client 8",
+        "holds k1, token 41",
+        "holds k1 too, token 42",
+        "n1 is cut off",
+        "name: night",
+    ):
+        assert words in first
+    data = Page(page).data
+    assert data["focus"][0] < 9_001 < data["focus"][1] < 12_000
+    assert data["cited"] == [event.index for event in events if event.type == "invoke"]
+
+
+def test_two_leaders_of_one_term_are_drawn_side_by_side():
+    script = Script()
+    script.nemesis(10, "leader", node="n1", term=1)
+    script.nemesis(11, "leader", node="n2", term=1)
+    for process, at in ((0, 20), (1, 30)):
+        script.at(at, process, "invoke", "acquire", {"lease_ms": 500}, key="k", node=f"n{process + 1}")
+        script.at(at + 2, process, "ok", "acquire", {"token": 1}, key="k")
+    tale = told(script)
+    assert [row.name for row in tale.rows][:2] == ["leader", "leader too"]
+    data = Page(render(script.events(), {}, About())).data
+    assert [(leader["node"], leader["row"], leader["end"]) for leader in data["leaders"]] == [
+        ("n1", 0, 32),
+        ("n2", 1, 32),
+    ]
+
+
+@pytest.mark.parametrize("lasts_ms", [4, 80, 840])
+@pytest.mark.parametrize("begins_ms", [8_990, 9_126, 9_955])
+def test_words_stand_beside_the_second_holders_number(begins_ms, lasts_ms):
+    tale = dataclasses.replace(told(two_holders()), both=(begins_ms * 1_000_000, (begins_ms + lasts_ms) * 1_000_000))
+    words = re.search(r'<text x="([0-9.]+)"[^>]*class="both">([^<]+)', timeline_drawing.svg(tale))
+    middle, half = float(words[1]), len(words[2]) * timeline_drawing.CHARACTER / 2
+    number = timeline_drawing._x(tale, tale.both[0])
+    assert not middle - half < number < middle + half
+    assert middle - half >= timeline_drawing.LABELS
+
+
+def test_names_of_users_stay_text_in_the_picture():
+    drawn = timeline_drawing.svg(told(two_holders(HOSTILE)))
+    assert HOSTILE not in drawn
+    assert "&lt;/script&gt;" in drawn
+
+
+@pytest.mark.parametrize("columns", [40, 80, 120])
+def test_the_drawing_fits_a_terminal(columns):
+    lines = list(timeline_drawing.lines(told(two_holders()), columns))
+    assert max(line.cell_len for line in lines) <= max(columns, 40)
+    assert any("holds k1" in line.plain for line in lines) or columns == 40
+
+
+def test_explain_tells_of_a_history_and_of_none(tmp_path):
+    events = two_holders().events()
+    violated, calm = written(tmp_path / "violated.jsonl", events), written(tmp_path / "calm.jsonl", events[:4])
+    result = fencepost("explain", violated)
+    assert result.returncode == 1
+    assert result.stdout.startswith("Two clients held lock k1 at once, for 0.836 s")
+    assert "4. 9.126 s  Client 8 gets k1 as well" in result.stdout
+    assert json.loads(fencepost("explain", violated, "--json").stdout)["claim"] == "mutual-exclusion"
+    assert fencepost("explain", calm).returncode == 0
+
+
+def test_grants_that_never_met_are_not_drawn_as_if_they_had(tmp_path):
+    script = Script()
+    for turn in range(30):
+        script.at(turn * 2000, turn, "invoke", "acquire", {"lease_ms": 1000}, key="k1", node="n1")
+        script.at(turn * 2000 + 5, turn, "ok", "acquire", {"token": 100 - turn}, key="k1", node="n1")
+    assert " too" not in repr(told(script, "fencing").rows)
+    assert "holds k1 too" in repr(told(two_holders()).rows)
+    checked = fencepost("check", written(tmp_path / "history.jsonl", script.events()), "--claims", "fencing")
+    assert "and 26 more" in checked.stdout, "all 29 count, not only those that are findings"
+
+
+def test_a_client_keeps_its_number_after_an_unknown_outcome():
+    script = Script()
+    script.nemesis(0, "phase", name="main", clients=2)
+    script.at(1, 1, "invoke", "inspect", None, key="k1", node="n1")
+    script.at(2, 1, "info", "inspect", None, key="k1", node="n1")
+    for at, process in ((10, 3), (30, 0)):
+        script.at(at, process, "invoke", "acquire", {"lease_ms": 1000}, key="k1", node="n1")
+        script.at(at + 1, process, "ok", "acquire", {"token": at}, key="k1", node="n1")
+    script.nemesis(20, "client-pause", action="inject", fault="f1", targets=["client-1"])
+    assert [row.name for row in told(script).rows] == ["fault", "client 1", "client 0"]
+    results = checker.check(script.events())
+    page = Page(render(script.events(), results.to_dict(), About()))
+    assert "- client 1 (n1) acquire" in page.text
+    assert not re.search("(?i)(client|process) 3", page.text)
+    assert sorted(map(str, page.data["processes"])) == ["0", "1"]
+    assert "client_1" in sequence_diagram.mermaid(script.events(), results.claims["mutual-exclusion"].findings[0])

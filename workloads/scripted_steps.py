@@ -1,0 +1,143 @@
+"""A scripted workload: clients take the listed steps and nothing else.
+
+Each client takes its steps in the order of the list. A step starts when its client is free, the signals in `after` have
+been given, its `when` trigger has fired and its time has come. A step that uses a grant also waits for the acquire of
+that name. It is skipped if that acquire got no grant, or if its trigger was missed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace as replace_fields
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from checker.history import Event
+from workloads.behaviours import names
+from workloads.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, sooner
+from workloads.spec import Step
+
+#: What a step may do.
+ACTIONS = ("acquire", "release", "renew", "lost", "inspect", "write", "read", "die", "raise", "fork")
+#: The event that reports whether a step's `when` trigger fired or was missed. It names the step by its index.
+MOMENT = "moment"
+#: The event that passes a fault's signal to the script; see `nemesis.named_events`.
+SIGNAL = "signal"
+RETRY_INTERVAL_NS = 300_000_000
+
+#: Receives each signal of a step. It must be idempotent, since a generator may be asked twice.
+Notify = Callable[[str], object]
+
+
+def scripted(steps: Sequence[Step], notify: Notify | None = None) -> Generator:
+    """Return a generator that runs the steps. Client i is thread i."""
+    return _Script(tuple(steps), tuple(steps), notify)
+
+
+class _Script(msgspec.Struct, frozen=True):
+    """The state of a script.
+
+    `left` are the `steps` that have not begun, and `running` the open ones by thread. `grants` maps the name of each
+    completed acquire to its grant's identifiers, or None. `come` are the steps whose trigger has fired.
+    """
+
+    steps: tuple[Step, ...]
+    left: tuple[Step, ...]
+    notify: Notify | None = None
+    #: When each signal was given.
+    signals: Mapping[str, int] = {}
+    running: Mapping[int, Step] = {}
+    grants: Mapping[str, dict[str, Any] | None] = {}
+    come: frozenset[Step] = frozenset()
+
+    def op(self, ctx: Context) -> Answer:
+        wait = PENDING
+        script = self
+        busy = set(self.running)
+        for step in self.left:
+            if step.client in busy:
+                continue
+            due = all(name in script.signals for name in step.after) and script._due(step)
+            if due is None:
+                script = script._skip(step, ctx.time)
+                continue
+            busy.add(step.client)
+            if step.client not in ctx.free or not due:
+                continue
+            start_ns = step.at_ns + max((script.signals[name] for name in step.after), default=0)
+            if ctx.time < start_ns:
+                wait = sooner(wait, Wait(start_ns))
+                continue
+            running = {**self.running, step.client: replace_fields(step, at_ns=ctx.time)}
+            return self._op(step), replace(script._without(step), running=running)
+        if script.signals != self.signals:  # an earlier step may have been waiting for a skipped one
+            return script.op(ctx)
+        return (wait if script.left or self.running else None), script
+
+    def _op(self, step: Step) -> Op:
+        value = self._value(step)
+        fate = None if step.lose is None else CallFault(step.lose)
+        if step.do == "die" or "abandon_ms" in (value or {}):
+            fate = CallFault.DIES
+        # A dying client gives up its lock, but whether the service learns of it is unknown.
+        return Op(step.client, "release" if step.do == "die" else step.do, step.key, value, fate=fate)
+
+    def update(self, ctx: Context, event: Event) -> Generator:
+        if event.f == SIGNAL and event.value is not None:
+            return self._signal(event.value["name"], ctx.time)
+        if event.f == MOMENT and event.value is not None:
+            step = self.steps[event.value["step"]]
+            return replace(self, come=self.come | {step}) if "seen" in event.value else self._skip(step, ctx.time)
+        thread = ctx.thread_of(event)
+        if thread is None or thread not in self.running:
+            return self
+        running = dict(self.running)
+        step = running.pop(thread)
+        if event.type == "invoke":
+            return self._signal(step.id and f"{step.id}.started", ctx.time)
+        if (attempt := _next_attempt(step, event, ctx.time)) is not None:
+            return replace(self, running=running, left=(attempt, *self.left))
+        granted = {step.grant: names(event)} if step.do == "acquire" and step.grant is not None else {}
+        return replace(self, running=running, grants={**self.grants, **granted})._signal(step.id, ctx.time)
+
+    def _without(self, step: Step) -> _Script:
+        return replace(self, left=tuple(one for one in self.left if one is not step))
+
+    def _skip(self, step: Step, now: int) -> _Script:
+        return self._without(step)._signal(step.id and f"{step.id}.started", now)._signal(step.id, now)
+
+    def _signal(self, name: str | None, now: int) -> _Script:
+        if name is None or name in self.signals:
+            return self
+        if self.notify is not None:
+            self.notify(name)
+        return replace(self, signals={**self.signals, name: now})
+
+    def _due(self, step: Step) -> bool | None:
+        """Return whether the step's trigger has fired and its grant exists; None if the grant will never come."""
+        if step.when is not None and step not in self.come:
+            return False
+        if step.grant is None or step.do == "acquire":
+            return True
+        if step.grant in self.grants:
+            return None if self.grants[step.grant] is None else True
+        coming = any(one.do == "acquire" and one.grant == step.grant for one in (*self.left, *self.running.values()))
+        return False if coming else None
+
+    def _value(self, step: Step) -> dict[str, Any] | None:
+        value = dict(step.value)
+        if step.do != "acquire" and step.grant is not None:
+            value |= self.grants[step.grant] or {}
+        return value or None
+
+
+def _next_attempt(step: Step, outcome: Event, now: int) -> Step | None:
+    """Return the step's retry, if it needs one and has time left. `step.at_ns` is when the last attempt started."""
+    failed = outcome.type != "ok" if step.do == "acquire" else outcome.type == "info"
+    start_ns = now + RETRY_INTERVAL_NS
+    left_ns = step.at_ns + step.retry_ns - start_ns
+    if not failed or left_ns < 0:
+        return None
+    return replace_fields(step, at_ns=start_ns, retry_ns=left_ns, after=(), when=None, lose=None)
