@@ -1,7 +1,7 @@
 """`fencepost.run`: runs a scenario from Python.
 
-The run is the command line in a subprocess. So the caller's threads, event loops and signal handlers do not interfere,
-and a run that hangs or crashes cannot take the caller down.
+It runs the `fencepost` command in a subprocess, so the caller's threads, event loops and signal handlers do not
+interfere, and a run that hangs or crashes cannot take the caller down.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Result:
 
     @property
     def caveats(self) -> tuple[str, ...]:
-        """What the verdict does not cover: exemptions, skipped faults, exceptions and unexercised claims."""
+        """The limits of the verdict: exempted cases, skipped faults, exceptions, and claims with nothing to judge."""
         return caveats(self.results.to_dict())
 
     @property
@@ -90,7 +90,7 @@ class Result:
             if claim.verdict is Verdict.UNKNOWN and name != COVERAGE:
                 yield f"{name} is unknown: {claim.findings[0].message if claim.findings else 'evidence is missing'}"
         yield from (f"caveat: {caveat}" for caveat in self.caveats)
-        yield f"seed {self.seed}; to see it: {command_hints.command(['open', str(self.folder)])}"
+        yield f"seed {self.seed}; to open the report: {command_hints.command(['open', str(self.folder)])}"
         yield f"again: {command_hints.command(['repro', str(self.folder / 'repro.yaml')])}"
 
 
@@ -117,13 +117,16 @@ def run(
 
 
 def called(arguments: Sequence[str], variables: Mapping[str, str] | None = None) -> Result:
-    """Run a single-scenario command with extra environment variables and parse its result. Raises UserError."""
+    """Run a `fencepost` command that runs one scenario, and return its parsed JSON result.
+
+    `variables` are added to its environment. Raises UserError if no run took place.
+    """
     stdout, stderr, code = _call(arguments, variables or {})
     try:
         document = json.loads(stdout)
         about = document["run"]
     except (ValueError, KeyError):  # there was no run
-        raise UserError(stderr.strip() or f"{NAME} ended with {code}") from None
+        raise UserError(stderr.strip() or f"{NAME} exited with code {code} and printed no result") from None
     with own_packages():  # msgspec resolves annotations by module name
         results = msgspec.convert(document, Results)
     return Result(

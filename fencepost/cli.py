@@ -1,7 +1,7 @@
-"""The entry point of `fencepost`. It maps every way of ending to an exit code of `fencepost.exits`.
+"""The entry point of `fencepost`. It turns every result, exception and interrupt into an exit code.
 
-The commands are imported after `startup.ours_first`. Until then there is nothing to heal, so Ctrl-C exits immediately
-without a traceback.
+The commands are imported only after `startup.ours_first` has reordered `sys.path`. No fault can be active that early,
+so Ctrl-C during start-up exits immediately without a traceback.
 """
 
 from __future__ import annotations
@@ -65,7 +65,10 @@ def _leave(number: int, frame: object) -> NoReturn:  # noqa: ARG001
 
 
 def _end_in_time(code: int) -> None:
-    """Force the exit after `END_S_MAX`. Python waits for all threads, and a tested library's may never end."""
+    """Force the process to exit after `END_S_MAX` seconds.
+
+    At exit Python waits for all threads, and those of a library under test may never end.
+    """
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
         signal.signal(signal.SIGINT, lambda *_: os._exit(code))
     with contextlib.suppress(OSError, ValueError):  # the pipe is broken or closed
@@ -114,7 +117,7 @@ def _explain(problem: Exception) -> int:
             return _complain(str(problem), Exit.BAD_INPUT)
         case MemoryError():
             return _complain(
-                "out of memory; a long history needs the least with --jobs 1 and without --report or --certificate",
+                "out of memory; to check a long history with less, use --jobs 1 and omit --report and --certificate",
                 Exit.HARNESS,
             )
         case PlaceError():

@@ -10,7 +10,7 @@ from pathlib import Path
 from fencepost.terminal_escaping import quoted
 
 NAME = "fencepost"
-#: Set in the environment of a run whose caller holds the other end of its standard input.
+#: Set in the environment of a run that must stop when its caller closes the run's standard input.
 CALLED = "FENCEPOST_CALLED"
 #: What `python -m fencepost` runs.
 MODULE = Path(__file__).with_name("__main__.py")

@@ -39,7 +39,7 @@ WIDTH_S = 2.0
 
 
 class EngineError(Exception):
-    """The engine cannot be used. The message tells the user what to do."""
+    """The worker pool, such as a Dask cluster, cannot be used. The message tells the user what to do."""
 
 
 class WorkerCrashError(RuntimeError):
@@ -63,7 +63,7 @@ def named(text: str | None, jobs: int | None = None) -> Engine:
         return Processes(jobs or os.cpu_count() or 1)
     host, colon, port = text.removeprefix(DASK).rpartition(":")
     if not text.startswith(DASK) or not host or not colon or not port.isdigit():
-        raise EngineError(f"no engine {text!r}: expected the address of a Dask scheduler, such as dask://10.0.0.7:8786")
+        raise EngineError(f"found {text!r}; expected the address of a Dask scheduler, such as dask://10.0.0.7:8786")
     if jobs is not None:
         raise EngineError("--jobs does not apply to a Dask cluster, whose scheduler manages the workers")
     return Dask(f"tcp://{host}:{port}")
@@ -110,7 +110,7 @@ def _init_worker() -> None:
 
 @dataclass(frozen=True, slots=True)
 class Dask:
-    """The workers of the scheduler at `address`."""
+    """Runs jobs on the workers of the Dask scheduler at `address`."""
 
     address: str
 

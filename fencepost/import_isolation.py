@@ -19,7 +19,10 @@ _parked: dict[str, ModuleType] = {}
 
 @contextlib.contextmanager
 def own_packages() -> Iterator[None]:
-    """Resolve these names to our packages within the block, and restore the program's afterwards."""
+    """Within the block, make imports of `checker`, `cluster`, `nemesis` and `workloads` find Fencepost's packages.
+
+    The calling program's packages of the same names are restored afterwards.
+    """
     with _lock:
         if not (taken := {name for name in OURS if _is_foreign(name)}):
             yield

@@ -10,9 +10,9 @@ from fencepost.executors import LOST
 
 Job = TypeVar("Job")
 
-#: How often a job is submitted at most, if its pool keeps breaking.
+#: The maximum number of times that a job is submitted, if its pool keeps breaking.
 ATTEMPTS_MAX = 3
-#: Workers can join a cluster while the others are busy, so the width is read again at this interval.
+#: Workers can join a cluster while the others are busy, so the pool's size is read again at this interval.
 POLL_S = 1.0
 
 

@@ -37,9 +37,9 @@ def of(command: str, options: dict[str, str]) -> dict[str, Any]:
 
 
 def warn_of_typos(names: Collection[str], all_names: Callable[[], Collection[str]]) -> None:
-    """Warn about top-level settings that resemble one of a command's `names` and match no command or option.
+    """Warn about unknown top-level settings in `fencepost.toml` that look like misspellings of one of `names`.
 
-    `all_names` imports every command, which is slow, so it is called last.
+    `all_names` returns all valid names. It imports every command, which is slow, so it is called only for a suspect.
     """
     for name in _file():
         option = name.replace("_", "-")
@@ -49,7 +49,7 @@ def warn_of_typos(names: Collection[str], all_names: Callable[[], Collection[str
 
 
 def asks_for_json(arguments: Sequence[str]) -> bool:
-    """Return whether the defaults turn on --json, even if the file is broken."""
+    """Return whether the environment or `fencepost.toml` turns on --json. An unreadable file is ignored."""
     try:
         settings = _file()
     except UserError:

@@ -127,7 +127,10 @@ def _store(config: pytest.Config) -> Path:
 
 
 def pytest_terminal_summary(terminalreporter: TerminalReporter) -> None:
-    """List the caveats of the tests that passed. They are not warnings, which `-W error` would turn into failures."""
+    """Print the caveats of the tests that passed, such as skipped faults.
+
+    They are not issued as warnings, which `-W error` would turn into failures.
+    """
     lines = [
         f"{report.nodeid}: {value}"
         for report in terminalreporter.stats.get("passed", ())

@@ -18,10 +18,10 @@ class RunFolder(msgspec.Struct, frozen=True):
 
     @staticmethod
     def context_of(path: Path) -> RunFolder:
-        """Return the directory whose metadata applies to `path`.
+        """Return the directory that has the run metadata for `path`, such as the lock's promises.
 
-        For the history inside a finding's directory, that is the directory, which records the lock's promises.
-        Otherwise it is `path` itself.
+        If `path` is the history file of a stored finding, that is the finding's directory. Otherwise it is `path`
+        itself.
         """
         parent = RunFolder(path.parent)
         kept = path == parent.history and (path.parent / "finding.json").is_file() and parent.versions.is_file()
@@ -65,7 +65,7 @@ class RunFolder(msgspec.Struct, frozen=True):
 
     @property
     def code(self) -> Path:
-        """Copies of the adapter, the user's system module and the wheels of local packages."""
+        """The directory with copies of the adapter, the user's system module and the wheels of local packages."""
         return self.path / "code"
 
     @property
@@ -94,6 +94,6 @@ class RunFolder(msgspec.Struct, frozen=True):
         return Subject.parse(self.section("subject"))
 
     def components(self) -> list[Subject]:
-        """Return all the code that took part in the run, including its subject."""
+        """Return the identities of all programs and packages that the run used, including the code under test."""
         found = self.recorded().get("components")
         return [*filter(None, map(Subject.parse, found))] if isinstance(found, list) else []

@@ -13,7 +13,7 @@ from fencepost.scenario import Scenario
 
 
 def run(scenario: Scenario, store: Path, console: Console, **run_options: bool) -> Outcome:
-    """Run the scenario or its test cases. Raises UserError."""
+    """Run the scenario, or all its cases if it has a `test` field, and return the outcome. Raises UserError."""
     if scenario.test is None:
         return runner.run(scenario, store, console, **run_options)
     _, outcome = locktest.run(scenario, store, console)

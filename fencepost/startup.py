@@ -1,4 +1,4 @@
-"""Start-up steps that both console scripts take before importing the other packages.
+"""Start-up steps that the `fencepost` and `lockd` commands take before importing the other packages.
 
 Our packages have common names, so a directory on PYTHONPATH may contain its own `cluster`. Such directories are moved
 to the end of `sys.path`. If another distribution has installed a package of the same name into our directory, only a
@@ -19,7 +19,10 @@ HOME = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 
 def ours_first() -> None:
-    """Reorder `sys.path` so that our packages win. Children of `multiprocessing` inherit the order."""
+    """Reorder `sys.path` so that Fencepost's packages come before others of the same name.
+
+    Child processes of `multiprocessing` inherit the order.
+    """
     before = sys.path[: sys.path.index(HOME)] if HOME in sys.path else list(sys.path)
     others = [folder for folder in before if os.path.abspath(folder) != HOME and _has_one_of_ours(folder)]
     if others:

@@ -1,10 +1,10 @@
 """The files of an audit and their checksums.
 
-audit/audit.html             the page for readers
+audit/audit.html             the human-readable report
       statement.json         an in-toto statement, which has the digest of SHA256SUMS
       statement.json.sig     its detached SSH signature, if signed
       statement.dsse.json    the statement in a DSSE envelope, if signed
-      SHA256SUMS             of all other files, in the format of `sha256sum --check`
+      SHA256SUMS             checksums of all other files, in the format of `sha256sum --check`
       runs/                  a store; each run has a certificate for the verdicts that can be proved
 """
 
@@ -20,12 +20,12 @@ PAGE, STATEMENT, SUMS, RUNS = "audit.html", "statement.json", "SHA256SUMS", "run
 SIGNATURE = f"{STATEMENT}.sig"
 ENVELOPE = "statement.dsse.json"
 PROOF = "proof.json"
-#: What appears when an audit is browsed or one of its runs is repeated. Verification reads none of it.
+#: Files that appear when an audit is browsed or one of its runs is repeated. Verification reads none of them.
 _BY_PRODUCTS = frozenset({"__pycache__", "index.sqlite", ".DS_Store"})
 
 
 def write_sums(folder: Path) -> str:
-    """Write the list of checksums and return its own digest."""
+    """Write SHA256SUMS for the files in `folder`, and return the digest of SHA256SUMS itself."""
     write_text(folder / SUMS, "".join(f"{digest(path)}  {name}\n" for name, path in _files(folder).items()))
     return digest(folder / SUMS)
 
@@ -33,7 +33,7 @@ def write_sums(folder: Path) -> str:
 def changes(folder: Path, sums_digest: str | None) -> Iterator[str]:
     """Yield a message for each file that was changed, added or removed. Raises OSError."""
     if sums_digest != digest(folder / SUMS):
-        yield f"{SUMS}: does not have the digest that the statement names"
+        yield f"{SUMS}: its digest differs from the one in {STATEMENT}"
     listed = (folder / SUMS).read_text("utf-8", "replace").splitlines()
     sums = {name: value for value, _, name in (line.partition("  ") for line in listed if line)}
     present = _files(folder)

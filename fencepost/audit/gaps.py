@@ -29,7 +29,7 @@ _FAULT_NAMES = {
 
 
 def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[str]:
-    """Return the applicable claims that no run decided, and the groups of faults of which none took effect."""
+    """Return the applicable claims that got no verdict in any run, and the fault groups that never took effect."""
     results = [entry.results for entry in entries if entry.results is not None]
     decided = {
         name

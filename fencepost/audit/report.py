@@ -1,4 +1,4 @@
-"""An audit's page and statement."""
+"""Renders an audit's HTML report and its in-toto statement, a machine-readable attestation of the result."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"
 class Audit:
     """The data for an audit's page and in-toto statement.
 
-    `rows` compare the runs with those of the baseline. `ran` lists the subjects and places that the runs recorded.
+    `rows` compare the runs with those of the baseline. `ran` lists the versions that were tested, and where they ran.
     """
 
     subject: Subject

@@ -1,4 +1,4 @@
-"""The result of an audit as a function of its runs. `audit` and `audit verify` both derive it here."""
+"""Derives an audit's result from its runs. Both `audit` and `audit verify` use it, so they cannot disagree."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ class Result:
     @property
     def distrust(self) -> list[str]:
         reasons = [*sanity_checks.doubts([run.entry for run in self.runs])]
-        return reasons or ([] if self._real else ["only planted bugs were run"])
+        return reasons or ([] if self._real else ["only scenarios with deliberate bugs were run"])
 
     @property
     def value(self) -> str:
@@ -101,7 +101,10 @@ class Result:
         return f"{subject} {outcome}" + ("" if self.tied else f"; it is tied to only {tied} of {len(self._real)} runs")
 
     def predicate(self) -> dict[str, Any]:
-        """Return the fields of the statement that follow from the runs. A scenario counts as its worst run."""
+        """Return the fields of the in-toto statement that are derived from the runs.
+
+        A scenario that ran several times gets the result of its worst run.
+        """
         names = sorted({run.entry.name for run in self.runs})
         worst = {name: _worst([run for run in self.runs if run.entry.name == name]) for name in names}
         return {

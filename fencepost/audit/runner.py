@@ -1,4 +1,4 @@
-"""Run a suite against a release artefact and write the audit."""
+"""Runs a suite against a release artefact and writes the audit."""
 
 from __future__ import annotations
 
@@ -42,7 +42,10 @@ def run(
     seed: int,
     key: Path | None,
 ) -> Audit:
-    """Run the suite and write the audit. Raises UserError, ScenarioError; bad arguments before any write."""
+    """Run the suite and write the audit. Raises UserError, ScenarioError.
+
+    The arguments are validated before anything is written.
+    """
     if out.exists() and (not out.is_dir() or any(out.iterdir())):
         raise UserError(f"{out}: already exists; an audit needs a new or empty directory")
     if key is not None and not (key.is_file() and shutil.which("ssh-keygen")):
@@ -106,7 +109,10 @@ def _as_built(subject: Subject, entries: Sequence[Entry]) -> Subject:
 
 
 def _certify(run: RunFolder) -> None:
-    """Write a certificate if any of the run's verdicts can be proved. `audit verify` checks the others again."""
+    """Write a certificate if any of the run's verdicts can be proved.
+
+    For the other verdicts, `audit verify` relies on running the checker again.
+    """
     with contextlib.suppress(HistoryError, ScenarioError, UserError):
         stored = StoredRun.of(run)
         results = checker.check_file(run.history, stored.claims, stored.options)

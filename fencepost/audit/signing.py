@@ -30,7 +30,7 @@ class _Envelope(msgspec.Struct, rename="camel"):
 
 
 def sign(folder: Path, key: Path) -> None:
-    """Write both signatures. Raises UserError."""
+    """Sign the audit's statement with `key`, as a detached signature and in a DSSE envelope. Raises UserError."""
     statement = (folder / STATEMENT).read_bytes()
     with tempfile.TemporaryDirectory() as scratch:
         encoded = Path(scratch, "encoded")

@@ -1,7 +1,7 @@
 """`audit verify`: derive an audit's result again from its histories, and compare it with the statement.
 
 Every history is checked again, and where a certificate exists, the independent verifier must reach the same verdicts.
-No code stored in the audit is run. That the histories are genuine rests on the signature alone.
+No code stored in the audit is run. Only the signature shows that the histories are genuine.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class _Statement(msgspec.Struct):
 
 @dataclass
 class Verification:
-    """The result of `audit verify`, which passes without `problems`. `facts` are (label, text) lines to print."""
+    """The result of `audit verify`. It passes if `problems` is empty. `facts` are (label, text) lines to print."""
 
     problems: list[str] = field(default_factory=list)
     facts: list[tuple[str, str]] = field(default_factory=list)
@@ -134,7 +134,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
         found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
     predicate = document(folder / evidence.STATEMENT)["predicate"]
     found.problems += [
-        f"the runs contradict the statement: it gives {name} as {predicate.get(name)}, but they give {value}"
+        f"the runs contradict the statement: its {name} is {predicate.get(name)}, but the runs give {value}"
         for name, value in derived.items()
         if predicate.get(name) != value
     ]
@@ -158,9 +158,9 @@ def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[s
 
 
 def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
-    """Check a run's history again, and return its entry.
+    """Check a run's history again, and return the run's result.
 
-    Only a harness failure or an interruption is taken from the stored results.
+    The stored results are trusted only for whether the harness failed or the run was interrupted.
     """
     results = document(run.results)
     recorded: dict[str, Any] = about if isinstance(about := results.get("run"), dict) else {}
@@ -188,7 +188,10 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
 
 
 def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verification) -> Status:
-    """Check the history of each case of a `fencepost test` against the states that the test gave it."""
+    """Check each case of a `fencepost test` again, and return the status of the whole test.
+
+    Verdicts that differ from the stored ones are added to `found`.
+    """
     states = set()
     for case in test.cases:
         states |= {case.state, *case.guarantees.values()}
@@ -201,7 +204,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)
             verdict = checked.claims[claim].verdict if claim in checked.claims else None
             if verdict == "invalid" and stated is State.NOT_PROMISED:
-                found.facts.append(("note", f"{name}: {case.title}: violates {claim}, stated as not promised"))
+                found.facts.append(("note", f"{name}: {case.title}: violates {claim}, which is listed as not promised"))
             elif (stated is State.HELD and verdict != "valid") or (
                 stated is not State.UNKNOWN and (stated is State.BROKEN) != (verdict == "invalid")
             ):

@@ -1,4 +1,7 @@
-"""How a CI job installs this version of Fencepost. The name on PyPI is not this project's, so it is never used."""
+"""Provides the URL or wheel from which a CI job installs this version of Fencepost.
+
+The name on PyPI does not belong to this project, so the job never installs by name.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A suite of a repository's scenarios, and a workflow that runs it every night."""
+"""Generates a suite file that lists a repository's scenarios, and a CI workflow that runs it every night."""
 
 from __future__ import annotations
 
@@ -31,9 +31,9 @@ _OVERHEAD_S = 60
 
 
 def write(provider: str | None, folder: Path) -> list[str]:
-    """Write the files into the repository that contains `folder`, and return lines for the user.
+    """Write the suite and workflow files into the repository that contains `folder`. Return lines to print.
 
-    An existing suite is kept, and decides what the workflow installs. Raises UserError, ScenarioError.
+    An existing suite file is kept, and determines what the workflow installs. Raises UserError, ScenarioError.
     """
     if not folder.is_dir():
         raise UserError(f"new ci: {folder} is not a directory")

@@ -34,7 +34,7 @@ app = program("fencepost", "A chaos testbed and linearizability checker for dist
 StoreOption = Annotated[Path, typer.Option("--store", metavar="DIR", help="The directory that stores runs.")]
 HostsOption = Annotated[
     Path | None,
-    typer.Option("--hosts", metavar="FILE", help="The hosts file for the place ssh. Overrides the scenario's."),
+    typer.Option("--hosts", metavar="FILE", help="The hosts file for --place ssh, instead of the scenario's."),
 ]
 NetworkOption = Annotated[
     str | None,
@@ -68,11 +68,11 @@ def print_json(document: dict[str, Any]) -> None:
 def expect_writable(path: Path) -> None:
     """Raise UserError if `path` cannot be written. Call this before starting long work."""
     if not path.absolute().parent.is_dir():
-        raise UserError(f"{path}: the folder {path.parent} does not exist")
+        raise UserError(f"{path}: the directory {path.parent} does not exist")
     if path.is_dir():
-        raise UserError(f"{path}: found a folder; expected the path of a file")
+        raise UserError(f"{path}: found a directory; expected the path of a file")
     if not os.access(path if path.exists() else path.absolute().parent, os.W_OK):
-        raise UserError(f"{path}: cannot be written: no permission")
+        raise UserError(f"{path}: cannot be written: permission denied")
 
 
 def write_file(path: Path, write: Callable[[Path], None]) -> None:

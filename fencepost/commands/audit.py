@@ -37,7 +37,7 @@ def audit_run(
     subject: Annotated[
         str, typer.Option(metavar=release_artefacts.METAVAR, help="The wheel, sdist, folder, program or image to test.")
     ],
-    out: Annotated[Path, typer.Option(metavar="DIR", help="A new directory for the page, statement and evidence.")],
+    out: Annotated[Path, typer.Option(metavar="DIR", help="A new directory for the report, statement and runs.")],
     baseline: Annotated[
         Path | None, typer.Option(metavar="DIR", help="The previous release's audit, or a store of its runs.")
     ] = None,
@@ -47,8 +47,8 @@ def audit_run(
 ) -> None:
     """Run a suite against a release artefact and record the result.
 
-    The subject replaces the package, program or image of the same name in the scenarios. If they use none, the audit
-    says that the subject is not tied to the runs. Exit codes are those of `suite`.
+    The artefact (--subject) replaces the package, program or image of the same name in the scenarios. If no scenario
+    uses it, the audit reports that it is not tied to the runs. Exit codes are those of `suite`.
     """
     console = make_console(False)
     audit = runner.run(scenarios, subject, out, console, baseline=baseline, jobs=jobs, seed=seed, key=key)
@@ -70,17 +70,17 @@ def audit_verify(
     signers: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Trusted keys, in SSH's allowed signers format.")
     ] = None,
-    identity: Annotated[str | None, typer.Option(metavar="NAME", help="The signer to require.")] = None,
+    identity: Annotated[str | None, typer.Option(metavar="NAME", help="Require a signature by this identity.")] = None,
 ) -> None:
     """Check an audit's files and signature, and derive its result again.
 
-    Exits with 0 if the evidence supports the statement, even if that says FAILED, and with 1 otherwise.
+    Exits with 0 if the stored runs support the audit's stated result, even a FAILED one, and with 1 otherwise.
     """
     if (signers is None) is not (identity is None):
         raise UserError("--signers and --identity must be given together")
     found = verification.verify(folder, signers, identity)
     for label, text in [*found.facts, *(("problem", problem) for problem in found.problems)]:
         print(harmless(f"{label:<12}{text}"))
-    state = "does not verify" if found.problems else "whole, signed" if found.signed else "whole, not signed"
+    state = "does not verify" if found.problems else "intact, signed" if found.signed else "intact, not signed"
     print(f"{folder}: {state}")
     raise Finished(Exit.VIOLATED if found.problems else Exit.VALID)

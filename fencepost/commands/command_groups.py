@@ -17,7 +17,7 @@ from fencepost.exits import UserError
 SECTIONS = {
     "Test a lock": [
         ("new", "new_and_try", "Create an adapter, a scenario or other starter files."),
-        ("test", "test", "Test a lock with every fault at every request."),
+        ("test", "test", "Test a lock by injecting each fault at each of its requests."),
         ("try", "new_and_try", "Try an adapter on a healthy server."),
         ("run", "run", "Run one scenario and give a verdict."),
         ("fuzz", "fuzz", "Search for violations with many seeds."),
@@ -52,12 +52,12 @@ SECTIONS = {
         ("image", "maintenance", "Build the Docker image for nodes."),
     ],
     "Develop lockd": [
-        ("mutants", "mutants", "Check that planted bugs are detected."),
+        ("mutants", "mutants", "Check that deliberate bugs are detected."),
         ("explore", "explore", "Model-check a small cluster."),
     ],
 }
 HIDDEN = {"field": "findings_page"}
-#: These only manage real processes. Commands that can also simulate leave the refusal to the place.
+#: These only manage real processes. For commands that can also simulate, the place reports an unsupported platform.
 NEED_PROCESSES = {"test", "try", "doctor", "heal", "clean", "image"}
 MODULES = {name: module for rows in SECTIONS.values() for name, module, _ in rows} | HIDDEN
 
@@ -82,7 +82,10 @@ def _all_names() -> set[str]:
 
 
 class LazyGroup(RootGroup):
-    """Holds a placeholder per command, which is enough for completion and suggestions, until one is chosen."""
+    """A command group that imports a command only when it is chosen.
+
+    Until then, placeholders serve shell completion and spelling suggestions.
+    """
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)

@@ -25,7 +25,7 @@ app = typer.Typer()
 
 @app.command(epilog=EPILOG)
 def diff(
-    before: Annotated[str, typer.Argument(metavar="A", help="A version or commit of the subject, or a store.")],
+    before: Annotated[str, typer.Argument(metavar="A", help="A version or commit of the tested code, or a store.")],
     after: Annotated[str, typer.Argument(metavar="B", help="The version, commit or store to compare with A.")],
     folder: StoreOption = Path("store"),
     as_json: JsonOption = False,
@@ -66,8 +66,8 @@ def _runs(of: str, store: Path) -> list[Run]:
         found = comparison.of(index.runs(store), of) if store.is_dir() else []
     if not found:
         known = dict.fromkeys(run.version for run in index.runs(store, keep=False) if run.version)
-        choice = f"; it has runs of {', '.join([*known][:10])}" if known else ""
-        raise UserError(f"{of}: no run in {store} has that version or commit, and no store has that name{choice}")
+        choice = f"; the store has runs of {', '.join([*known][:10])}" if known else ""
+        raise UserError(f"{of}: no run in {store} has that version or commit, and it is not a directory{choice}")
     return found
 
 

@@ -28,7 +28,7 @@ from fencepost.terminal_escaping import harmless
 app = typer.Typer()
 
 
-RunArgument = Annotated[Path, typer.Argument(metavar="RUN", help="A run's folder, such as store/latest.")]
+RunArgument = Annotated[Path, typer.Argument(metavar="RUN", help="A run directory, such as store/latest.")]
 
 
 @app.command()
@@ -81,7 +81,9 @@ def _failure(
     """
     failures = [failure for failure in test.failures if claim in (None, failure.claim)]
     if not failures:
-        make_console(as_json).print(f"{folder}: no such failure; the verdict is {test.verdict}", markup=False)
+        make_console(as_json).print(
+            f"{folder}: the test has no matching failure; its verdict is {test.verdict}", markup=False
+        )
         raise Finished(Exit.VALID)
     if number > len(failures):
         raise UserError(f"--finding: found {number}; expected at most {len(failures)}")
@@ -109,5 +111,5 @@ def open_report(run: RunArgument = Path("store/latest")) -> None:
     if not report.is_file():
         raise UserError(f"{run}: has no report.html; `fencepost check {run} --report FILE` creates one")
     if not webbrowser.open(report.resolve().as_uri()):
-        raise UserError(f"no browser could be started; the page is {report.resolve()}")
+        raise UserError(f"no browser could be started; the report is at {report.resolve()}")
     raise Finished(Exit.VALID)

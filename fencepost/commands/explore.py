@@ -1,4 +1,4 @@
-"""The command `fencepost explore`."""
+"""`fencepost explore`: model-check a small lockd cluster."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ app = typer.Typer()
 def explore(
     bound: Annotated[
         list[str] | None,
-        typer.Option("--bound", metavar="NAME=N", help="Set a bound, such as timeouts=2. Repeatable."),
+        typer.Option("--bound", metavar="NAME=N", help="Set a search bound, such as timeouts=2. Repeatable."),
     ] = None,
     led: Annotated[
         bool | None, typer.Option("--led/--cold", help="Start with an elected leader, or with freshly started nodes.")
@@ -113,11 +113,11 @@ def _bounded(bounds: Bounds, given: Sequence[str]) -> Bounds:
     for text in given:
         name, equals, number = text.partition("=")
         if name not in known or not equals or not number.isdecimal():
-            raise UserError(f"--bound: found {text!r}; expected NAME=N, with one of {', '.join(known)}")
+            raise UserError(f"--bound: found {text!r}; expected NAME=N, where NAME is one of {', '.join(known)}")
         value = int(number)
         low, high = bounds.limits(name)
         if not low <= value <= high:
-            raise UserError(f"--bound: found {text!r}; {name} is from {low} to {high}")
+            raise UserError(f"--bound: found {text!r}; {name} must be from {low} to {high}")
         chosen: dict[str, Any] = {name: bool(value) if isinstance(known[name], bool) else value}
         bounds = replace(bounds, **chosen)
     return bounds

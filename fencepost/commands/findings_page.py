@@ -26,16 +26,17 @@ app = typer.Typer()
 def field(
     folder: StoreOption = Path("store"),
     out: Annotated[
-        Path, typer.Option("--out", metavar="FILE", help="The page. Its data is written beside it as JSON.")
+        Path,
+        typer.Option("--out", metavar="FILE", help="The Markdown file to write. Its data goes beside it, as JSON."),
     ] = Path("docs/findings.md"),
 ) -> None:
-    """Write the findings page from a store's field scenarios and library tests.
+    """Write the findings page from the stored runs of the `field` suite and of `fencepost test`.
 
-    Whatever has no run in the store keeps its previous figures.
+    A scenario or library without a run in the store keeps its previous figures.
     """
     expect_writable(out)
     if out.suffix == RUNS:
-        raise UserError(f"--out: found {out}, where the data is written; expected a page, such as findings.md")
+        raise UserError(f"--out: found {out}, which is the data file; expected a Markdown file, such as findings.md")
     known = facts.read()
     runs = index.runs(folder, keep=False) if folder.is_dir() else []
     old_runs, old_tests = saved(out.with_suffix(RUNS), Seen), saved(out.with_suffix(TESTS), Tested)

@@ -44,7 +44,7 @@ from fencepost.suites import local_workers
 app = typer.Typer()
 
 
-#: This many findings per search are repeated into run directories. For the rest, only the scenario is written.
+#: This many findings per search are rerun and stored in run directories. For the rest, only the scenario is written.
 KEPT_MAX = 20
 
 #: The minimum interval between progress lines.
@@ -65,24 +65,26 @@ def fuzz(
     engine: EngineOption = None,
     guide: Annotated[
         bool | None,
-        typer.Option("--guide/--no-guide", help="Make every second run a mutation of one that reached new coverage."),
+        typer.Option("--guide/--no-guide", help="In every second run, mutate a run that reached new coverage."),
     ] = None,
     corpus: Annotated[
         Path | None,
         typer.Option(metavar="DIR", help="Start from the scenarios in this directory, and save the best ones there."),
     ] = None,
     keep_going: Annotated[bool, typer.Option("--keep-going", help="Continue after a violation or failure.")] = False,
-    mutant: Annotated[str | None, typer.Option(metavar="NAME", help="Run a mutant of lockd instead.")] = None,
+    mutant: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Test this mutant, a lockd with a deliberate bug.")
+    ] = None,
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Search for violations with many seeds.
 
-    Each seed runs a simulated variant of the scenario, with random sizes, leases and faults. A violating run is
-    repeated at once into a run directory, with a YAML file for `repro` and `shrink`. The exit code is that of the worst
-    run, or 3 if no run reached the coverage floor. Ctrl-C stops the search and reports the violations so far, or no
-    verdict.
+    Each seed runs a simulated variant of the scenario, with random sizes, leases and faults. A violating seed is rerun
+    at once and stored in a run directory, with a YAML file for `repro` and `shrink`. The exit code is that of the worst
+    run, or 3 if no run reached the minimum coverage. Ctrl-C stops the search and reports the violations so far; without
+    any, the verdict is unknown.
 
     Library scenarios run in real time, several in parallel. Only their library and server are kept; the workload and
     faults are random.
@@ -102,10 +104,12 @@ def fuzz(
         with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else scenario_schedule.shipped())
     ]
     if corpus is not None and (guide is False or any(one.library is not None for one in loaded)):
-        raise UserError("--corpus guides a simulated search: it cannot be combined with --no-guide or a library")
+        raise UserError("--corpus is for guided simulations; it cannot be used with --no-guide or a library scenario")
     if any(one.library is not None for one in loaded):
         if others := [one.name for one in loaded if one.library is None]:
-            raise UserError(f"{', '.join(others)}: no library; search simulated scenarios separately")
+            raise UserError(
+                f"{', '.join(others)}: simulated scenarios cannot be fuzzed together with library scenarios"
+            )
         for_s = None if for_ is None else seconds("--for", for_)
         numbers = itertools.count() if chosen is None else chosen
         search = library_fuzz.Search(loaded, numbers, keep_going=keep_going, for_s=for_s)
@@ -115,7 +119,7 @@ def fuzz(
     kept = [with_mutant(runner.load(file, place="sim"), mutant) for file in (corpora.files(source) if source else ())]
     for one in (*loaded, *kept):
         if (why := places.unfit("sim", systems.create(one.system, one.mutant))) is not None:
-            raise UserError(f"the place sim can't run {one.system}: {why}")
+            raise UserError(f"{one.system} cannot be simulated: {why}")
     share = scenario_schedule.NAMED_SHARE if scenarios else scenario_schedule.SHIPPED_SHARE
     planned = (
         fuzzing.jobs_of(scenario_schedule.turns(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
@@ -188,7 +192,7 @@ def _show_gaps(tally: Tally, console: Console) -> None:
 class _Reporter:
     """Prints a search's progress and findings.
 
-    Each finding is repeated into a run directory immediately, so that it survives if the process is killed.
+    Each finding is rerun and stored in a run directory immediately, so that it survives if the process is killed.
     """
 
     def __init__(self, console: Console, folder: Path) -> None:

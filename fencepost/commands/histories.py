@@ -44,7 +44,7 @@ def check(
     ],
     claims: Annotated[
         list[str] | None,
-        typer.Option(metavar="CLAIM,...", help="The claims to check. Default: those that need only client events."),
+        typer.Option(metavar="CLAIM,...", help="The claims to check. Default: those that need only the history."),
     ] = None,
     clock_error: Annotated[
         str | None,
@@ -68,11 +68,11 @@ def check(
     ] = True,
     report: Annotated[Path | None, typer.Option(metavar="FILE", help="Write an HTML report to this file.")] = None,
     draw: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Write an SVG here for each finding that cites operations.")
+        Path | None, typer.Option(metavar="DIR", help="Write an SVG of each finding's operations to this directory.")
     ] = None,
     sub_history: Annotated[
         Path | None,
-        typer.Option(metavar="DIR", help="Write minimal sub-histories that show the same violations here."),
+        typer.Option(metavar="DIR", help="Write a minimal sub-history per violation to this directory."),
     ] = None,
     certificate: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Write proofs of the verdicts to this file, for `verify`.")
@@ -95,9 +95,10 @@ def check(
         typer.Option(metavar="ns|us|ms|s", help="The unit of numeric times. Default: ns, or s if any has a fraction."),
     ] = None,
     token: Annotated[
-        str | None, typer.Option(metavar="FIELD", help="The field of a value that holds the token.")
+        str | None,
+        typer.Option(metavar="FIELD", help="The field of an operation's value that holds the fencing token."),
     ] = None,
-    key: Annotated[str, typer.Option(help="The key for operations that have none.")] = "lock",
+    key: Annotated[str, typer.Option(help="The lock name for operations that have none.")] = "lock",
     model: Annotated[
         str | None,
         typer.Option(metavar="NAME|MODULE:CLASS", help="Check linearizability against this model. Needs no tokens."),
@@ -112,8 +113,8 @@ def check(
     nil_unknown: Annotated[
         bool, typer.Option("--nil-unknown", help="With --model register: treat a read of nil as an unknown value.")
     ] = False,
-    seconds: Annotated[float, typer.Option(help="With --model: the search's time limit.")] = 60.0,
-    megabytes: Annotated[int, typer.Option(help="With --model: the search's memory limit.")] = 2000,
+    seconds: Annotated[float, typer.Option(help="With --model: the search's time limit, in seconds.")] = 60.0,
+    megabytes: Annotated[int, typer.Option(help="With --model: the search's memory limit, in megabytes.")] = 2000,
     engine: Annotated[
         str,
         typer.Option(metavar="auto|columns|python", help="The engine for long histories. All give the same results."),
@@ -124,7 +125,7 @@ def check(
     fields: Annotated[
         Path | None,
         typer.Option(
-            metavar="FILE|NAME", help="Check logs with this field map, or with client-go, patroni or shedlock."
+            metavar="FILE|NAME", help="Read log files with this field map: a YAML file, client-go, patroni or shedlock."
         ),
     ] = None,
     all_recorded: Annotated[
@@ -233,12 +234,12 @@ def _write_certificate(request: Request, results: Results, path: Path) -> Iterat
 @app.command(epilog=EPILOG)
 def verify(
     history: Annotated[Path, typer.Argument(metavar="HISTORY", help="A history file or a run directory.")],
-    certificate: Annotated[Path, typer.Argument(metavar="CERTIFICATE", help="From `check --certificate`.")],
+    certificate: Annotated[Path, typer.Argument(metavar="CERTIFICATE", help="A file from `check --certificate`.")],
     as_json: JsonOption = False,
 ) -> None:
     """Verify a certificate from `check` without trusting the checker.
 
-    Exits with 0 if it proves that the claims hold, 1 if it proves a violation, and 254 if it proves nothing.
+    Exits with 0 if the certificate proves that the claims hold, 1 if it proves a violation, and 254 if it is rejected.
     """
     with external_formats.opened(history) as path:
         proved = certificates.verify(path, certificate)
@@ -282,8 +283,8 @@ def export(
 def lint(history: HistoryArgument, format: FormatOption = "auto") -> None:
     """Report suspicious entries in a history.
 
-    These are well-formed but probably unintended, such as a timeout recorded as a failure. Findings do not affect the
-    exit code, which is 0.
+    Such entries are well-formed but probably unintended, such as a timeout recorded as a failure. The exit code is 0
+    even if there are some.
     """
     with external_formats.opened(history) as path:
         found = external_formats.suspicions(path, format)

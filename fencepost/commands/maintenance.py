@@ -26,14 +26,14 @@ app.add_typer(image_app, name="image")
 
 @app.command(epilog=EPILOG)
 def heal(
-    folder: Annotated[Path, typer.Argument(metavar="RUN_FOLDER", help="The run's folder.")] = Path("store/latest"),
+    folder: Annotated[Path, typer.Argument(metavar="RUN_FOLDER", help="The run directory.")] = Path("store/latest"),
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
     """Undo the faults of a killed run and remove its leftovers.
 
     Removes the containers, networks, processes and remote files that are labelled with the run, collects its logs and
-    closes its ledger. A run that is still alive heals itself.
+    records its faults as healed. A run that is still alive heals itself.
     """
     _finish_upkeep(upkeep.heal(folder, _lines(as_json, verbose)), as_json)
 
@@ -43,7 +43,7 @@ def clean(
     everything: Annotated[
         bool, typer.Option("--all", help="Also remove resources that are in use or belong to other machines' runs.")
     ] = False,
-    images: Annotated[bool, typer.Option("--images", help="Also remove the images of older versions.")] = False,
+    images: Annotated[bool, typer.Option("--images", help="Also remove outdated Docker node images.")] = False,
     hosts: Annotated[
         Path | None, typer.Option("--hosts", metavar="FILE", help="Also clean the hosts in this file.")
     ] = None,
@@ -52,8 +52,8 @@ def clean(
 ) -> None:
     """Remove the leftovers of all killed runs.
 
-    On SSH hosts, this removes what this user's runs from this machine left. With --hosts, it removes the leftovers of
-    any run on those hosts.
+    On SSH hosts, only the leftovers of runs that this user started from this machine are removed. On the hosts given
+    with --hosts, the leftovers of any run are removed.
     """
     named = () if hosts is None else hosts_file.load(hosts)
     report = upkeep.clean(_lines(as_json, verbose), everything=everything, images=images, hosts=named)
@@ -73,8 +73,8 @@ def doctor(
 ) -> None:
     """Show what this machine supports and what is missing.
 
-    Exits with 0 even if something is missing, except that it exits with 255, as a run would, if no node can run at
-    --place or on one of the --hosts.
+    Exits with 255, as a run would, if no node can run at --place or on one of the --hosts. Otherwise exits with 0, even
+    if something is missing.
     """
     if place is not None and place not in places.names():
         raise UserError(f"--place: found {place!r}; expected one of {', '.join(places.names())}")
@@ -96,14 +96,14 @@ def build_image(
         ),
     ] = False,
 ) -> None:
-    """Build the node image, unless the engine already has it.
+    """Build the Docker image for nodes, unless it already exists.
 
     `run --place docker` does this automatically. The base is an official Python image. If that cannot be pulled, the
     base is built from Debian packages, with a notice.
     """
     client = docker_engine.connect()
     image = image_build.build(client, print, from_packages=True) if from_packages else image_build.ensure(client, print)
-    print(f"the image is {image}")
+    print(f"the node image is {image}")
     raise Finished(Exit.VALID)
 
 

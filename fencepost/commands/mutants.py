@@ -30,13 +30,13 @@ from fencepost.search.kill_matrix import Row
 app = typer.Typer()
 
 
-mutants_app = typer.Typer(help="Check that planted bugs in lockd are detected.", no_args_is_help=True)
+mutants_app = typer.Typer(help="Check that deliberate bugs in lockd are detected.", no_args_is_help=True)
 app.add_typer(mutants_app, name="mutants")
 
 
 @mutants_app.command("list")
 def mutants_list(as_json: JsonOption = False) -> None:
-    """List the mutants and their bugs."""
+    """List the mutants, which are variants of lockd with one deliberate bug each."""
     if as_json:
         print_json({name: mutant.description for name, mutant in sorted(MUTANTS.items())})
     else:
@@ -47,13 +47,13 @@ def mutants_list(as_json: JsonOption = False) -> None:
 
 @mutants_app.command("run")
 def mutants_run(
-    name: Annotated[str, typer.Argument(metavar="NAME", help="A mutant.")],
+    name: Annotated[str, typer.Argument(metavar="NAME", help="A name from `fencepost mutants list`.")],
     scenarios: Annotated[
         list[Path] | None,
-        typer.Argument(metavar="SCENARIO...", help="Scenario files. Default: those that suit the mutant."),
+        typer.Argument(metavar="SCENARIO...", help="Scenario files. Default: those aimed at the mutant's bug."),
     ] = None,
     seeds: Annotated[int, typer.Option("--seeds", min=1, metavar="N", help="Give up after this many seeds.")] = 100,
-    place: Annotated[str, typer.Option(metavar="NAME", help="The place to run at, such as local.")] = "sim",
+    place: Annotated[str, typer.Option(metavar="NAME", help="Where the nodes run, such as local.")] = "sim",
     folder: StoreOption = Path("store"),
     quiet: QuietOption = False,
     as_json: JsonOption = False,
@@ -143,14 +143,14 @@ def mutants_matrix(
                     write_text(out, matrix.table(finished, seeds))
                     write_json(data, {"seeds": seeds, "repeats": repeats, "rows": [row.to_dict() for row in finished]})
     except KeyboardInterrupt:
-        console.print("interrupted: --resume continues from here")
+        console.print("interrupted; use --resume to continue")
         raise Finished(Exit.UNKNOWN) from None
     console.print(f"written     {out} and {data}", markup=False, soft_wrap=True)
     raise Finished(Exit.VALID if all(rows[name].found for name in hunted) else Exit.UNKNOWN)
 
 
 def _rows_in(data: Path, seeds: int, repeats: int) -> dict[str, Row]:
-    """Read the rows that an earlier command saved. Raises UserError."""
+    """Read the kill matrix rows that an earlier `mutants matrix` saved. Raises UserError."""
     try:
         plain = json.loads(data.read_text(encoding="utf-8"))
         if (plain["seeds"], plain["repeats"]) != (seeds, repeats):

@@ -32,7 +32,9 @@ KINDS = ("library", "system", "scenario", "ci")
 @app.command()
 def new(
     kind: Annotated[str, typer.Argument(metavar="library|system|scenario|ci", help="What to create.")],
-    name: Annotated[str | None, typer.Argument(metavar="NAME", help="Its name. For ci: github or gitlab.")] = None,
+    name: Annotated[
+        str | None, typer.Argument(metavar="NAME", help="The name of what is created. For ci: github or gitlab.")
+    ] = None,
     folder: Annotated[
         Path, typer.Option("--folder", metavar="DIR", help="The directory to write the files to.")
     ] = Path(),
@@ -57,17 +59,17 @@ def new(
         raise UserError("new: --language applies only to a library")
     written = write(name, folder) if language == "python" else starter_files.program(name, folder, language)
     print(f"wrote {', '.join(map(str, written.files))}")
-    print("they run unchanged; replace the example with your lock, and check each step with:")
+    print("the files work as they are; replace the example with your lock, and check your changes with:")
     for command in written.next:
         print(f"  {command}")
 
 
 @app.command("try")
 def try_adapter(
-    library: Annotated[str, typer.Argument(metavar="ADAPTER", help="MODULE:CLASS, or the YAML file of a program.")],
-    system: Annotated[str | None, typer.Option(metavar="NAME", help="The system, instead of the adapter's.")] = None,
+    library: Annotated[str, typer.Argument(metavar="ADAPTER", help="MODULE:CLASS, or a program's YAML adapter.")],
+    system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
     installed: Annotated[
-        bool, typer.Option("--installed", help="Use the library that is installed beside Fencepost.")
+        bool, typer.Option("--installed", help="Use the library from Fencepost's own Python environment.")
     ] = False,
     store: StoreOption = Path("store"),
 ) -> None:
@@ -87,7 +89,7 @@ def try_adapter(
         raise UserError(f"{library} is a function, whose locks accept no wait timeout; `try` needs an adapter class")
     served_by = system or found.server
     if served_by is None:
-        raise UserError(f'{found.file} names no server: give it `server = "redis"`, or use --system')
+        raise UserError(f'{found.file} names no server: add `server = "redis"`, or use --system')
     folder = layout.create(store, f"try-{found.class_name}", link=False).path
     colours = {Mark.FINE: "green", Mark.NOTE: "yellow", Mark.WRONG: "bold red"}
     wrong = 0

@@ -42,7 +42,9 @@ BISECT_SKIP = 125
 @app.command(epilog=EPILOG)
 def run(
     scenario: Annotated[Path, typer.Argument(metavar="SCENARIO", help="A scenario file (YAML).")],
-    place: Annotated[str | None, typer.Option(metavar="NAME", help="Override the scenario's place.")] = None,
+    place: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Override where the nodes run, such as docker.")
+    ] = None,
     hosts: HostsOption = None,
     network: NetworkOption = None,
     accept_new_host_keys: AcceptOption = False,
@@ -88,11 +90,16 @@ def run(
 @app.command(epilog=EPILOG)
 def repro(
     scenario: Annotated[Path, typer.Argument(metavar="FILE", help="A run's repro.yaml, or any scenario file.")],
-    place: Annotated[str | None, typer.Option(metavar="NAME", help="Override the scenario's place.")] = None,
+    place: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Override where the nodes run, such as docker.")
+    ] = None,
     network: NetworkOption = None,
     times: Annotated[int, typer.Option(min=1, help="Run this many times and print the violation rate.")] = 1,
     subject: Annotated[
-        str | None, typer.Option(metavar="PATH|IMAGE", help="Test this wheel, sdist, folder, program or image instead.")
+        str | None,
+        typer.Option(
+            metavar="PATH|IMAGE", help="Replace the code under test with this wheel, sdist, folder, program or image."
+        ),
     ] = None,
     bisect: Annotated[
         bool,
@@ -117,7 +124,7 @@ def repro(
     if subject is not None:
         plan = release_artefacts.substituted(plan, release_artefacts.identify(subject)[1])
     if bisect and adapters.uses_stored_code(plan):
-        print(f"{file} would test its stored code, not this commit; add --subject .", file=sys.stderr)
+        print(f"{file} would test the code stored with it, not this commit; add `--subject .`", file=sys.stderr)
         raise Finished(BISECT_SKIP)
     outcomes: list[Outcome] = []
     stopped = None
@@ -163,7 +170,7 @@ def runs(
     still running or was killed; `fencepost check` checks what it recorded.
     """
     if not folder.is_dir():
-        raise UserError(f"{folder}: there is no such folder; use --store to say where the runs are")
+        raise UserError(f"{folder}: there is no such directory; use --store to name the directory of runs")
     found = index.runs(folder)
     states = {run.folder: _state(folder / run.folder) for run in found[:most] if run.verdict is None}
     if as_json:
@@ -178,6 +185,6 @@ def runs(
 
 
 def _state(folder: Path) -> str:
-    """Return whether a run without results is "running" or was "killed"."""
+    """Return "running" if the run's harness process is alive, otherwise "killed"."""
     harness = Harness.parse(str(RunFolder(folder).recorded().get("harness")))
     return "running" if harness is not None and harness.alive() else "killed"

@@ -25,7 +25,7 @@ scenarios_app = typer.Typer(
 )
 app.add_typer(scenarios_app, name="scenarios")
 
-Names = Annotated[list[str], typer.Argument(metavar="NAME...", help="Names, as `fencepost scenarios` lists them.")]
+Names = Annotated[list[str], typer.Argument(metavar="NAME...", help="Names from `fencepost scenarios`.")]
 
 DOCS = Path(__file__).parents[1] / "docs"
 SECTIONS = {
@@ -102,7 +102,7 @@ def _reject_unknown(name: str) -> Path:
 def docs(
     page: Annotated[str | None, typer.Argument(metavar="PAGE", help="The page's name, such as faults.")] = None,
     examples: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Copy the manual's example files there; keep existing ones.")
+        Path | None, typer.Option(metavar="DIR", help="Copy the manual's example files to DIR, without overwriting.")
     ] = None,
 ) -> None:
     """Read the manual.
@@ -131,7 +131,7 @@ def _show_page(page: str) -> None:
     pages = {file.stem: file for file in DOCS.rglob("*.md")}
     name = Path(page.partition("#")[0]).name.removesuffix(".md")
     if name not in pages:
-        raise UserError(f"{page}: there is no such page; there are {', '.join(sorted(pages))}")
+        raise UserError(f"{page}: there is no such page; expected one of {', '.join(sorted(pages))}")
     text = pages[name].read_text(encoding="utf-8")
     if sys.stdout.isatty():
         make_console(False).print(Markdown(text))

@@ -33,7 +33,10 @@ def engine_named(name: str | None, jobs: int | None) -> Engine:
 
 
 def with_mutant(scenario: Scenario, mutant: str | None) -> Scenario:
-    """Return the scenario set to run `mutant`, a deliberately broken lockd, if one is given. Raises UserError."""
+    """Return the scenario with `mutant`, a deliberately broken lockd, as its system; unchanged if it is None.
+
+    Raises UserError.
+    """
     if mutant is None:
         return scenario
     known_mutant(mutant)
@@ -44,7 +47,7 @@ def with_mutant(scenario: Scenario, mutant: str | None) -> Scenario:
 
 def known_mutant(name: str) -> None:
     if name not in mutants.names():
-        raise UserError(f"no mutant {name!r}: there are {', '.join(sorted(mutants.names()))}")
+        raise UserError(f"no mutant {name!r}; expected one of {', '.join(sorted(mutants.names()))}")
 
 
 def seconds(option: str, text: str) -> float:

@@ -35,7 +35,7 @@ def serve(
     browser remembers.
     """
     if not folder.is_dir():
-        raise UserError(f"{folder}: there is no such folder; use --store to say where the runs are")
+        raise UserError(f"{folder}: there is no such directory; use --store to name the directory of runs")
     decided = None if accepted is None else load(accepted)
     local = _is_loopback(host)
     token = None if local else secrets.token_urlsafe(16)

@@ -37,14 +37,16 @@ def shrink(
         str | None,
         typer.Option(metavar="CLAIM", help="The claim that must stay violated. Default: the one that `explain` shows."),
     ] = None,
-    mutant: Annotated[str | None, typer.Option(metavar="NAME", help="Run a mutant of lockd instead.")] = None,
+    mutant: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Test this mutant, a lockd with a deliberate bug.")
+    ] = None,
     seed: Annotated[int | None, typer.Option(help="Override the scenario's seed.")] = None,
     for_: Annotated[
         str | None,
         typer.Option("--for", metavar="DURATION", help="Stop after this time. Default: 2m, or 30m on real nodes."),
     ] = None,
     place: Annotated[
-        str | None, typer.Option(metavar="NAME", help="The place to run candidates at. Default: sim, if possible.")
+        str | None, typer.Option(metavar="NAME", help="Where the smaller scenarios run. Default: sim, if possible.")
     ] = None,
     jobs: JobsOption = None,
     out: Annotated[
@@ -64,11 +66,13 @@ def shrink(
     several times before it is rejected, and the result's failure rate is measured.
     """
     if claim is not None and claim not in CLAIMS:
-        raise UserError(f"--claim: found {claim!r}; there are {', '.join(CLAIMS)}")
+        raise UserError(f"--claim: found {claim!r}; expected one of {', '.join(CLAIMS)}")
     target = out or Path(f"{scenario.stem}.min.yaml")
     pictures = {".mmd": sequence_diagram.mermaid, ".svg": sequence_diagram.svg}
     if target.suffix in pictures:
-        raise UserError(f"--out: found {out}, which is a diagram's name; expected a YAML file, such as small.yaml")
+        raise UserError(
+            f"--out: found {out}, whose suffix is used for a diagram; expected a YAML file, such as small.yaml"
+        )
     expect_writable(target)
     console = make_console(False, quiet=quiet)
     plan = with_mutant(runner.load(scenario, place=place, seed=seed), mutant)
@@ -105,7 +109,7 @@ def shrink(
     except KeyboardInterrupt:
         trials = None
         if shrinker.best is None:
-            console.print("interrupted before shrinking began: nothing is written")
+            console.print("interrupted before shrinking began; nothing was written")
             raise Finished(Exit.UNKNOWN) from None
         best = shrinker.best
     except executors.LOST:

@@ -41,11 +41,13 @@ app = typer.Typer()
 def suite(
     scenarios: Annotated[
         list[Path],
-        typer.Argument(metavar="FILE|FOLDER...", help="Scenario files, suite files, folders of scenario files."),
+        typer.Argument(metavar="FILE|FOLDER...", help="Scenario files, suite files or directories of scenarios."),
     ],
     budget: Annotated[
         str | None,
-        typer.Option("--for", metavar="DURATION", help="Run for this long, and each scenario at least once."),
+        typer.Option(
+            "--for", metavar="DURATION", help="Run each scenario once, then repeat them until this time is up."
+        ),
     ] = None,
     jobs: Annotated[
         int | None,
@@ -64,7 +66,7 @@ def suite(
     ] = False,
     resume: Annotated[bool, typer.Option("--resume", help="Continue the last interrupted run of this suite.")] = False,
     fail_on: Annotated[
-        Literal["new", "any"], typer.Option("--fail-on", help="Which violations count for the exit code.")
+        Literal["new", "any"], typer.Option("--fail-on", help="Fail on any violation, or only on a new finding.")
     ] = "any",
     on_new: Annotated[
         str | None,
@@ -93,8 +95,8 @@ def suite(
 
     A run passes if it meets its scenario's expectation, which may be a violation. The worst run sets the exit code, in
     this order: a violation (1); a harness failure (255); a bad scenario file (254); no verdict, an interrupted run or a
-    missing expected violation (2); too little coverage (3). A suite in which no fault took effect, or which missed a
-    planted bug, proves nothing and exits with 2 or worse.
+    missing expected violation (2); too little coverage (3). If no fault took effect, or a deliberate bug went
+    undetected, the suite is inconclusive and exits with 2 or worse.
 
     In JUnit XML, violations, missed expectations and too little coverage are failures of different types. A missing
     verdict, an interrupted run, a harness failure and a bad file are errors.

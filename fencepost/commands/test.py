@@ -36,42 +36,43 @@ app = typer.Typer()
 def run_test(
     adapter: Annotated[
         str,
-        typer.Argument(metavar="ADAPTER", help="my_lock, my_lock.py:Class, a program's YAML file, or a shipped name."),
+        typer.Argument(metavar="ADAPTER", help="MODULE, FILE.py:CLASS, a program's YAML file, or a shipped adapter."),
     ],
     thorough: Annotated[
-        bool, typer.Option("--thorough", help="Add pairs of faults, and holds and waits of up to five minutes.")
+        bool,
+        typer.Option("--thorough", help="Also test pairs of faults, and hold and wait times of up to five minutes."),
     ] = False,
     only: Annotated[
         list[str] | None,
         typer.Option("--only", "-k", metavar="PATTERN", help="Run the cases whose name contains this. Repeatable."),
     ] = None,
     lease: Annotated[
-        str, typer.Option(metavar="DURATION", help="The lease whose expiry cases wait for.")
+        str, typer.Option(metavar="DURATION", help="The lease duration. Some cases wait for it to expire.")
     ] = f"{LEASE_MS // 1000}s",
     system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
     version: Annotated[
         str | None, typer.Option("--library-version", metavar="VERSION", help="Override the library's version.")
     ] = None,
     installed: Annotated[
-        bool, typer.Option("--installed", help="Use the library that is installed beside Fencepost.")
+        bool, typer.Option("--installed", help="Use the library from Fencepost's own Python environment.")
     ] = False,
     jobs: Annotated[
         int | None,
         typer.Option("--jobs", "-j", min=1, help="Concurrent cases. Default: 20 per core, or 5 without forking."),
     ] = None,
     no_fork: Annotated[
-        bool, typer.Option("--no-fork", help="Start every Python client separately, which is slower.")
+        bool, typer.Option("--no-fork", help="Start each Python client as a new process instead of a fork. Slower.")
     ] = False,
     junit_file: Annotated[Path | None, typer.Option("--junit", metavar="FILE", help="Write JUnit XML.")] = None,
     html_file: Annotated[
-        Path | None, typer.Option("--html", metavar="FILE", help="Write a copy of the report.")
+        Path | None, typer.Option("--html", metavar="FILE", help="Write a copy of the HTML report.")
     ] = None,
     store: StoreOption = Path("store"),
     quiet: QuietOption = False,
     verbose: VerboseOption = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Test a lock with every fault at every request.
+    """Test a lock by injecting each fault at each of its requests.
 
     Needs only an adapter. Lists which guarantees hold under which faults, and names the request behind each failure.
     """

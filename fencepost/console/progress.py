@@ -138,7 +138,7 @@ class Progress:
 
 @contextmanager
 def shown(progress: Progress, console: Console) -> Iterator[None]:
-    """Show the progress until the context ends."""
+    """Display the run's progress on `console` while the block runs."""
     if console.is_terminal:
         with Live(progress, console=console, refresh_per_second=5, transient=True):
             yield

@@ -83,7 +83,7 @@ def _covered(results: Results, name: str, needed: int | None) -> str:
 
 
 def _settled(results: Results) -> Iterator[str]:
-    """Yield a row on the unknown outcomes that were resolved from the nodes' logs, if any."""
+    """Yield a row that counts the operations of unknown outcome that the nodes' logs resolved, if there are any."""
     numbers = results.claims["linearizable"].numbers if "linearizable" in results.claims else {}
     effect, none, unsettled = (numbers.get(name, 0) for name in SETTLED_NUMBERS)
     if effect or none or unsettled:
@@ -111,8 +111,8 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
 def _number_label(claim: str, number: str) -> str:
     """Return the label under which one of a claim's counts is printed.
 
-    Updates that were lost without fencing violate no claim, so their label says "unguarded": it may stand beside
-    `valid`.
+    Updates that were lost without fencing violate no claim. Their label says "unguarded", so that the count does not
+    seem to contradict a `valid` verdict.
     """
     label = number.replace("in_vain", "unserved").replace("_", " ")
     return label.replace("lost updates", "updates lost unguarded") if claim == "resource" else label

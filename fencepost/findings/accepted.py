@@ -3,7 +3,7 @@
 accepted:
   - signature: f7c1e02a
     reason: leases follow the wall clock, as the runbook says
-    until: 2027-03-01          # a date, or the subject's version that fixes it; default: no end
+    until: 2027-03-01          # a date, or the version that fixes it; default: no expiry
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class Accepted:
     until: str | None = None
 
     def holds(self, today: date, version: str, server: str = "") -> bool:
-        """Return whether the acceptance still applies: its end date has not passed, or `version` is before its end.
+        """Return whether the acceptance still applies: the date `until` has not passed, or `version` is older than it.
 
-        An end such as "etcd 3.6" that names the server, and not the code under test, refers to the server's version.
+        If `until` names the server rather than the code under test, such as "etcd 3.6", it is compared with `server`.
         """
         if self.until is None:
             return True
@@ -56,7 +56,7 @@ class Accepted:
 
 
 def load(path: Path) -> Mapping[str, Accepted]:
-    """Return the entries by signature. Raises ScenarioError with every problem that was found."""
+    """Read a file of accepted findings, and return its entries by signature. Raises ScenarioError."""
     root = open_yaml(path, "a list of accepted findings")
     try:
         fields = root.fields(("accepted",))
@@ -80,10 +80,10 @@ def of(findings: Iterable[Finding], accepted: Mapping[str, Accepted], today: dat
 
 
 def matched(findings: Sequence[Finding], accepted: Mapping[str, Accepted]) -> dict[str, Accepted]:
-    """Return each finding's entry, by the finding's ID.
+    """Return the acceptance that applies to each finding, by the finding's ID.
 
-    An entry written before signatures included the library applies to the stored finding with that ID. Without one, as
-    in a fresh store, it applies to each finding that would have had that ID.
+    IDs changed when the library became part of signatures. An acceptance with an old ID applies to the stored finding
+    with that ID. If there is none, as in a fresh store, it applies to each finding that would have had that ID.
     """
     stored = {finding.id for finding in findings}
     entries = {}

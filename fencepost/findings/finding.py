@@ -1,7 +1,7 @@
 """One finding: when and how often it was seen, and its state.
 
 For each suite run, a finding counts the runs of the scenarios that ever showed it, and how many of them showed it. It
-is resolved after so many clean runs that, at its earlier rate, it would have occurred with a probability of 95%.
+counts as resolved after enough clean runs that, at its earlier rate, it would have recurred with a probability of 95%.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Night:
-    """A finding's counts in one suite run: it was `seen` in so many of the `runs` that could show it.
+    """A finding's counts in one suite run: `runs` could have shown it, and `seen` of them did.
 
     `version` and `revision` identify the code under test, and `suite` names the suite run's journal.
     """
@@ -68,7 +68,10 @@ class Size:
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """`steps` and `meaning` explain the best example so far; `run` is that example's directory in its store."""
+    """A group of violations with one signature, and its counts in each suite run.
+
+    `steps` and `meaning` explain the best example so far; `run` is that example's directory in its store.
+    """
 
     signature: Signature
     headline: str
@@ -99,7 +102,10 @@ class Finding:
 
     @property
     def rate(self) -> float:
-        """The share of runs that showed the finding, up to its last sighting; it errs low, as samples are small."""
+        """The fraction of runs that showed the finding, up to its last occurrence.
+
+        One is added to the number of runs, so that a small sample does not overestimate the rate.
+        """
         until = self.nights[: self.nights.index(self.last_seen) + 1]
         return sum(night.seen for night in until) / (sum(night.runs for night in until) + 1)
 
@@ -114,7 +120,7 @@ class Finding:
 
     @property
     def state(self) -> State:
-        """The state after the last suite run, without regard to `fencepost.findings.accepted`."""
+        """The state after the last suite run, ignoring whether the finding has been accepted."""
         if not self.nights[-1].seen:
             return State.RESOLVED if self.gone else State.NOT_SEEN
         before = replace(self, nights=self.nights[:-1]) if any(night.seen for night in self.nights[:-1]) else None

@@ -1,7 +1,7 @@
-"""The part of a history that a finding keeps.
+"""Extracts the part of a history that is stored with a finding.
 
-The cited operations alone are not enough: others decide when a lease began or a hold ended. So the excerpt is a prefix
-of the key's history, and it is used only if checking it gives the same explanation.
+The cited operations alone are not enough: other operations determine when a lease began or a hold ended. So the excerpt
+is a prefix of the key's history, and it is used only if checking it gives the same explanation.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def _candidates(events: Sequence[Event], told: Story) -> Iterator[list[Event]]:
 
 
 def _begun_by(events: Sequence[Event], end_ns: int) -> Iterator[Event]:
-    """Yield the events up to the first one after `end_ns` at which all earlier calls have completed."""
+    """Yield events until `end_ns` has passed and every call that was invoked by then has completed."""
     pending: set[int | str] = set()
     for event in events:
         yield event

@@ -13,16 +13,16 @@ from typing import Any
 
 from fencepost.report import explanation
 
-#: Claims that one run violates usually have one cause. But a lock that is granted too often, and at another time
+#: The violations in one run usually have one cause. But a lock that is granted too often, and at another time
 #: cannot be acquired, has two bugs, and knowing the first must not hide the second.
 _EXCLUSION = frozenset({"alone", "mutual-exclusion", "permits", "read-write"})
 _LIVENESS = frozenset({"available", "ghosts", "progress", "recovery"})
 
 
 def separate_bugs(results: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return a run's `results.json` once per distinct bug, each time in a form whose main violation is that bug.
+    """Split a run's `results.json` into one version per distinct bug, with that bug as its main violation.
 
-    A liveness violation beside a mutual exclusion violation counts as a second bug.
+    A liveness violation in addition to a mutual exclusion violation counts as a second bug.
     """
     main = explanation.chosen(results)
     claims = results.get("claims") or {}

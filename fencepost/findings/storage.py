@@ -1,7 +1,7 @@
 """Findings on disk. Each directory is a self-contained bug report, and a regression test for `fencepost suite`.
 
 findings/f7c1e02a/finding.json    signature, counts per suite run, state
-                  finding.md      the same for readers
+                  finding.md      the same, as Markdown
                   picture.svg     a diagram of the best example so far
                   history.jsonl   the part of its history that shows the violation
                   issue.md        the text for an issue tracker
@@ -54,7 +54,7 @@ class Update:
         try:
             yield
         except OSError as problem:
-            self.problem = f"findings cannot be kept in {folder}: {problem.strerror or problem}"
+            self.problem = f"findings cannot be saved in {folder}: {problem.strerror or problem}"
 
 
 def load(folder: Path) -> list[Finding]:
@@ -73,9 +73,9 @@ def save(folder: Path, finding: Finding) -> None:
 
 
 def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *, announce: bool = False) -> Update:
-    """Record what a suite run found, and what it did not find again.
+    """Update the stored findings with a suite run's results: those that occurred, and those that did not recur.
 
-    A resumed `suite` replaces its earlier counts. `announce` marks new findings for `--on-new`.
+    If the suite run `suite` was resumed, its earlier counts are replaced. `announce` marks new findings for `--on-new`.
     """
     runs = {place: RunFolder(entry.folder) for place, entry in enumerate(entries) if entry.folder is not None}
     libraries = {place: _library(run) for place, run in runs.items()}
@@ -138,7 +138,10 @@ To reproduce it:
 
 
 def _newest(runs: Sequence[RunFolder]) -> tuple[str, str, str]:
-    """Return the newest release, its revision, and the newest server: they decide whether an acceptance has ended."""
+    """Return the newest tested release, its revision and the newest server version among the runs.
+
+    These determine whether a finding's acceptance has expired.
+    """
     server = max((str(run.section("system").get("version", "")) for run in runs), key=accepted.version_key)
     subjects = filter(None, (run.subject() for run in runs))
     subject = max(subjects, key=lambda one: accepted.version_key(one.release), default=None)
@@ -159,7 +162,10 @@ def _library(run: RunFolder) -> str:
 
 
 def _migrated(finding: Finding, folder: Path, entries: Sequence[Entry]) -> Finding:
-    """Add the library to a signature that predates that field, from a run of the same adapter. The ID stays."""
+    """Return the finding with the library added to its signature, if it was stored before signatures had one.
+
+    The library is taken from a run of the same adapter. The finding keeps its ID.
+    """
     stored = RunFolder(folder / finding.id)
     if finding.signature.library or stored.versions.exists():
         return finding
@@ -211,7 +217,7 @@ def _add(result: Update, folder: Path, signature: Signature, entry: Entry, run: 
 def _keep(
     run: RunFolder, results: Mapping[str, Any], events: Sequence[Event], told: explanation.Story, target: RunFolder
 ) -> None:
-    """Replace a finding's example. It is written aside first, so that a full disk leaves the old one whole."""
+    """Replace a finding's example run. The files are staged first, so that a full disk leaves the old ones intact."""
     target.path.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=target.path, prefix=".draft-") as name:
         draft = RunFolder(Path(name))

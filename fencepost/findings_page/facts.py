@@ -1,4 +1,4 @@
-"""Reads `workloads/field/facts.toml`: the parts of the findings page that runs cannot supply."""
+"""Reads `workloads/field/facts.toml`: the written descriptions, workarounds and links for docs/findings.md."""
 
 from __future__ import annotations
 
@@ -41,11 +41,11 @@ class Entry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     title: str = ""
     #: What the project's own documentation says, with the source in parentheses.
     promise: str = ""
-    #: Only if more is known than the version that the first scenario ran.
+    #: The affected versions, if more is known than the version that the first scenario ran.
     affected: str = ""
-    #: A version that showed it too, and is newer than the one that the suite runs.
+    #: A version that also showed the violation, and is newer than the one that the suite runs.
     newer: str = ""
-    #: Only if the control does not run a fixed release.
+    #: The release with the fix, unless the control scenario runs that release.
     fixed_in: str = ""
     workaround: str = ""
     reports: tuple[Report, ...] = ()
@@ -88,7 +88,7 @@ def violated(scenario: str) -> frozenset[str]:
 
 
 def read(file: Path = FILE) -> Facts:
-    """Return the facts, checked against the scenarios. Raises UserError."""
+    """Read the facts file, and check that it agrees with the scenarios that it names. Raises UserError."""
     try:
         facts = msgspec.toml.decode(file.read_bytes(), type=Facts)
     except OSError as problem:
@@ -103,7 +103,9 @@ def read(file: Path = FILE) -> Facts:
 
 
 def _problems(facts: Facts) -> Iterator[str]:
-    yield from (f"{name} is in several entries" for name, count in Counter(facts.scenarios).items() if count > 1)
+    yield from (
+        f"the scenario {name} is in several entries" for name, count in Counter(facts.scenarios).items() if count > 1
+    )
     for adapter, library in facts.libraries.items():
         yield from (f"{adapter}: there is no entry {name}" for name in library.see if name not in facts.findings)
     for name, entry in facts.findings.items():
@@ -114,6 +116,6 @@ def _problems(facts: Facts) -> Iterator[str]:
                 if violates == (entry.kind == "holds"):
                     yield f"{name}: kind is {entry.kind}, but {scenario} expects {'a' if violates else 'no'} violation"
                 elif violates and violated(scenario + CONTROL):
-                    yield f"{name}: the control of {scenario} expects a violation"
+                    yield f"{name}: {scenario}{CONTROL} expects a violation, but a control must pass"
             except ScenarioError as problem:
                 yield f"{name}: {problem}"

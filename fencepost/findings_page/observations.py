@@ -1,6 +1,6 @@
-"""Summarizes a store's runs of the field scenarios, and its results of `fencepost test`.
+"""Summarizes the stored runs of the `field` suite (other projects' locks) and of `fencepost test`.
 
-The summaries are saved beside the page, so whatever was not run again keeps its figures.
+The summaries are saved beside docs/findings.md, so a scenario that was not run again keeps its figures.
 """
 
 from __future__ import annotations

@@ -71,7 +71,11 @@ _wrapped = partial(textwrap.fill, width=120, break_long_words=False, break_on_hy
 
 
 def page(facts: Facts, seen: Mapping[str, Seen], tested: Mapping[str, Tested]) -> str:
-    """Return the page. It omits an entry until a run has shown its violation and a control has passed."""
+    """Return the findings page as Markdown.
+
+    An entry is omitted until a run has shown its violation and its control, the same scenario without the cause, has
+    passed.
+    """
     published = {name: entry for name, entry in facts.findings.items() if _confirmed(entry, seen)}
     kinds = ["bug", *_TABLES]
     names = sorted(published, key=lambda name: (kinds.index(published[name].kind), _severity(published[name])))

@@ -1,4 +1,4 @@
-"""`fencepost verify`, and the certificates of `fencepost check`."""
+"""Writes and verifies certificates: proofs of a verdict that can be checked without trusting the checker."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def write(history: Path, path: Path, results: checker.Results, options: checker.
     certificate = certificates.certify(history, results, options)
     if not certificate.proofs:
         reasons = "; ".join(f"{claim}: {why}" for claim, why in certificate.unproved.items())
-        raise UserError(f"--certificate: there is no proof of any verdict ({reasons})")
+        raise UserError(f"--certificate: none of the verdicts can be proved ({reasons})")
     try:
         certificates.write(path, certificate)
     except OSError as problem:
@@ -63,18 +63,18 @@ class Proved:
         """Return the proofs' assumptions."""
         promises, settled = self.certificate.promises, len(self.certificate.settled)
         granted = [f"a clock error of at most {promises.clock_error:.3g}"] if promises.clock_error else []
-        granted += ["one order of tokens over all keys"] if promises.tokens_span_keys else []
-        granted += ["tokens that leave no gaps"] if promises.tokens_dense else []
-        granted += [f"what the nodes' log says of {settled} operations"] if settled else []
+        granted += ["tokens that increase across all keys"] if promises.tokens_span_keys else []
+        granted += ["consecutive tokens"] if promises.tokens_dense else []
+        granted += [f"the outcomes of {settled} operations, taken from the nodes' logs"] if settled else []
         return granted
 
 
 def verify(history: Path, path: Path) -> Proved:
-    """Verify a certificate for a history or run directory. Raises HistoryError, or UserError if it proves nothing."""
+    """Verify a certificate for a history or run directory. Raises HistoryError, or UserError if it is rejected."""
     if history.is_dir():
         history = RunFolder(history).history
     try:
         certificate = verifier.load(path)
         return Proved(verifier.verify(history, certificate), certificate)
     except verifier.Rejected as problem:
-        raise UserError(f"{path}: proves nothing: {problem}") from None
+        raise UserError(f"{path}: the certificate is rejected: {problem}") from None

@@ -34,9 +34,9 @@ def request(
     settle: bool = True,
     jobs: int = 0,
 ) -> Request:
-    """Build a request from command-line values. `settle` False ignores the nodes' log.
+    """Build a `Request` from the options of `fencepost check`. Raises UserError, OptionsError.
 
-    Raises UserError, OptionsError.
+    With `settle` False, the nodes' logs are not used to resolve operations of unknown outcome.
     """
     if claims is not None and not claims:
         raise UserError(f"--claims is empty; expected some of {', '.join(checker.CLAIMS)}")
@@ -45,9 +45,9 @@ def request(
     path = RunFolder.context_of(path).path
     recorded = RunFolder(path).history
     if path.is_dir() and not recorded.exists():
-        raise UserError(f"{path}: a folder without {recorded.name}; a history or the folder of a run is needed")
+        raise UserError(f"{path}: found a directory without {recorded.name}; expected a history or a run directory")
     if jobs < 0:
-        raise UserError(f"--jobs: found {jobs}; a number of processes, or 0 to choose automatically")
+        raise UserError(f"--jobs: found {jobs}; expected a number of processes, or 0 to choose automatically")
     if engine not in set(checker.Engine):
         raise UserError(f"--engine: found {engine!r}; expected one of {', '.join(checker.Engine)}")
     options = checker.Options(
@@ -69,7 +69,7 @@ def request(
 
 
 def of_recording(recorded: recordings.Recorded, claims: Sequence[str] | None) -> Request:
-    """Build the request for a recording or logs. Without `claims`, all that apply are checked."""
+    """Build the request for a recording or logs. By default, all applicable claims are checked."""
     options = checker.Options(clock_error=recorded.assumptions.clock_error)
     return Request(recorded.paths[0], claims or (), options, recorded=recorded)
 

@@ -1,4 +1,4 @@
-"""What `fencepost check` is asked to do."""
+"""The input and options of one `fencepost check`."""
 
 from __future__ import annotations
 

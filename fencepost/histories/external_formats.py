@@ -1,4 +1,4 @@
-"""`fencepost check` on histories of other tools."""
+"""Checks, lints and converts histories in the formats of other tools, such as Jepsen and Porcupine."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def reading(
     fields: Sequence[str] = (),
     time_unit: str | None = None,
 ) -> Reading:
-    """Build a `Reading` from command-line values. Raises UserError."""
+    """Build the settings for parsing a history from the options of `fencepost check`. Raises UserError."""
     try:
         names = formats.Names(_pairs("--map", maps), _pairs("--map-error", errors), token, key)
         layout = formats.Layout(_pairs("--map-field", fields), time_unit)
@@ -65,7 +65,7 @@ def _pairs(option: str, words: Sequence[str]) -> Mapping[str, str]:
     for word in words:
         theirs, equals, ours = word.partition("=")
         if not (theirs and equals and ours):
-            raise UserError(f"{option}: found {word!r}; THEIRS=OURS is needed, such as lock=acquire")
+            raise UserError(f"{option}: found {word!r}; expected THEIRS=OURS, such as lock=acquire")
         found[theirs.removeprefix(":")] = ours
     return found
 
@@ -76,7 +76,10 @@ IN_FOLDERS = ("history.jsonl.gz", "history.edn", "history.txt", "jepsen.log", "h
 
 @contextmanager
 def opened(path: Path) -> Iterator[Path]:
-    """Yield a plain file for a history or another tool's directory, or a run directory. Raises HistoryError."""
+    """Yield the path of the history as an uncompressed text file. Raises HistoryError.
+
+    For another tool's directory, the history inside it is used. A Fencepost run directory is yielded unchanged.
+    """
     if path.is_dir() and not RunFolder(path).history.exists():
         path = next((path / name for name in IN_FOLDERS if (path / name).exists()), path)
     with plain_text(path) as file:

@@ -1,4 +1,4 @@
-"""Reads a field map, which says what the lines of a log mean."""
+"""Reads a field map: a YAML file that translates an application's log lines into lock events."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ _A_SOURCE = "the name of a field of the log, or {is: VALUE} for a constant"
 
 
 def load(path: Path) -> Meaning:
-    """Read a file or a shipped map. Raises UserError, or ScenarioError with every problem found."""
+    """Read a field map, given its path or the name of a shipped one. Raises UserError, ScenarioError."""
     if str(path) in SHIPPED and not path.is_file():
         path = SHIPPED[str(path)]
     elif not path.suffix and not path.exists():
@@ -106,7 +106,7 @@ def _one_or_more(parse: Callable[[Item], T]) -> Callable[[Item], tuple[T, ...]]:
 def _rule(item: Item) -> str | Regex:
     if item.is_mapping():
         return item.fields(("regex",)).need("regex", _regex, Regex(""), "a regular expression")
-    return item.text("a text of the log, in which * stands for anything, or {regex: EXPRESSION}")
+    return item.text("text to match in the log, with * as a wildcard, or {regex: EXPRESSION}")
 
 
 def _regex(item: Item) -> Regex:

@@ -56,7 +56,7 @@ def check(path: Path, how: Reading, options: checker.Options) -> checker.Results
             read = [_with_fence(record, how.names) for record in read]
         found = calls(read, independent=how.independent or keyed)
         if not found:
-            raise HistoryError("none of its events is a client's operation: there is nothing to check")
+            raise HistoryError("the history has no client operations, so there is nothing to check")
         found = named_for(found, how.names, create(how.model, how.settings).functions or ())
         settled = _settled(path, found, options) if detect(path) is Format.JSONL else None
         return _searched(settled or found, how, warnings, started)
@@ -77,7 +77,7 @@ def _with_fence(record: Record, names: Names) -> Record:
 
 
 def _settled(path: Path, found: Sequence[Call], options: checker.Options) -> list[Call] | None:
-    """Return the calls with unknown outcomes settled from the nodes' log, or None if there is no log."""
+    """Return the calls with unknown outcomes resolved from the nodes' logs, or None if the logs are not used."""
     if options.evidence is None or not options.settle:
         return None
     after = {one.index: one for one in settle(checker.read(path), options.evidence).history.operations}
@@ -119,4 +119,4 @@ def _advice(found: Sequence[Call], result: checker.ClaimResult, how: Reading) ->
     if other is None or result.verdict is not checker.Verdict.INVALID:
         return
     if search(found, other, budget).verdict is checker.Verdict.VALID:
-        yield f"the history fits a lock that its holder may take again: --model {other}"
+        yield f"the history is valid for a reentrant lock: try --model {other}"

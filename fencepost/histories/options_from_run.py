@@ -53,7 +53,7 @@ def _scenario_of(folder: RunFolder) -> Scenario | None:
                 return read(file)
             except ScenarioError as problem:
                 raise UserError(
-                    f"the run's scenario cannot be used, so check {folder.history}:\n{problem}"
+                    f"the run's scenario cannot be read; check {folder.history} directly instead:\n{problem}"
                 ) from problem
     return None
 

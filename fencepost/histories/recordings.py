@@ -66,7 +66,7 @@ def is_recording(path: Path) -> bool:
 def recorded(
     paths: Sequence[Path], clock_error: str | None, complete: bool = False, fields: Path | None = None
 ) -> Recorded:
-    """Build a `Recorded` from command-line values. Raises UserError."""
+    """Describe the recordings or logs to check, from the options of `fencepost check`. Raises UserError."""
     share, apart_ns = 0.0, None
     if clock_error is not None:
         try:

@@ -153,7 +153,7 @@ class Trial:
         await self._release(0, held, first)
 
     async def _waiter_gives_up(self) -> AsyncIterator[Answer]:
-        key, what = await self._key(), "a waiter whose 1 s is over"
+        key, what = await self._key(), "a waiter with a 1 s timeout"
         second, seconds = await self._contend(key, wait_s=1)
         if second is None:
             yield Answer(what, _UNTIMELY)
@@ -162,7 +162,7 @@ class Trial:
         elif second.error != GAVE_UP:
             yield Answer(what, f"{_describe(second)}; acquire must return None when it gives up", Mark.WRONG)
         elif seconds < 0.5 and self._timely:
-            yield Answer(what, f"gave up after {seconds:.2f} s: does the adapter pass wait_s on?", Mark.WRONG)
+            yield Answer(what, f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s", Mark.WRONG)
         else:
             mark = Mark.NOTE if seconds > 4 else Mark.FINE
             yield Answer(what, f"gives up after {seconds:.2f} s", mark)
@@ -219,8 +219,8 @@ class Trial:
             yield Answer("a renewal", "works" if fine else _describe(renewed), Mark.FINE if fine else Mark.WRONG)
         if (lost := await client.lost(key, number)).error != UNABLE:
             fine = lost.error == HELD
-            words = "says yes" if fine else f"says no while it does: {_describe(lost)}"
-            yield Answer("asked whether it holds the lock, its holder", words, Mark.FINE if fine else Mark.WRONG)
+            words = "reports that it is held" if fine else f"wrongly reports that it is lost: {_describe(lost)}"
+            yield Answer("the holder's check of its lock", words, Mark.FINE if fine else Mark.WRONG)
         await self._release(0, key, grant)
 
     async def _lease(self) -> AsyncIterator[Answer]:
@@ -230,16 +230,16 @@ class Trial:
         first, _ = await self._acquire(0, key, lease_s=SHORT_LEASE_S)
         free = await self._free_after(before, key, SHORT_LEASE_S + LATE_S)
         if free is not None and free < SHORT_LEASE_S * 0.9:
-            yield Answer(what, f"was given to another client after {free:.1f} s: too early", Mark.WRONG)
+            yield Answer(what, f"was granted to another client after {free:.1f} s, before it expired", Mark.WRONG)
             return
         if free is not None:
             self.lease = "ends"
             yield self._promised(what, f"ends after {free:.1f} s")
             lost = await (await self._client(0)).lost(key, (first.value or {}).get("grant", 0))
             if lost.error == HELD:
-                yield Answer("then its holder", "is still told that it holds the lock", Mark.NOTE)
+                yield Answer("the holder of the expired lock", "is still told that it holds the lock", Mark.NOTE)
             elif lost.type == "ok":
-                yield Answer("then its holder", "is told that it has lost the lock, when it asks")
+                yield Answer("the holder of the expired lock", "is told that it has lost the lock")
             return
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
@@ -259,7 +259,7 @@ class Trial:
     def _promised(self, what: str, found: str) -> Answer:
         if self.lease == self._promises.lease:
             return Answer(what, found)
-        advice = f'the adapter promises "{self._promises.lease}"; `promises = {{"lease": "{self.lease}"}}` fits'
+        advice = f'the adapter promises "{self._promises.lease}"; set `promises = {{"lease": "{self.lease}"}}`'
         return Answer(what, f"{found}; {advice}", Mark.WRONG)
 
     async def _free_after(self, since: float, key: str, budget_s: float) -> float | None:
@@ -286,7 +286,7 @@ class Trial:
         seconds = time.monotonic() - released_at
         await self._clients.restart([CLIENTS[1]])
         if third.type != "ok":
-            yield Answer(what, f"blocks the others for {SESSION_S:g} s at least", Mark.NOTE)
+            yield Answer(what, f"blocks the others for at least {SESSION_S:g} s", Mark.NOTE)
             return
         await self._release(2, key, third)
         blocks = seconds > 1
@@ -295,10 +295,15 @@ class Trial:
         )
 
     def _permits(self) -> Answer:
-        """Report whether all permits can be held at once. The other checks verify that one more is refused."""
+        """Report whether all of a semaphore's permits can be held at once.
+
+        The other checks verify that one more acquire is refused.
+        """
         permits = self._promises.permits
         if self._crowd < permits - 1:
-            return Answer(f"its {permits} permits", f"cannot be held at once: only {self._crowd + 1}", Mark.WRONG)
+            return Answer(
+                f"its {permits} permits", f"cannot be held at once: only {self._crowd + 1} were granted", Mark.WRONG
+            )
         return Answer(f"its {permits} permits", "can be held at once")
 
     async def _readers(self) -> AsyncIterator[Answer]:
@@ -341,7 +346,7 @@ class Trial:
                 return await self._clients.connect(CLIENTS[number], TIMEOUT_S)
             except NodeUnreachable as problem:
                 if time.monotonic() > deadline:
-                    raise PlaceError(f"{CLIENTS[number]} did not come back: {problem}") from problem
+                    raise PlaceError(f"{CLIENTS[number]} did not restart: {problem}") from problem
                 await asyncio.sleep(POLL_S)
 
     async def _acquire(

@@ -47,7 +47,7 @@ def header(adapter: Callable[..., Any] | str | Path, name: str, server: str | No
         )
     file = inspect.getsourcefile(adapter)
     if file is None:
-        raise UserError(f"{adapter.__name__} has no file that clients could load")
+        raise UserError(f"{adapter.__name__} has no source file, so the client processes cannot import it")
     return {
         "name": name,
         "library": f"{Path(file).resolve().with_suffix('')}:{adapter.__name__}",
@@ -75,7 +75,9 @@ def scenario(
         if isinstance(fault, str):
             if fault not in FAULTS:
                 known = ", ".join(FAULTS)
-                raise UserError(f"{fault!r} needs more than its name, see `fencepost docs faults`; by name: {known}")
+                raise UserError(
+                    f"faults: found {fault!r}; expected one of {known}, or a mapping (`fencepost docs faults`)"
+                )
             begun_s = at_s
             for part in FAULTS[fault]:
                 from_s = begun_s + part.get("after", 0)

@@ -121,7 +121,7 @@ def _named(text: str, module: str) -> str:
 def _write(folder: Path, adapter: str, texts: Mapping[str, str]) -> Skeleton:
     files = tuple(folder / name for name in texts)
     if there := [str(file) for file in files if file.exists()]:
-        raise UserError(f"new: {' and '.join(there)} {'exist' if there[1:] else 'exists'} already: nothing was written")
+        raise UserError(f"new: {' and '.join(there)} {'exist' if there[1:] else 'exists'} already; nothing was written")
     try:
         for file, text in zip(files, texts.values(), strict=True):
             file.parent.mkdir(parents=True, exist_ok=True)

@@ -41,7 +41,7 @@ async def opened(
         await place.start()
         readiness = await await_ready(place, place.nodes, READY_BUDGET_S)
         if not readiness.complete:
-            raise PlaceError(f"{system_name} did not get ready: {readiness.describe()}")
+            raise PlaceError(f"{system_name} did not become ready: {readiness.describe()}")
         addresses = {
             node: place.client_address(node) if isinstance(place, CutsClients) else place.address(node)
             for node in place.nodes

@@ -1,11 +1,11 @@
-"""`fencepost test`: every fault at every request of a lock's protocol.
+"""`fencepost test`: injects each fault at each request of a lock's protocol.
 
-A fault aimed by the clock rarely lands between two requests, but a lock's protocol is only a few requests long, so they
-can be enumerated. `baseline_cases` puts a client through each call without faults, `baseline_requests` lists the
-requests that it sent, and `request_cases` makes one case per request and fault. `standard_cases` and `server_cases`
-need no trace.
+A timed fault rarely lands between two requests, but a lock's protocol has only a few requests, so they can be
+enumerated. `situations` runs each client call without faults, `baseline_requests` lists the requests that the call
+sent, and `request_cases` makes one case per request and fault. `standard_cases` and `server_cases` do not depend on
+that list.
 
-Every case is an ordinary scenario, judged by the ordinary checker. Its steps follow one another rather than the clock,
-so it takes the same course on a slow machine. `case_executor` runs one, `scheduler` runs all, and `summary` is the
-result.
+Every case is an ordinary scenario, judged by the ordinary checker. Each step waits for the previous one rather than for
+a fixed time, so a case behaves the same on a slow machine. `execution` runs one case, `scheduler` runs all of them, and
+`summary` builds the result.
 """

@@ -1,4 +1,4 @@
-"""The situations in which a client sends requests, and the fault-free cases that trace them."""
+"""The client calls to test, such as acquiring a held lock, and the fault-free cases that record their requests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Lists the requests of a situation from the wire log of its fault-free run."""
+"""Lists the requests that a client call sends, from the network traffic recorded in a fault-free run."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from nemesis.faults.clients import client_name
 
 #: A longer gap between two requests of a waiter means that it slept or polled.
 SLEEP_NS = 40_000_000
-#: Occurrences of one label that are tested in a call, and in a call that polls (or one per server).
+#: How many requests with the same label are tested per call, and per polling call (at least one per server).
 REPEATS_MAX, POLLS_MAX = 8, 2
 #: Sent on a timer or when closing, so not reliably part of a call.
 INCIDENTAL = ("ping", "PING", "PONG", "quit")
-#: What a client sends on each new connection. Only a thorough test aims at it.
+#: What a client sends on each new connection. Only a thorough test injects faults there.
 HANDSHAKE = ("CLIENT", "HELLO", "negotiate")
 
 
@@ -36,7 +36,7 @@ class Request:
     answered: bool
     woken: bool = False
     answered_late: bool = False
-    #: Whether only an acquire that meets a holder sends it.
+    #: Whether it is sent only by an acquire that finds the lock held.
     contended: bool = False
 
     @property

@@ -1,4 +1,4 @@
-"""Builds the scenario of one case. Unless told otherwise, each step or fault follows the previous one."""
+"""Builds the scenario of one case. By default, each step or fault follows the previous one."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from nemesis.named_events import HEALED, STARTED
 from nemesis.spec import FaultSpec
 from workloads.spec import Step
 
-#: The client that meets the fault, the one that competes with it, and one that must be refused while the rival holds.
+#: The fault's target, the client that competes with it, and one that must be refused while the rival holds the lock.
 VICTIM, RIVAL, WITNESS = 0, 1, 2
 KEY, OTHER_KEY = "k1", "k2"
 #: Servers expire grants late by up to this much.
@@ -58,7 +58,7 @@ class Case:
         return self.scenario.name
 
     def prefixed(self, prefix: str) -> Case:
-        """Return the case with that prefix before the name of each lock."""
+        """Return the case with `prefix` prepended to the name of each lock."""
         workload = self.scenario.workload
         steps = tuple(replace(step, key=prefix + step.key) for step in workload.steps or ())
         workload = replace(workload, prefix=prefix + workload.prefix, steps=steps)
@@ -68,14 +68,14 @@ class Case:
 class Script:
     """A builder for the steps and faults of one case.
 
-    The *victim* is the client that meets the fault, the *rival* competes with it, and the *witness* must be refused
+    The *victim* is the client that the fault targets, the *rival* competes with it, and the *witness* must be refused
     while the rival holds the lock. An acquire's id also names its grant. `last` holds the signals (such as a step's end
     or a fault's healing) that the next step or fault waits for.
     """
 
     def __init__(self, subject: Subject, lease_s: float = 0, *, warm: bool = True) -> None:
         self.subject = subject
-        # Many locks take only whole seconds, which must fail no case but those about fractions.
+        # Many locks take only whole seconds, which must fail only the cases that test fractional leases.
         self.lease_s = max(math.ceil(lease_s), subject.lease_s)
         self.expiry_s = subject.expiry_s(self.lease_s)
         self.timeout_s = CALL_S + self.expiry_s
@@ -135,7 +135,7 @@ class Script:
         self.use("release", grant, retry_s=1)
 
     def question(self, grant: str) -> None:
-        """Add a step for each way in which the adapter can tell whether a grant is still held: `held` and `renew`."""
+        """Add steps in which the holder checks its grant with `held` and `renew`, if the adapter has them."""
         for do, call in (("lost", "held"), ("renew", "renew")):
             if self.subject.can(call):
                 self.use(do, grant)
@@ -149,11 +149,14 @@ class Script:
             self.sleep(1 + retry_s)
 
     def take_over(self) -> None:
-        """Let the rival acquire as soon as the current grant, if any, has expired."""
+        """Add a step in which the competing client acquires the lock as soon as any current grant has expired."""
         self.acquire("takeover", RIVAL, retry_s=self.expiry_s + EXPIRY_SLACK_S)
 
     def late_release(self, grant: str) -> None:
-        """After `take_over`, add steps in which the former holder releases, and check that the rival keeps the lock."""
+        """Add steps in which a former holder releases its expired grant, and check that the new holder keeps the lock.
+
+        Call this after `take_over`.
+        """
         self.question(grant)
         self.release(grant)
         self.probe("witness", WITNESS)

@@ -30,7 +30,7 @@ from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario
 from fencepost.store.layout import folder_name
 
-#: The shared server meets no faults, so its leader need not be watched.
+#: No faults are injected into the shared server, so its leader need not be watched.
 SHARED_MONITOR_INTERVAL_S = 60.0
 #: No case starts while timers are later than this, unless it has waited for ADMISSION_S_MAX.
 LAG_S_MAX, ADMISSION_S_MAX = 0.02, 3.0
@@ -60,7 +60,8 @@ class Executor:
         self._numbers = itertools.count(1)
         self._tokens_span_keys = server.system.tokens_span_keys
         self._names: Counter[str] = Counter()
-        # Starting is the only part of a case that needs a processor. Too much of it would starve the running cases.
+        # Starting is the only part of a case that needs much CPU time. Too many starts at once would starve the running
+        # cases.
         self._starting = asyncio.Semaphore(len(os.sched_getaffinity(0)) + 1)
 
     async def run(self, case: Case) -> Attempt:

@@ -1,6 +1,6 @@
 """Runs a case in a separate process, if its servers need network namespaces.
 
-A run with namespaces moves the event loop's thread into its network, so one process can have only one of them.
+A run with namespaces moves the event loop's thread into its network, so a process can hold only one such run.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def needs_namespaces(scenario: Scenario) -> bool:
 
 
 async def run(scenario: Scenario, folder: RunFolder) -> str | None:
-    """Run the scenario and leave its recordings in the folder. Return why the harness failed, if it did."""
+    """Run the scenario in a subprocess and move its files to `folder`. Return the harness failure, or None."""
     store = folder.path / "store"
     command = (sys.executable, "-P", "-m", __name__)
     process = await asyncio.create_subprocess_exec(
@@ -45,7 +45,7 @@ async def run(scenario: Scenario, folder: RunFolder) -> str | None:
         await process.wait()
     done = RunFolder(store / "latest")
     if not (about := document(done.results).get("run")):
-        return errors.decode(errors="replace").strip() or f"its process exited with code {process.returncode}"
+        return errors.decode(errors="replace").strip() or f"the case's process exited with code {process.returncode}"
     for path in (done.history, done.wire, done.ledger, done.log, done.path / "nodes", done.path / "clients"):
         if path.exists():
             path.rename(folder.path / path.name)

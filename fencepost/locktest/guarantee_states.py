@@ -1,4 +1,4 @@
-"""Translates the checker's results on one case into the states of the table of guarantees."""
+"""Converts the checker's verdicts on one test case to states such as held, broken or not promised."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def _state(name: str, claim: ClaimResult, promised: bool) -> State:
 
 
 def state_of(attempt: Attempt) -> tuple[State, str]:
-    """Return the state of a whole case, and the reason for any state but `held`."""
+    """Return a case's overall state, and the reason for it unless the state is `held`."""
     outcome = attempt.outcome
     results = outcome.results
     if results is None or (outcome.failure is not None and not results.violated):
@@ -52,7 +52,7 @@ def state_of(attempt: Attempt) -> tuple[State, str]:
     states = guarantees(attempt)
     state = State.worst(states.values())
     if state in (State.HELD, State.NOT_EXERCISED):
-        return state, "" if state is State.HELD else "no claim had anything to judge"
+        return state, "" if state is State.HELD else "no claim was exercised"
     claim = results.claims[next(name for name in (*results.violated, *states) if states[name] is state)]
     reasons = (headline(one) for one in claim.findings if one.verdict is not Verdict.VALID)
     return state, next(reasons, f"two clients held the lock; exempted: {', '.join(claim.exempted)}")

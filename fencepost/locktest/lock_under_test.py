@@ -1,4 +1,4 @@
-"""The lock under test."""
+"""Describes the lock that `fencepost test` tests, and what its cases may assume about it."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class Subject:
 
     @property
     def kept_alive(self) -> bool:
-        """Whether a grant depends on background traffic or on a connection."""
+        """Whether a grant lasts only as long as background renewals or a session keep it alive."""
         return self.promises.lease in ("renewed", "session")
 
     def expiry_s(self, lease_s: float) -> float:
@@ -61,7 +61,7 @@ class Subject:
 
 
 def subject_of(scenario: Scenario) -> Subject:
-    """Return the subject of a validated scenario that has `test`. Raises UserError."""
+    """Return the lock under test of a validated scenario with a `test` field. Raises UserError."""
     adapter, test = adapters.of(scenario), scenario.test
     assert adapter is not None
     assert test is not None
@@ -73,6 +73,6 @@ def subject_of(scenario: Scenario) -> Subject:
 
 
 def with_nodes(scenario: Scenario, nodes: int) -> Scenario:
-    """Return the scenario with that many nodes, and without namespaces unless they need them."""
+    """Return the scenario with `nodes` nodes, using network namespaces only if those nodes need them."""
     sized = replace(scenario, nodes=nodes)
     return replace(sized, network=None if needs_namespaces(sized) else PROXIES)

@@ -1,4 +1,4 @@
-"""Withdraws the violations that the slowness of the recording proxy may have caused.
+"""Changes a violation to `unknown` if delays in the proxy that records client traffic may have caused it.
 
 Every message passes through the harness's event loop. On a busy machine that adds tens of milliseconds to each round
 trip: too little to be recorded as CPU starvation, but enough to make a call of many requests miss its time limit.
@@ -15,12 +15,12 @@ from checker.timeline import NANOSECONDS
 from cluster.wire.log import Record
 from nemesis.faults.clients import client_name
 
-#: Round trips on loopback are faster than the first. One that is slower than the second was a wait in the server.
+#: A normal loopback round trip takes less than SLOW_NS. One that takes more than BLOCKED_NS waited in the server.
 SLOW_NS, BLOCKED_NS = NANOSECONDS // 100, NANOSECONDS
-#: Slow round trips can explain a call's outcome if there are so many, most are slow, and they fill this share of it.
-#: The proxy sees only a part of each.
+#: Slow round trips can explain a call's outcome if there are at least SLOW_TRIPS_MIN, they are the majority, and they
+#: take SHARE_MIN of the call's time. That fraction is low because the proxy sees only a part of each round trip.
 SLOW_TRIPS_MIN, SHARE_MIN = 8, 0.1
-REASON = "its requests were slow, which may explain this; repeat the test on a less busy machine"
+REASON = "the call's requests were slow, which may explain this; repeat the test on a less busy machine"
 
 
 def discounted(results: Results, wire: Sequence[Record], clients: int) -> Results:

@@ -1,4 +1,4 @@
-"""One case per request and fault.
+"""Generates a test case for each combination of a request in the lock's protocol and a fault.
 
 A lost message tests error handling and retries. A delayed message tests check-then-act races: it is held until the lock
 has changed hands. A kill tests what a half-finished call leaves behind.
@@ -17,7 +17,7 @@ from fencepost.locktest.lock_under_test import Subject
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
 from nemesis.named_events import HEALED, TIMEOUT
 
-#: A grant that a lost message orphans must live long enough for the checker to see the lock stuck, on a busy machine.
+#: A grant orphaned by a lost message must last long enough for the checker to see a stuck lock, even under load.
 ORPHAN_LEASE_S = 9.0
 #: How long a message is held in the hope that the client times out. Common defaults are 5, 10, 30 and 60 s.
 TIMEOUT_S, THOROUGH_TIMEOUT_S = 6.0, 65.0
@@ -60,7 +60,7 @@ class _Run:
 
 
 def _lost(run: _Run) -> None:
-    """Add the steps that follow a lost or stalled message: let the call end, then check its result against the lock."""
+    """Add the steps after a lost or stalled message: wait for the call to end, then probe whether the lock is held."""
     script, situation = run.script, run.situation
     script.join(FAULT + HEALED)
     if situation.blocks and run.blocked:

@@ -12,7 +12,7 @@ from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
 from fencepost.report import request_diagram
 
-#: Safety first.
+#: Claims by severity, safety before liveness.
 SEVERITY = ("mutual-exclusion", "permits", "read-write", "fencing", "told", "answers", "available", "timely")
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
@@ -44,7 +44,7 @@ def finding_of(attempt: Attempt, claim: str) -> Finding:
 def suspect(attempt: Attempt) -> Suspect | None:
     """Return the request to blame for a violation: a release that freed another client's lock, else the fault's target.
 
-    Return None if there is no such release, and the fault missed or was not aimed at a request.
+    Return None if there is no such release, and the fault did not take effect or did not target a request.
     """
     assert attempt.history is not None
     assert attempt.outcome.results is not None

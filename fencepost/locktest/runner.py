@@ -1,4 +1,4 @@
-"""One `fencepost test`, from an empty directory to its reports."""
+"""Runs one `fencepost test`: creates its directory, runs its cases and writes its reports."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ OPEN_FILES = 16_384
 
 
 def run(scenario: Scenario, store: Path, console: Console, jobs: int | None = None) -> tuple[LockTestResult, Outcome]:
-    """Run a scenario that has `test`, with `jobs` concurrent cases, and print the result. Raises UserError."""
+    """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError."""
     subject = subject_of(scenario)
     work = partial(_run, scenario, subject, store, console, jobs)
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
@@ -107,7 +107,7 @@ class _Test:
         forks = subject.spec.fork and subject.adapter.form != "program"
         per_core = JOBS_PER_CORE if forks else UNFORKED_JOBS_PER_CORE
         jobs = self._jobs or min(JOBS_MAX, per_core * len(os.sched_getaffinity(0)))
-        # Its one client shows an adapter that cannot start, once instead of in every case.
+        # The server starts with one client, so an adapter that cannot start fails once instead of in every case.
         workload = replace(subject.base.workload, lease_ms=subject.spec.lease_ms)
         async with (
             shared_launcher(fork=forks),

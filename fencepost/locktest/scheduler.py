@@ -1,7 +1,8 @@
 """Decides which cases run, when, and how often.
 
-The long fault-free cases start at once. Request cases start as soon as their situation has been traced. A case without
-a clear result is repeated, and the first case of each cause is confirmed with separately started client processes.
+The fault-free cases start first. The cases that target a call's requests start as soon as a fault-free run has recorded
+those requests. A case without a clear result is repeated. The first violation of each cause is confirmed by a rerun
+with client processes that are not forked.
 """
 
 from __future__ import annotations
@@ -97,7 +98,7 @@ class Scheduler:
                 self._spawn(self._enumerate(situation))
 
     async def _unusable(self) -> str | None:
-        """Return why further cases are pointless, or None: the lock already fails in the fault-free runs."""
+        """Return the reason if the lock fails even without faults, which makes further cases pointless; else None."""
         state, reason = state_of(await self._traces[baseline_cases.ACQUIRE.name])
         if state in (State.NOT_EXERCISED, State.ERROR, State.BROKEN):
             return reason
@@ -127,7 +128,7 @@ class Scheduler:
     async def _enumerate(self, situation: Situation) -> None:
         requests = self._findings.protocol[situation] = await self._requests(situation)
         if (await self._traces[situation.name]).violated:
-            return  # every fault would be blamed for what is broken without one
+            return  # otherwise every fault would be blamed for a violation that needs none
         if situation.contended and not situation.blocks and not self._subject.thorough:
             # Until it gives up, such a call sends what a waiter sends.
             waiting = {one.name for one in await self._requests(baseline_cases.WAIT) if not one.woken}

@@ -1,4 +1,4 @@
-"""Cases whose faults hit a server. Each starts its own."""
+"""Test cases that kill a server or shift its clock. Each case starts its own servers."""
 
 from __future__ import annotations
 
@@ -28,12 +28,14 @@ CLUSTER_NODES = 3
 def cases(subject: Subject) -> Iterator[Case]:
     base = subject.base
     script = holding(subject, LEASE_S)
-    script.release(OWN)  # so that a token counter that starts again shows
+    script.release(OWN)  # a second grant exposes a token counter that the restart resets
     script.acquire("second", VICTIM)
     script.fault("restart", KILL, "all", for_s=0.5)
     script.join("restart" + HEALED)
     _compete(script, "second")
-    yield script.case("server-restart", RESTART, "the server is killed and restarted under a holder", nodes=base.nodes)
+    yield script.case(
+        "server-restart", RESTART, "the server is killed and restarted while the lock is held", nodes=base.nodes
+    )
 
     if Capability.TURN_WALL_CLOCKS in fault_plan.capabilities(base):
         script = holding(subject, LEASE_S)
@@ -54,14 +56,14 @@ def _failovers(subject: Subject, nodes: int) -> Iterator[Case]:
     if isinstance(system, Server) and system.shards:  # any of which may hold the key
         for primary, replica in system.shards:
             script = _failover(subject, (primary,), (primary, replica))
-            title = f"the primary {primary} is killed under a holder"
+            title = f"the primary {primary} is killed while the lock is held"
             yield script.case(f"failover-{primary}", FAILOVER, title, nodes=node_counts(system).default)
         return
     replicated = "primary" in roles(system)
     # A system that cannot run on one node and has no primary consists of independent servers.
     target = "primary" if replicated else "leader" if subject.base.nodes == 1 else "one"
     script = _failover(subject, target, ("n1", "n2") if replicated else None)
-    title = f"{'one server' if target == 'one' else f'the {target}'} is killed under a holder"
+    title = f"{'one server' if target == 'one' else f'the {target}'} is killed while the lock is held"
     yield script.case("failover", FAILOVER, title, nodes=nodes)
 
     if target == "one":
@@ -94,7 +96,7 @@ def _failover(subject: Subject, target: str | tuple[str, ...], lagging: tuple[st
 
 
 def _compete(script: Script, grant: str) -> None:
-    """Add steps in which a second client waits until it is served again, then tries to take the lock of `grant`."""
+    """Add steps in which a second client waits for the server to recover, then tries to acquire the held lock."""
     script.acquire("reconnect", RIVAL, key=OTHER_KEY, retry_s=RECONNECT_S)
     script.release("reconnect")
     script.acquire("takeover", RIVAL, retry_s=1)

@@ -1,4 +1,7 @@
-"""Cases that need no trace and touch only their own clients: timing, client faults and ways of using a lock."""
+"""Test cases that do not depend on the lock's requests: timing, client faults and usage patterns.
+
+They affect only their own clients, so they can share a server.
+"""
 
 from __future__ import annotations
 
@@ -105,7 +108,7 @@ def _waits(subject: Subject) -> Iterator[Case]:
     script.heal("pause")
     script.release(CALL)
     script.release("takeover")
-    yield script.case("waiter-overtaken", PAUSED, "a waiter is woken, but another client is faster")
+    yield script.case("waiter-overtaken", PAUSED, "a waiter is woken, but another client acquires the lock first")
 
 
 def _names(subject: Subject) -> Iterator[Case]:
@@ -199,7 +202,7 @@ def _outages(subject: Subject) -> Iterator[Case]:
     script.release(OWN)
     # A release that reports nothing is best effort: if it fails, a fixed lease is meant to expire instead.
     best_effort = "answers" in subject.adapter.unpromised and subject.promises.lease == "ends"
-    title = "a release during an outage is repeated afterwards"
+    title = "a release during an outage is retried afterwards"
     yield script.case("release-in-outage", DISCONNECTED, title, promised=not best_effort)
 
     if subject.promises.lease == "ends":
@@ -221,7 +224,7 @@ def _outages(subject: Subject) -> Iterator[Case]:
         script.join("outage" + HEALED)
         script.take_over()
         script.late_release(OWN)
-        yield script.case("renewal-in-outage", DISCONNECTED, "a renewal meets an outage of 10 s")
+        yield script.case("renewal-in-outage", DISCONNECTED, "a renewal is attempted during a 10 s outage")
 
 
 def _stale_replies(subject: Subject) -> Iterator[Case]:
@@ -252,7 +255,7 @@ def _stale_replies(subject: Subject) -> Iterator[Case]:
 def _clocks(subject: Subject) -> Iterator[Case]:
     for direction, jump_ns in JUMPS_NS.items():
         # A lock that compares clients' clocks fails if the holder's is behind or the rival's is ahead.
-        client, role = (RIVAL, "rival") if jump_ns > 0 else (VICTIM, "holder")
+        client, role = (RIVAL, "competing client") if jump_ns > 0 else (VICTIM, "holder")
         script = Script(subject, LATE_S)
         script.fault("clock", CLIENT_CLOCK, client, options={"jump": jump_ns})
         script.acquire(OWN, VICTIM)
@@ -262,7 +265,7 @@ def _clocks(subject: Subject) -> Iterator[Case]:
         yield script.case(
             f"client-clock-{direction}",
             CLOCK_JUMP,
-            f"the {role}'s clock is set {direction} by an hour",
+            f"the {role}'s clock jumps {direction} by an hour",
             promised=subject.networked,  # the clients of one machine have one clock
         )
 
@@ -284,7 +287,7 @@ def _usage(subject: Subject) -> Iterator[Case]:
         script.take_over()
         script.release("second")
         script.late_release(OWN)
-        title = f"{'another thread waits' if thread else 'the holder tries again'}, and the lock is held past its lease"
+        title = f"{'another thread waits' if thread else 'the holder reacquires'}, and the lock is held past its lease"
         yield script.case(f"{promise}-renewal", USAGE, title, promised=promise in adapter.safe_for)
     if subject.can("held"):
         script = holding(subject)

@@ -1,4 +1,4 @@
-"""Condenses the runs of a test into its result."""
+"""Combines the runs of all cases of a `fencepost test` into its result."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def summarize(
 ) -> LockTestResult:
     """Return the result of a test from its runs.
 
-    `ended` has an exit code and a message for each thing that cut the test short, if anything did.
+    `ended` has an exit code and a message for each interrupt or harness failure that ended the test early.
     """
     cases = sorted((_case(one, findings, folder) for one in findings.attempts), key=lambda case: case.name)
     failures = _merged(_failures(findings, folder))
@@ -82,7 +82,7 @@ def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
 
 
 def _merged(failures: Iterable[Failure]) -> list[Failure]:
-    """Merge failures of the same claim at the same request, such as one where it was lost and one where it was late."""
+    """Merge the failures of one claim at one request, such as when that request was lost and when it was delayed."""
     merged: dict[tuple[str, str], Failure] = {}
     for failure in failures:
         key = failure.claim, failure.request or failure.title
@@ -126,17 +126,17 @@ def _table(subject: Subject, cases: Sequence[CaseResult]) -> dict[str, dict[str,
 
 
 def _gaps(subject: Subject, findings: Findings, cases: Sequence[CaseResult]) -> Iterator[str]:
-    """Yield the reasons why a test without failures still proves too little."""
+    """Yield the reasons why the test is incomplete, such as a kind of fault that never took effect."""
     if findings.unusable is not None:
         yield findings.unusable
     elif not findings.protocol.get(baseline_cases.ACQUIRE) and subject.networked:
-        yield "an acquire sent nothing to the server address that the adapter was given, so no request was tested"
+        yield "an acquire sent nothing to the server address given to the adapter, so no request was tested"
     elif not findings.selected:
         yield "no case matches -k"
     for row in _REQUEST_ROWS:
         planned = [case for case in cases if case.fault == row]
         if planned and all(case.state is State.NOT_EXERCISED for case in planned):
-            yield f"no case of '{row}' took effect: {planned[0].reason}"
+            yield f"the fault '{row}' took effect in no case: {planned[0].reason}"
 
 
 def _notes(findings: Findings) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Progress and result of a test in the terminal."""
+"""Prints the progress and the result of `fencepost test` to the terminal."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _HEADINGS = {
 
 
 async def show_progress(progress: Callable[[], str], console: Console) -> None:
-    """Run until cancelled."""
+    """Display the line that `progress` returns, refreshing it until cancelled."""
     began = time.monotonic()
 
     def line() -> Text:
@@ -64,7 +64,7 @@ def show(result: LockTestResult, console: Console) -> None:
 
 
 def details(result: LockTestResult) -> Iterator[str]:
-    """Yield the lines below the table: failures, everything else that did not hold, and the verdict."""
+    """Yield the lines below the table of guarantees: failures, other cases that did not pass, and the verdict."""
     folder = Path(result.folder)
     for number, failure in enumerate(result.failures, 1):
         yield f"{number}. {failure.headline} ({counted(len(failure.cases), 'case')}, confirmed by a second run)"

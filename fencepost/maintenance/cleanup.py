@@ -48,7 +48,7 @@ def heal(path: Path, say: Say) -> Report:
     """
     folder = RunFolder(path.resolve())
     if not folder.path.is_dir():
-        raise UserError(f"{path}: there is no such folder; give a run directory")
+        raise UserError(f"{path}: there is no such directory; expected a run directory")
     found, without_docker = leftovers.find(folder.path)
     theirs = [leftover for leftover in found if leftover.folder == folder.path]
     if not theirs and not folder.is_run():
@@ -57,7 +57,7 @@ def heal(path: Path, say: Say) -> Report:
     for harness in [own, *(leftover.harness for leftover in theirs)]:
         if harness is not None and harness.alive():
             raise UserError(
-                f"{path}: its harness is alive (process {harness.pid}) and heals its own faults;"
+                f"{path}: the run is still alive (process {harness.pid}) and heals its own faults;"
                 " end it with Ctrl-C or SIGTERM"
             )
     report = Report()
@@ -79,7 +79,7 @@ def clean(say: Say, *, everything: bool = False, images: bool = False, hosts: Se
     """Remove the leftovers of killed runs.
 
     `everything` also removes resources whose run is alive or cannot be checked. `images` also removes outdated node
-    images. `hosts` are cleaned too, whichever run left something there.
+    images. On `hosts`, the leftovers of any machine's runs are removed too.
     """
     report = Report()
     found, without_docker = leftovers.find()
@@ -105,7 +105,7 @@ def _remove_dead(found: Iterable[Leftover], report: Report, say: Say, everything
         if alive is False or everything:
             _remove(leftover, report, say)
         elif leftover.describe() not in report.kept:
-            why = "its harness cannot be checked from here" if alive is None else "its harness is alive"
+            why = "its run may still be alive elsewhere" if alive is None else "its run is still alive"
             report.kept.append(leftover.describe())
             say(f"kept        {leftover.describe()}: {why} (--all removes it)")
 
@@ -154,7 +154,7 @@ def _unfinished(folder: RunFolder) -> Sequence[Entry]:
     except FileNotFoundError:
         return ()
     except (OSError, ValueError) as problem:
-        raise UserError(f"{folder.ledger}: can't be read as a ledger: {problem}") from problem
+        raise UserError(f"{folder.ledger}: the record of faults cannot be read: {problem}") from problem
 
 
 def _close(folder: RunFolder, faults: Sequence[Entry], report: Report, say: Say) -> None:

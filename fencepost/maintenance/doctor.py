@@ -54,7 +54,10 @@ HOST_CHECKS = (HOST_CHECK, HOSTS_CHECK)
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One check. `says` is the observation, `use` what the feature is needed for, `remedy` how to enable it."""
+    """The result of one check.
+
+    `says` is what was observed, `use` what the feature is needed for, and `remedy` how to enable it.
+    """
 
     name: str
     ok: bool
@@ -102,16 +105,18 @@ class Report:
                 line.append(f"({check.use}; {check.remedy})", "dim")
             console.print(line, soft_wrap=True)
         for place, lacking in self.closed.items():
-            summary = f"no node can run at {place}: see {' and '.join(lacking)}"
+            summary = f"no node can run at {place}: see the failed check of {' and '.join(lacking)}"
             console.print(Text.assemble((f"{'places':<13}", "bold"), summary), soft_wrap=True)
         for place, faults in self.impossible.items():
             reasons: dict[str, list[str]] = {}
             for fault, why in faults.items():
                 reasons.setdefault(why, []).append(fault)
-            summary = "; ".join(f"not {', '.join(names)} ({why})" for why, names in reasons.items()) or "all of them"
+            summary = (
+                "; ".join(f"not {', '.join(names)} ({why})" for why, names in reasons.items()) or "all are supported"
+            )
             console.print(Text.assemble((f"{'faults':<13}", "bold"), f"at {place}: {summary}"), soft_wrap=True)
         if not self.unable:
-            console.print(f"scenarios    all {self.scenarios} that are shipped can run here", highlight=False)
+            console.print(f"scenarios    all {self.scenarios} shipped scenarios can run here", highlight=False)
         for name, why in self.unable.items():
             console.print(
                 Text.assemble((f"{'scenarios':<13}", "bold"), f"{name} can't run here: {why}"), soft_wrap=True
@@ -154,11 +159,11 @@ def _files() -> Check:
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     enough = hard == resource.RLIM_INFINITY or hard >= FILES_WANTED
     detail = "no limit" if hard == resource.RLIM_INFINITY else f"up to {hard}"
-    return Check("open files", enough, detail, "local clusters of many nodes", f"ulimit -Hn {FILES_WANTED} or more")
+    return Check("open files", enough, detail, "needed for large local clusters", f"ulimit -Hn {FILES_WANTED} or more")
 
 
 def _docker() -> Check:
-    use = "the place docker"
+    use = "needed for --place docker"
     try:
         client = docker_engine.connect()
         with docker_engine.explained("the engine did not report its version"):
@@ -170,7 +175,7 @@ def _docker() -> Check:
 
 
 def _image() -> Check:
-    use = "nodes in Docker"
+    use = "needed for --place docker"
     try:
         client = docker_engine.connect()
         name = image_build.name()
@@ -178,7 +183,7 @@ def _image() -> Check:
             return Check("image", True, f"{name} is built", use)
         bases = image_build.bases(client)
     except PlaceError as problem:
-        return Check("image", False, str(problem), use, "Docker")
+        return Check("image", False, str(problem), use, "install and start Docker")
     if bases:
         return Check("image", True, f"not built yet; can be built on {bases[0]}", use)
     if shutil.which("mmdebstrap"):
@@ -189,18 +194,18 @@ def _image() -> Check:
 
 def _mmdebstrap() -> Check:
     found = shutil.which("mmdebstrap")
-    use, remedy = "the image's base where no registry can be reached", "apt-get install mmdebstrap"
+    use, remedy = "needed to build the node image without a registry", "apt-get install mmdebstrap"
     return Check("mmdebstrap", found is not None, found or "not installed", use, remedy)
 
 
 def _root() -> Check:
     root = os.geteuid() == 0
     detail = "root" if root else f"user {os.geteuid()}"
-    return Check("root", root, detail, "clock and disk faults on third-party servers", "sudo")
+    return Check("root", root, detail, "needed for clock and disk faults on third-party servers", "use sudo")
 
 
 def _namespaces() -> Check:
-    use = "the place local with an address for each node; without them links are proxied"
+    use = "needed to give each local node its own address; without them, nodes connect through proxies"
     if problem := privileges.unsupported():
         detail, _, remedy = problem.rpartition(": ")
         return Check("namespaces", False, detail, use, remedy)
@@ -211,57 +216,65 @@ def _nft() -> Check:
     check = _in_namespace(
         [*Nft().install(), *Nft().replace(Blocked(frozenset({"192.0.2.1"}), frozenset({"2001:db8::1"})), 1.0)]
     )
-    use, remedy = "cuts on hosts; containers bring their own tools", "apt-get install nftables; Linux 5.16 or newer"
-    return Check("nft", check is None, check or "rules with time-outs and payload match", use, remedy)
+    use, remedy = "needed for partitions outside Docker", "apt-get install nftables; Linux 5.16 or newer"
+    return Check("nft", check is None, check or "supports rules with timeouts and payload matching", use, remedy)
 
 
 def _iptables() -> Check:
     filter_ = Iptables()
     problem = _in_namespace([*filter_.install(), *filter_.replace(Blocked(mute=frozenset({"192.0.2.1"})), 1.0)])
-    return Check("iptables", problem is None, problem or "with u32", "cuts where nft can't", "apt-get install iptables")
+    return Check(
+        "iptables",
+        problem is None,
+        problem or "supports u32 matching",
+        "needed for partitions if nft is unusable",
+        "apt-get install iptables",
+    )
 
 
 def _netem() -> Check:
     """Check for netem, for information only: many kernels lack it, so no fault depends on it."""
     problem = _in_namespace([Step(("tc", "qdisc", "add", "dev", "lo", "root", "netem", "delay", "1ms"))])
-    use = "not needed: links' proxies delay, throttle, duplicate, reorder and corrupt, and nft loses packets"
+    use = "not needed: proxies delay, throttle, duplicate, reorder and corrupt traffic, and nft drops packets"
     return Check("netem", problem is None, problem or f"available, but {use}", use, "no action is needed")
 
 
 def _memory() -> Check:
     """Check that a child process's memory is writable, which vDSO clock faults require."""
-    use, remedy = "clocks of running processes, by their vDSO", "root, or sysctl kernel.yama.ptrace_scope=0"
+    use, remedy = "needed to skew a running process's clock", "run as root, or sysctl kernel.yama.ptrace_scope=0"
     if not vdso.supported():
-        return Check("proc mem", False, f"the payload is for x86-64, not {platform.machine()}", use, "x86-64")
+        return Check("proc mem", False, f"vDSO patching does not support {platform.machine()}", use, "use x86-64")
     if problem := vdso.refusal():
         return Check("proc mem", False, problem, use, remedy)
-    return Check("proc mem", True, "a child's code can be written", use)
+    return Check("proc mem", True, "a child process's memory is writable", use)
 
 
 def _faketime() -> Check:
-    use, remedy = "wall clocks of local nodes where memory can't be written", install_command("libfaketime")
+    use, remedy = "needed for wall clock faults if `proc mem` fails", install_command("libfaketime")
     if faketime.installed():
         version = metadata.version("libfaketime")
         if faketime.library() is None:
             return Check(
-                "libfaketime", False, f"{version} from PyPI has no effect on Python here", use, "x86-64 and glibc"
+                "libfaketime", False, f"{version} from PyPI has no effect on Python here", use, "use x86-64 with glibc"
             )
-        return Check("libfaketime", True, f"{version} from PyPI: jumps, no rates", use)
+        return Check("libfaketime", True, f"{version} from PyPI: supports clock jumps, but not drift", use)
     if any(Path("/usr/lib").glob("*/faketime/libfaketime.so.1")) or ctypes.util.find_library("faketime"):
-        return Check("libfaketime", False, "the system's, which breaks CPython's waits", use, remedy)
+        return Check(
+            "libfaketime", False, "only the system's copy is installed, which breaks CPython's timed waits", use, remedy
+        )
     return Check("libfaketime", False, "not installed", use, remedy)
 
 
 def _fuse() -> Check:
-    use = "disk faults on third-party servers"
+    use = "needed for disk faults on third-party servers"
     if problem := fuse_mount.unsupported(hosts=True):
         detail, _, remedy = problem.partition(": ")
         return Check("fuse", False, detail, use, remedy)
-    return Check("fuse", True, "data folders can be mounted", use)
+    return Check("fuse", True, "data directories can be mounted", use)
 
 
 def _paramiko() -> Check:
-    use = "the place ssh"
+    use = "needed for --place ssh"
     try:
         return Check("paramiko", True, metadata.version("paramiko"), use)
     except metadata.PackageNotFoundError:
@@ -270,7 +283,7 @@ def _paramiko() -> Check:
 
 def _servers() -> Check:
     """Check that the servers for client libraries are installed."""
-    use = "servers at the place local; containers bring their own"
+    use = "needed to run these servers outside Docker"
     shipped = {name: systems.create(name) for name in systems.names()}
     lacking = {name: packages(system) for name, system in shipped.items() if missing(system) is not None}
     here = ", ".join(name for name, system in shipped.items() if isinstance(system, Server) and name not in lacking)
@@ -278,16 +291,16 @@ def _servers() -> Check:
         return Check("servers", True, here, use)
     debian = " ".join(dict.fromkeys(package for needed in lacking.values() for package in needed))
     remedy = "; ".join(filter(None, [debian and f"apt-get install {debian}", conda.unavailable()]))
-    return Check("servers", False, f"{here or 'none'}; not {', '.join(lacking)}", use, remedy)
+    return Check("servers", False, f"{here or 'none'}; missing: {', '.join(lacking)}", use, remedy)
 
 
 def _hosts(hosts: Sequence[Host], accept_new: bool) -> list[Check]:
     """Return a check per host, or a single failed check if none can be examined."""
-    use = "a node of the place ssh"
+    use = "needed to run a node with --place ssh"
     try:
         looks = preflight.look(hosts, accept_new=accept_new)
     except PlaceError as problem:
-        return [Check(HOSTS_CHECK, False, str(problem), use, "paramiko")]
+        return [Check(HOSTS_CHECK, False, str(problem), use, "install paramiko")]
     checks = []
     for host, found in zip(hosts, looks, strict=True):
         if isinstance(found, str):
@@ -309,7 +322,7 @@ def _in_namespace(steps: Sequence[Step]) -> str | None:
     """Run the steps in a temporary network namespace. Return the error message, or None on success."""
     unshare = shutil.which("unshare")
     if unshare is None:
-        return "unshare is missing, so it can't be tried without touching the machine"
+        return "unshare is missing, so this cannot be checked without changing the machine's network"
     enter = [unshare, "--net"] if os.geteuid() == 0 else [unshare, "--user", "--map-root-user", "--net"]
     lines = []
     for step in steps:

@@ -20,13 +20,13 @@ NEEDED_BY_CAPABILITY: Mapping[Capability, Collection[str]] = MappingProxyType(
 _VARIANTS: Mapping[str, Mapping[str, Mapping[str, Value]]] = MappingProxyType(
     {
         CLOCK: {"clock: lease": {"clock": Clock.LEASE}, "clock: wall": {"clock": Clock.WALL}},
-        STARVE: {"starve of CPU time": {"cpu": 0.5}, "starve of memory": {"memory": 2**26}},
+        STARVE: {"starve: cpu": {"cpu": 0.5}, "starve: memory": {"memory": 2**26}},
     }
 )
 
 
 def lacks(scenario: Scenario, failed: Collection[str]) -> set[str]:
-    """Return those of the doctor's `failed` checks that the scenario needs in order to run."""
+    """Return the `failed` checks of `fencepost doctor` that prevent the scenario from running."""
     found = set(closed(failed).get(scenario.place, ()))
     return found.union(*(_lacks(scenario.place, ability, failed) for ability in fault_plan.needs(scenario)))
 
@@ -51,7 +51,7 @@ def impossible(failed: Collection[str]) -> dict[str, dict[str, str]]:
                 need = needs(kind, options)
                 lacking = _lacks(place, need, failed)
                 if need is not None and need not in able:
-                    found[place][label] = "the place doesn't offer it"
+                    found[place][label] = "unsupported at this place"
                 elif lacking:
                     found[place][label] = ", ".join(lacking)
         found[place] = dict(sorted(found[place].items()))
@@ -59,7 +59,10 @@ def impossible(failed: Collection[str]) -> dict[str, dict[str, str]]:
 
 
 def _lacks(place: str, ability: Capability | None, failed: Collection[str]) -> list[str]:
-    """Return those of the `failed` checks that a capability needs. Simulations and SSH hosts need nothing locally."""
+    """Return the `failed` checks that make a capability unusable at this place.
+
+    Simulations and SSH hosts need nothing from this machine.
+    """
     if ability is None or places.loop_factory(place) is not None or places.needs_hosts(place):
         return []
     if ability is Capability.TURN_WALL_CLOCKS and place == "local" and "libfaketime" not in failed:

@@ -11,7 +11,7 @@ from checker.timeline import Timeline
 
 
 class Ending(IntEnum):
-    """How a call ended. The page's data uses these numbers."""
+    """How a call ended. The report's embedded JSON uses these numbers."""
 
     OK = 0
     FAIL = 1
@@ -24,7 +24,10 @@ _ENDINGS = {"ok": Ending.OK, "fail": Ending.FAIL, "info": Ending.INFO}
 
 @dataclass(slots=True)
 class Call:
-    """`client` is the caller's stable number, which stays the same when its process number changes."""
+    """An invocation and its completion, if any.
+
+    `client` is the caller's stable number, which stays the same when its process number changes.
+    """
 
     invoke: Event
     client: int | str

@@ -1,7 +1,7 @@
 """Extracts each node's clock offsets from the `clocks` events that the run's monitor recorded.
 
-A sample is the node's clock minus the harness's, in milliseconds, relative to that node's first sample. Its error is
-the node's response time.
+A sample is the node's clock minus the harness's, in milliseconds, relative to that node's first sample. Its error bound
+is the node's response time.
 """
 
 from __future__ import annotations

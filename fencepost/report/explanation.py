@@ -59,7 +59,10 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One step. `time` is in ns since the run began; `what` is the main fact and `more` the rest of the sentence."""
+    """One step of an explanation.
+
+    `time` is in ns since the run began; `what` is the main fact and `more` the rest of the sentence.
+    """
 
     time: int
     what: str
@@ -127,7 +130,7 @@ class _Scene:
 
 
 def rank(claim: str) -> int:
-    """Return a claim's position in the order of explanation; lower comes first."""
+    """Return a claim's priority when choosing which violation to explain; lower comes first."""
     return EXPLAINED_FIRST.index(claim) if claim in EXPLAINED_FIRST else len(EXPLAINED_FIRST)
 
 
@@ -237,9 +240,9 @@ def tell(
 
 
 def _end_as_found(scene: _Scene, data: Mapping[str, Any]) -> None:
-    """Put the finding's two holders first, and end the first one's hold where the checker did.
+    """Order the finding's two overlapping grants first, and end the earlier one at the time that the checker gave.
 
-    The finding knows the lock's promises and exemptions, which the history alone does not show.
+    That time reflects the lock's promises and exemptions, which the history alone does not show.
     """
     overlapping = data["operations"][-2:]
     scene.grants = dict(sorted(scene.grants.items(), key=lambda item: item[0] not in overlapping))
@@ -356,7 +359,7 @@ def _seconds(ns: int) -> str:
 
 
 def _frame(scene: _Scene, both: tuple[int, int] | None) -> tuple[int, int]:
-    """Return the time range of the finding's calls and overlap."""
+    """Return the time range, in ns, that covers the finding's calls and the overlap of its holders."""
     times = [call.invoke.time for call in scene.calls]
     times += [call.completion.time for call in scene.calls if call.completion is not None]
     times += [] if both is None else list(both)
@@ -392,7 +395,7 @@ def _leader_rows(reigns: Sequence[Reign], numbers: Mapping[int, int]) -> list[Ro
         text = reign.node if reign.term is None else f"{reign.node}, term {reign.term}"
         rows.setdefault(reign.row, []).append(Bar(Kind.LEADER, reign.time, reign.end, text, numbers.get(-100 - place)))
     chosen = sorted(rows)[:LEADER_ROWS_MAX]
-    return [Row("leader" if not position else "leader too", tuple(rows[row])) for position, row in enumerate(chosen)]
+    return [Row("leader" if not position else "other leader", tuple(rows[row])) for position, row in enumerate(chosen)]
 
 
 def _begins(scene: _Scene, call: Call) -> int:

@@ -1,4 +1,4 @@
-"""The checker's hold intervals, with the details that a report draws."""
+"""Derives the intervals in which clients held locks, as the checker sees them, for drawing in reports."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from checker.timeline import Timeline
 
 @dataclass(slots=True)
 class Grant:
-    """One hold. Times are nanoseconds since the start of the run; `index` is the position of the acquire.
+    """One client's hold on a lock. Times are in ns since the run began; `index` is the acquire's history index.
 
     The client got the grant at `start`, certainly held it until `in_force_until`, and may have relied on it until
     `believed`. `end` is `in_force_until` limited to what can be drawn. `released` is the outcome of its last release.

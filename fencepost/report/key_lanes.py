@@ -1,4 +1,4 @@
-"""Lays out the checker's hold intervals as one lane per key.
+"""Lays out the intervals in which clients held locks as a timeline, with one lane per key.
 
 A bar is the time in which a client certainly held the lock, and its tail the time in which it may still have relied on
 it. A bar is red if it is part of an overlap, repeats a token, or is cited by a violation.

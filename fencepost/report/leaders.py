@@ -24,7 +24,10 @@ class Reign:
 
 
 def leaders(events: Iterable[Event], last: int) -> list[Reign]:
-    """Return all observed periods. Two leaders of one term are a bug, so neither ends the other's period."""
+    """Return all observed periods of leadership.
+
+    Two leaders in one term are a bug, so neither ends the other's period.
+    """
     seen = [(time, str(value.get("node")), value.get("term")) for time, value in plot_data.marks(events, "leader")]
     ends: list[int] = []
     reigns = []

@@ -21,7 +21,7 @@ _FAULTS = {
     "client-kill": "{} killed",
     "client-clock": "The clock of {} is skewed",
     "client-partition": "{} cut off",
-    "lose-reply": "A reply of {} is lost",
+    "lose-reply": "A reply from {} is lost",
     "client-disconnect": "{} disconnected",
     "drop-request": "A request from {} is lost",
     "drop-reply": "A reply to {} is lost",
@@ -87,8 +87,8 @@ def headline(claim: str, finding: Mapping[str, Any], both_ns: int | None) -> str
     tokens = (finding.get("data") or {}).get("tokens") or []
     processes = {operation.get("process") for operation in finding.get("operations") or ()}
     if both_ns is not None:
-        who = "Two clients" if len(processes) > 1 else "One client twice"
-        return f"{who} held {lock} at once, for {lasting(both_ns)}"
+        who = f"Two clients held {lock}" if len(processes) > 1 else f"One client held {lock} twice"
+        return f"{who} at once, for {lasting(both_ns)}"
     early_s = (finding.get("data") or {}).get("early_s")
     if claim == "permits" and (beside := (finding.get("data") or {}).get("beside")):
         return f"{len(beside) + 2} clients held {lock} at once, but its limit is {len(beside) + 1}"

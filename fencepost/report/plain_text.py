@@ -10,7 +10,7 @@ from fencepost.terminal_escaping import harmless
 
 
 def lines(story: Story, width: int) -> Iterator[str]:
-    """Yield the headline, the timeline, the steps, the recorded requests and the meaning."""
+    """Yield a violation's explanation as text: headline, timeline, steps, recorded requests and consequences."""
     yield harmless(story.headline)
     yield ""
     yield from (line.plain.rstrip()[:width] for line in timeline_drawing.lines(story, width))

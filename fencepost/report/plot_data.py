@@ -1,4 +1,4 @@
-"""Computes the data for the report's plots, in columns so that 100,000 calls take only a few megabytes."""
+"""Computes the data for the report's plots. It is stored in columns, so 100,000 calls take only a few megabytes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The recorded requests that led to a violation, as a sequence diagram. It shows what was seen and infers nothing."""
+"""Draws the recorded network requests that led to a violation as a sequence diagram. Nothing is inferred."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class Diagram:
 
 
 class _Recording:
-    """Relates a history's calls to the requests and replies that the proxies recorded in the wire log."""
+    """Relates a history's calls to the requests and replies that the proxies recorded in `wire.jsonl`."""
 
     def __init__(self, events: Sequence[Event], wire: Sequence[Record]) -> None:
         self.timeline = Timeline.of(events)

@@ -31,7 +31,7 @@ class Line:
 
 
 def tell(events: Sequence[Event], finding: Finding) -> list[Line]:
-    """Select the finding's operations, the acquires of their tokens, and the calls on its key in between.
+    """Return the diagram's lines: the finding's operations, their tokens' acquires, and the key's calls between.
 
     Only the last `LINES_MAX` lines are kept.
     """
@@ -120,7 +120,10 @@ def _drawn(line: Line, y: float, at: dict[str, float]) -> list[str]:
 
 
 def _call(invoke: Event, end: Event, settled: int | None, *, marked: bool) -> list[Line]:
-    """Return the lines of one call. `settled` is the token of an unanswered call, if the finding knows it."""
+    """Return the request and reply arrows of one call.
+
+    `settled` is the token that a call without a reply was granted, if the finding knows it.
+    """
     client, node = _client(invoke), _node(invoke)
     answer = end.type if end.error is None else f"{end.type} {end.error}"
     token = (end.value or {}).get("token")

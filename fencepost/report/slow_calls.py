@@ -1,6 +1,6 @@
-"""Finds a late or slow call near a violation, which the finding itself seldom cites.
+"""Finds a late or slow call that may have caused a violation, since the finding itself seldom cites it.
 
-The steps state only what the history shows. What the call sent is in `fencepost.report.request_diagram`.
+The descriptions state only what the history shows. `fencepost.report.requests` shows what the call sent.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ HELD_UP_NS = 1_000_000_000
 
 
 class Cause(NamedTuple):
-    """A call that may have caused a violation, and the step that describes it."""
+    """A call that may have caused a violation, and the sentence that describes it in the explanation."""
 
     call: Call
     time: int

@@ -68,14 +68,14 @@ def claims(scenario: Scenario, evidence: checker.Evidence | None) -> tuple[str, 
 
 
 def overload_warning(events: Sequence[Event]) -> tuple[str, ...]:
-    """Return a warning if the machine was overloaded, because less is judged during that time."""
+    """Return a warning if the machine was overloaded, because failures during that time are not judged."""
     seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
     message = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
     return (message,) if seconds else ()
 
 
 def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
-    """Return a warning if the scenario targets another version, whose behaviour may differ."""
+    """Return a warning if the run used another version than its scenario names, since behaviour may differ."""
     if version is None or scenario.version in (None, version):
         return ()
     return (f"the scenario targets {scenario.version}, but this run used {version}",)
@@ -138,6 +138,6 @@ def write_report(path: Path, events: Sequence[Event], results: dict[str, object]
     try:
         write_text(path, report.render(events, results, about))
     except Exception as problem:
-        logger.exception("the report could not be made")
-        return f"the report could not be made ({type(problem).__name__}: {problem})"
+        logger.exception("the report could not be written")
+        return f"the report could not be written ({type(problem).__name__}: {problem})"
     return None

@@ -1,4 +1,4 @@
-"""`issue.md`: a violation as a short text for an issue tracker."""
+"""Writes `issue.md`, which describes a violation for an issue tracker."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a run's verdict does not cover. Every summary of runs takes its caveats from here."""
+"""Lists a run's caveats: the limits of its verdict, such as skipped faults. All summaries take them from here."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ def caveats(results: Mapping[str, Any] | None) -> tuple[str, ...]:
 
 
 def below_floor(results: Mapping[str, Any] | None) -> dict[str, str]:
-    """Return why a run missed its coverage floor, the minimum activity for a pass, given its `results.json`.
+    """Return the coverage minimums that a run missed, each with the reason, given its `results.json`.
 
-    The keys are the names of the missed minimums, such as `grants`.
+    These are the least activity that a run needs to pass, such as `grants`.
     """
     coverage = ((results or {}).get("claims") or {}).get(COVERAGE) or {}
     causes: dict[str, str] = {}

@@ -1,4 +1,4 @@
-"""Where the clients of a run come from: the system's own module, or processes that use a library under test."""
+"""Creates a run's clients: in-process ones from the system's module, or processes that use a library under test."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Route = Callable[[int, str], Address]
 
 
 class ClientProvider:
-    """Clients that the system's module opens in this process."""
+    """Opens clients in this process, through the system's module."""
 
     #: The targets of faults that need a process: pause, kill and clock.
     processes: LibraryClients | None = None
@@ -44,7 +44,7 @@ class ClientProvider:
         return server_version
 
     def record(self, provenance: Provenance) -> dict[str, Any] | None:
-        """Store the clients' code and return the `library` section of versions.json."""
+        """Copy the clients' code to the run directory, and return the `library` section of versions.json."""
         return None
 
     async def start(self, hosts: Place | None) -> None:
@@ -61,7 +61,7 @@ class ClientProvider:
 
 
 class LibraryProvider(ClientProvider):
-    """Clients that each run in their own process and call the library through its adapter."""
+    """Runs each client in its own process, where it calls the library through its adapter."""
 
     processes: LibraryClients
 
@@ -90,7 +90,7 @@ class LibraryProvider(ClientProvider):
         for thread in range(workload.clients):
             addresses = {node: self._route(thread, node) for node in nodes}
             servers[client_name(thread)] = Server(nodes[thread % len(nodes)], addresses, lease_s, access)
-        await bounded(self.processes.start(servers, hosts), LIBRARY_BUDGET_S, "the clients' processes did not start")
+        await bounded(self.processes.start(servers, hosts), LIBRARY_BUDGET_S, "the client processes did not start")
 
     async def connect(self, node: str, thread: int) -> LockClient:
         return await self.processes.connect(client_name(thread), self._timeout_s)

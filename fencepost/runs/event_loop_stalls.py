@@ -28,7 +28,10 @@ SIGNAL = getattr(signal, "SIGURG", signal.SIGABRT)  # Windows runs only simulati
 
 
 class StallWatch:
-    """A context manager for the main thread. `stalled` receives a description of the interrupted call."""
+    """Interrupts third-party calls that block the event loop, while it is entered on the main thread.
+
+    `stalled` receives a description of the first interrupted call.
+    """
 
     def __init__(self, stalled: Callable[[str], None]) -> None:
         self._stalled = stalled

@@ -1,9 +1,9 @@
 """The final phase of a run: every client, and then a fresh one, acquires and releases every key.
 
 Clients take turns on each key, so a healthy lock is never contended and the phase takes a few round trips. A client
-that is not served retries until `checker.claims.reacquire_after_heal` can tell a slow lock from a broken one, and the
-phase then ends. A client whose release raises takes its turn again, for the same reason. A slow handover soon after a
-fault is repeated once that fault can no longer explain it.
+whose acquire fails or whose release raises retries until `checker.claims.reacquire_after_heal` can tell a slow lock
+from a broken one; if it still fails, the phase ends. A slow handover between clients soon after a fault is repeated
+once that fault can no longer explain it.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from workloads.interpreter import Interpreter
 
 #: Above this many pairs of client and key, each client takes only some keys; the first and last rounds take all.
 PAIRS_MAX = 500
-#: A key that was just released is asked for without waiting, this often, to expose a release that frees nothing.
+#: The number of non-waiting acquires of a key that was just released, to expose a release that frees nothing.
 IMMEDIATE_ATTEMPTS = 7
 RETRY_WAIT_MS = 1000
 #: A shorter lease would expire before those attempts can show that its release did nothing.
@@ -44,7 +44,7 @@ FAILING_S = Options().recovery_s_max + 3
 
 
 def is_judged(scenario: Scenario) -> bool:
-    """Return whether a claim of the scenario judges recovery."""
+    """Return whether the scenario checks `available` or `recovery`, the claims that judge the final phase."""
     return not {"available", "recovery"}.isdisjoint(scenario.checks)
 
 
@@ -119,7 +119,8 @@ class FinalPhase:
     async def run(self, clients: Interpreter, threads: Sequence[int], first: Generator) -> None:
         """Run the phase on these client threads.
 
-        `first` is the workload's own last round. Only a system's own clients run it, and the claim `ghosts` judges it.
+        `first` generates the workload's own final operations, which the claim `ghosts` judges. Library clients skip
+        them.
         """
         abandoned = set(self._spec.key_names()[self._spec.keys :])
         keys = sorted(self._last_acquire.keys() - abandoned)
@@ -157,7 +158,7 @@ class FinalPhase:
         return await self._round(clients, before) and await self._round(clients, after)
 
     async def _release_leftovers(self, clients: Interpreter) -> None:
-        """Release, latest first, the grants that do not expire by themselves."""
+        """Release the grants that the workload left held and that do not expire, the latest first."""
         for grant in reversed([*self._unreleased.values()]):
             assert grant.completion is not None
             if self._promises.lease == "ends":

@@ -2,7 +2,7 @@
 
 The first signal stops the workload; the run then heals, collects logs and checks the partial history. The second heals
 and exits without checking. A third signal, or a run that exceeds all its budgets, ends the process immediately, and the
-place's own guard then stops the nodes.
+nodes are then stopped by the place's own clean-up.
 """
 
 from __future__ import annotations
@@ -28,9 +28,10 @@ logger = logging.getLogger(__name__)
 
 
 class Interrupts:
-    """The reasons to end a run early. The first signal sets `stop`; the second cancels the run's body.
+    """Tracks the reasons to end a run early. The first signal sets `stop`; the second cancels the run.
 
-    `enough` is why the run chose to stop, such as a violation. `failure` is why the harness could not continue.
+    `enough` is the reason if the run stopped itself, such as a violation. `failure` is why the harness could not
+    continue.
     """
 
     def __init__(self) -> None:
@@ -72,12 +73,15 @@ class Interrupts:
         if self.first is None:
             self.first = name
             logger.warning("%s: stopping the workload, healing faults and checking the partial history", name)
-            print(f"\n{name}: stopping the workload, healing and checking; repeat to skip the check", file=sys.stderr)
+            print(
+                f"\n{name}: stopping the workload, healing and checking; signal again to skip the check",
+                file=sys.stderr,
+            )
             self.stop.set()
         elif not self.hurried:
             self.hurried = True
-            logger.warning("%s again: healing and exiting", name)
-            print(f"\n{name}: healing and exiting", file=sys.stderr)
+            logger.warning("%s again: healing faults and exiting", name)
+            print(f"\n{name}: healing faults and exiting", file=sys.stderr)
             if self._body is not None:
                 self._body.cancel()
         else:
@@ -85,7 +89,7 @@ class Interrupts:
 
 
 def end_with_caller() -> None:
-    """Terminate this process when the calling program dies, which closes our standard input."""
+    """Terminate this process when the program that started it dies, which shows as EOF on standard input."""
     if os.environ.pop(CALLED, None) is None:
         return
 

@@ -43,7 +43,7 @@ class InProcessMonitor:
         try:
             alarm = self._monitor.observe(event)
         except Exception:
-            logger.exception("the monitor failed; the run goes on without it")
+            logger.exception("the live checker failed; the run continues without it")
             self._monitor = None
             return
         if alarm is not None:
@@ -55,7 +55,7 @@ class InProcessMonitor:
 
 
 class SubprocessMonitor:
-    """Follows the history in another process, from the first event on."""
+    """Checks the growing history file in a subprocess, which starts at the first event."""
 
     def __init__(self, history: Path, found: Found, *, clock_error: float, tokens_span_keys: bool) -> None:
         self._found = found
@@ -91,7 +91,7 @@ class SubprocessMonitor:
                 loop.call_soon_threadsafe(self._found, alarm)
         complaint = process.stderr.read().decode("utf-8", "replace").strip()
         if complaint:
-            logger.error("the monitor failed; the run goes on without it: %s", complaint.splitlines()[-1])
+            logger.error("the live checker failed; the run continues without it: %s", complaint.splitlines()[-1])
 
     def close(self) -> None:
         process = self._process

@@ -1,8 +1,9 @@
-"""Keeps system modules working that assume that their nodes are on this machine's loopback.
+"""Retries a run on loopback, for system modules that assume that their nodes run there.
 
-The first release ran every local node there. A module may rely on that without declaring it: Redis's protected mode
-admits only loopback clients, and a server may bind 127.0.0.1 or use a database there. Other modules rely on namespaces
-just as silently. So a run that serves no client in namespaces is repeated once on loopback.
+The first release ran every local node on loopback. A module may rely on that without declaring it: Redis's protected
+mode admits only loopback clients, and a server may bind 127.0.0.1 or use a database there. Other modules rely on
+network namespaces, also without declaring it. So a run that serves no client in namespaces is repeated once on
+loopback.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ NOTICE = "no client was served in namespaces; retrying on loopback (set `network
 def retry_of(outcome: Outcome) -> Scenario | None:
     """Return the scenario to run again on loopback proxies, or None if no retry is called for.
 
-    A retry is for a user's own system module whose nodes served no client in network namespaces.
+    Only a user's own system module is retried, and only if its nodes served no client in network namespaces.
     """
     scenario, results = outcome.scenario, outcome.results
     if scenario.place != "local" or scenario.network is not None or not registry.is_own(scenario.system):

@@ -52,7 +52,7 @@ _TAG = re.compile(r"\d{1,18}")
 
 
 class Origin(msgspec.Struct, frozen=True):
-    """The moment at which the history starts: `at_ns` is the reading of `clock` at the history's time 0."""
+    """The start of the history: `at_ns` is the reading of `clock` at the history's time 0."""
 
     clock: str
     at_ns: int
@@ -172,7 +172,7 @@ def _time(at: int | None, clock: str, origin: Origin | None) -> int | None:
 
 
 def _proposals(found: Iterable[tuple[int, int, str]]) -> tuple[Proposal, ...]:
-    """Return the proposals that carry a tag from the harness's clients."""
+    """Return the proposed log entries whose tag identifies a request from one of the harness's clients."""
     return tuple(Proposal(index, term, int(tag)) for index, term, tag in found if _TAG.fullmatch(tag))
 
 

@@ -54,7 +54,7 @@ class Outcome:
 
     @property
     def signal(self) -> str | None:
-        """The name of the signal, if any, by which the user asked for no further runs."""
+        """The name of the signal that the user sent during the run, if any. No further runs should then start."""
         return self.interrupted or self.late_signal
 
     @property
@@ -71,7 +71,7 @@ class Outcome:
 
     @property
     def verdict(self) -> Verdict:
-        """The checker's verdict. After a harness failure or an interruption it is unknown, unless it is a violation."""
+        """The checker's verdict. After a harness failure or an interrupt, anything but `invalid` becomes `unknown`."""
         found = Verdict.UNKNOWN if self.results is None else self.results.verdict
         whole = self.failure is None and self.interrupted is None
         return found if whole or found is Verdict.INVALID else Verdict.UNKNOWN
@@ -132,9 +132,7 @@ def cut_short(folder: RunFolder) -> str | None:
         if harness is None or (folder.path / "finding.json").exists():
             return None
         return (
-            "the run is still in progress"
-            if harness.alive()
-            else "its harness was killed, or could not write its results"
+            "the run is still in progress" if harness.alive() else "the run was killed, or could not write its results"
         )
     if isinstance(run.get("failure"), str):
         return f"the harness failed: {run['failure']}"

@@ -1,4 +1,4 @@
-"""Runs the phases of a run, from an empty place to a recorded history.
+"""Runs the phases of a run, from starting the nodes to a recorded history.
 
     starting   the place is set up; every node starts and is probed until it serves a client
     main       the clients, the nemesis and the monitor run concurrently until the time limit
@@ -37,7 +37,7 @@ from nemesis.spec import FaultSpec
 
 
 class Run:
-    """Drives one run.
+    """Executes the phases of one run.
 
     `observe` receives every event, and `enter` the names of phases that record no event. The history is written to a
     file only if `keeps` is true. After `run` ends in any way, `resolved` holds the faults that actually ran, or the
@@ -121,6 +121,6 @@ class Run:
             task.cancel()
             await asyncio.wait({task}, timeout=stop_budget_s(self._scenario))
         if not task.done():
-            raise PhaseError("start-up could not be cancelled")
+            raise PhaseError("the cluster's start-up could not be cancelled")
         if not task.cancelled():
             task.result()

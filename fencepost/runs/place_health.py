@@ -1,4 +1,4 @@
-"""Detects that a place has lost its infrastructure.
+"""Detects that the infrastructure under the nodes has failed.
 
 For example, stopping the Docker engine during a run kills every node, which is not the fault of the service under test.
 """
@@ -17,7 +17,7 @@ ANSWER_BUDGET_S = 15.0
 
 
 async def check(place: Place) -> str | None:
-    """Return what the place has lost, or None if nothing or it cannot tell. Raises PlaceError on timeout."""
+    """Return a description of the infrastructure failure, or None if none is known. Raises PlaceError on timeout."""
     if not isinstance(place, SupportsHealthCheck):
         return None
     try:
@@ -27,7 +27,7 @@ async def check(place: Place) -> str | None:
 
 
 async def wait_for_loss(place: Place) -> str:
-    """Poll until the place reports a loss or fails two health checks in a row. Return the description."""
+    """Wait until the infrastructure fails or two health checks in a row time out, and return a description."""
     silent = False
     if not isinstance(place, SupportsHealthCheck):
         await asyncio.Event().wait()

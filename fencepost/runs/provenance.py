@@ -1,4 +1,4 @@
-"""What a run tested: its identity for versions.json, and a copy from which the run can be repeated elsewhere.
+"""Records what a run tested: its identity in versions.json, and a copy from which the run can be repeated.
 
 Every piece of code that took part is a *component*. The *subject* is the one that findings and comparisons are about:
 the user's own code if there is any, otherwise the adapter's first package, otherwise the server.
@@ -122,7 +122,7 @@ class Provenance:
             self._program = replace(self._system_files[0], kind="server", name=name, sha256=code)
 
     def to_dict(self, server_version: str, place: object) -> dict[str, Any]:
-        """Return the sections of versions.json."""
+        """Return the `subject`, `components` and `locations` sections of versions.json."""
         server = replace(self._program or Subject("server", self.scenario.system), version=server_version)
         if server.kind == "program":
             server = replace(server, version=server_version.removeprefix(server.name).strip() or None)
@@ -166,7 +166,7 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
     if scenario.subject is not None and not folder.section(LIBRARY).get("substitute"):
         wanted, _ = release_artefacts.identify(scenario.subject)
         if all(one.sha256 != wanted.sha256 for one in folder.components()):
-            yield f"--subject did not run: the scenario uses nothing that {wanted.name} can replace"
+            yield f"--subject was not tested: the scenario uses nothing that {wanted.name} can replace"
     earlier = adapters.replayed(scenario)
     if earlier is None:
         return

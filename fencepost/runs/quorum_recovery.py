@@ -1,4 +1,4 @@
-"""`recovery: quorum`: checks that a bare majority of the nodes can serve.
+"""Implements the scenario setting `recovery: quorum`, which checks that a bare majority of the nodes can serve.
 
 A cluster that recovers only once every node is back is not fault-tolerant. So after the faults are healed, all nodes
 outside a random majority are killed. The majority must serve within the recovery limit; then the others are restarted.

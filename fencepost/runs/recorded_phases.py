@@ -147,7 +147,7 @@ class Recording:
         self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000)})
 
     def _on_place_lost(self, loss: asyncio.Task[str]) -> None:
-        """End the run when the place is lost, because later events cannot be blamed on the service."""
+        """End the run when its infrastructure fails, because later events cannot be blamed on the service."""
         if not loss.cancelled():
             problem = loss.exception()
             self._problems += [loss.result()] if problem is None else _messages(problem)
@@ -159,7 +159,7 @@ class Recording:
         return not self._problems and not self._interrupts.stop.is_set()
 
     async def _until_stopped(self) -> None:
-        """Wait until a stop is requested or the place is lost."""
+        """Wait until a stop is requested or the infrastructure, such as the Docker engine, fails."""
         waits = {asyncio.create_task(event.wait()) for event in (self._interrupts.stop, self._lost)}
         try:
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
@@ -168,7 +168,7 @@ class Recording:
                 wait.cancel()
 
     def _phase(self, name: str) -> None:
-        """Record the start of a phase, with any interrupting signal so that the history alone shows it."""
+        """Record the start of a phase, and the interrupting signal if any, so that the history shows the interrupt."""
         logger.info("phase %s", name)
         cut = {} if self._interrupts.first is None else {"interrupted": self._interrupts.first}
         sizes = {"clients": self._scenario.workload.clients, "nodes": len(self._place.nodes)} if name == "main" else {}
@@ -197,9 +197,9 @@ class Recording:
             # On cancellation the nemesis heals all active faults, without waiting for clients.
             chaos.cancel()
             try:
-                await self._end_of(chaos, HEAL_BUDGET_S, "the nemesis could not heal")
+                await self._end_of(chaos, HEAL_BUDGET_S, "the nemesis did not heal its faults")
             finally:
-                await self._end_of(load, DRAIN_S + SLACK_S, "the clients did not end")
+                await self._end_of(load, DRAIN_S + SLACK_S, "the clients did not finish")
 
     async def _until_over(self, load: asyncio.Task[None], chaos: asyncio.Task[None], stop: asyncio.Task[Any]) -> bool:
         """Wait for the main phase to end. Return whether it reached the time limit; clients may still be draining.
@@ -285,20 +285,20 @@ class Recording:
             stop.cancel()
             if not final.done():
                 self._clients.stop()
-            await self._end_of(final, DRAIN_S + SLACK_S, "the clients did not end")
+            await self._end_of(final, DRAIN_S + SLACK_S, "the clients did not finish")
 
     async def _watch(self) -> None:
-        """Run the monitor. If it fails, the run loses only its counters and still gets a verdict."""
+        """Poll the nodes' status. If that fails, the run loses only its counters and still gets a verdict."""
         try:
             await self._monitor.run()
         except Exception:
-            logger.exception("the monitor failed")
+            logger.exception("polling the nodes' status failed")
 
     async def _finish(self) -> None:
         try:
             await within(self._monitor.ask_once(), COUNTERS_BUDGET_S)
         except Exception:
-            logger.exception("the counters could not be read")
+            logger.exception("the nodes' counters could not be read")
         self._monitor.record_counters()
         self._phase("end")
         try:

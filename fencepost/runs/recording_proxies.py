@@ -1,4 +1,4 @@
-"""The recording proxies of a run, one per client."""
+"""Per-client proxies that record a run's requests and replies, and can drop or delay them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from nemesis.faults.requests import ClientDisconnects, MessageFaults
 from nemesis.injector import FaultInjector
 from nemesis.named_events import Signals
 
-#: Faults that make libraries retry, which only the wire shows.
+#: Faults that make libraries retry, which only the recorded traffic shows.
 _CAUSE_RETRIES = {kinds.PAUSE, kinds.LOSE_REPLY}
 #: Faults that look the same through a proxy. A dead server does not: connections are reset rather than refused.
 _UNCHANGED = {*_CAUSE_RETRIES, kinds.CLIENT_PAUSE, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK}

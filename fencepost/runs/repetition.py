@@ -38,7 +38,7 @@ class Repetition:
 
     def words(self) -> str:
         if not self.outcomes:
-            return "no run was made"
+            return "no run took place"
         share = self.violated / len(self.outcomes)
         rate = f"{self.violated} of {counted(len(self.outcomes), 'run')} violated a claim ({share:.0%})"
         claims = ", ".join(f"{claim} {count}" for claim, count in self.claims.most_common())

@@ -29,8 +29,8 @@ class Entry:
     """One run of a suite, or the reason why it did not run.
 
     `results` is the run's `results.json`. `disturbed` is whether a fault took effect, or None if none was planned.
-    `planted` is whether the scenario expects a violation. `known` names an already known finding (see
-    `fencepost.findings`); such a violation does not fail a suite that counts only new ones.
+    `planted` is whether the scenario expects a violation. `known` has the IDs of the violation's findings if they do
+    not fail the suite, because they are accepted or not new.
     """
 
     file: Path
@@ -60,7 +60,7 @@ class Entry:
 
     @property
     def caveats(self) -> tuple[str, ...]:
-        """What the verdict does not cover: exemptions, skipped faults, exceptions and unexercised claims."""
+        """The limits of the verdict: exempted cases, skipped faults, exceptions, and claims with nothing to judge."""
         return caveats(self.results)
 
     def to_dict(self) -> dict[str, Any]:

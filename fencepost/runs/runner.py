@@ -54,7 +54,7 @@ from nemesis.spec import FaultSpec
 #: The time allowed for checking and reporting, in addition to the budgets of the phases.
 ANALYSIS_BUDGET_S = 600.0
 
-NOT_ANALYSED = "the second signal ended the run before it was analysed"
+NOT_ANALYSED = "a second signal ended the run before its history was checked"
 
 logger = logging.getLogger(__name__)
 
@@ -109,13 +109,13 @@ def run(
     and records the keys of unknown SSH hosts.
     """
     if scenario.test is not None:
-        raise UserError(f"{scenario.name} is a test of many cases; give this command the repro.yaml of one of them")
+        raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
     work = partial(_run_here, scenario, store_folder, console, stop_at_first, accept_new_host_keys)
     outcome = userns_fork.run(work) if userns_fork.is_needed(scenario) else work()
     if (retry := loopback_fallback.retry_of(outcome)) is not None:
         console.print(Text(f"warning     {loopback_fallback.NOTICE}", style="yellow"), soft_wrap=True)
         first, outcome = outcome, _run_here(retry, store_folder, console, stop_at_first, accept_new_host_keys)
-        with _best_effort("the first attempt could not be moved"):
+        with _best_effort("the first attempt's directory could not be moved into the retry's"):
             shutil.move(first.folder.path, outcome.folder.path / "in-namespaces")
     console.print(tables.outcome_table(outcome), soft_wrap=True)
     return outcome
@@ -151,7 +151,6 @@ def _run_here(
 
 
 def _is_simulated(scenario: Scenario) -> bool:
-    """Return whether the scenario runs in simulated time."""
     return places.loop_factory(scenario.place) is not None
 
 
@@ -202,7 +201,7 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
             outcome = replace(outcome, late_signal=str(signal) or "SIGINT")
             warning = "there is no report: rendering it was interrupted"
     if warning is not None:
-        console.print(Text(f"warning     {warning}; more in {folder.log}", style="yellow"), soft_wrap=True)
+        console.print(Text(f"warning     {warning}; see {folder.log}", style="yellow"), soft_wrap=True)
     return outcome
 
 

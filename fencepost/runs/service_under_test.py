@@ -1,4 +1,4 @@
-"""The service under test in one run: a system's nodes at a place, and the clients' routes to them."""
+"""The service under test in one run: its nodes, its clients and the proxies between them."""
 
 from __future__ import annotations
 
@@ -77,14 +77,16 @@ class Service:
 
     async def start(self) -> None:
         """Start the nodes and clients, and return once every node serves. Raises PhaseError, PlaceError."""
-        await bounded(self.place.start(), start_budget_s(self._scenario), "the place did not start")
+        await bounded(self.place.start(), start_budget_s(self._scenario), "the nodes did not start")
         logger.info("nodes: %s", ", ".join(f"{node} at {self.place.address(node)}" for node in self.place.nodes))
         ready = await readiness(self.place, self.place.nodes, ready_budget_s(self._scenario))
         logger.info("%s", ready.describe())
         if not ready.complete:
-            problems = [f"the cluster did not get ready: {ready.describe()}", *self.contract.breaches()]
+            problems = [f"the cluster did not become ready: {ready.describe()}", *self.contract.breaches()]
             slow = ready.seconds >= ready_budget_s(self._scenario)
-            raise PhaseError("; ".join(problems) + "\nif it needs more time, set ready_timeout" * slow)
+            raise PhaseError(
+                "; ".join(problems) + "\nif it needs more time, set `ready_timeout` in the scenario" * slow
+            )
         self.serving = await serving(self.system, self.place.address(self.place.nodes[0]))
         if any(fault.fault == LOSE_REPLY for fault in fault_plan.faults(self._scenario)):
             doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})

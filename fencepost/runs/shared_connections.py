@@ -27,7 +27,10 @@ class _Connection:
 
 
 class Sharing:
-    """Pools connections, so that groups of `shared` clients of the same node use one. `open` creates one."""
+    """A connection pool in which each group of `shared` clients of one node uses the same connection.
+
+    `open` creates a connection.
+    """
 
     def __init__(self, open: Open, nodes: int, shared: int) -> None:
         self._open, self._nodes, self._shared = open, nodes, shared

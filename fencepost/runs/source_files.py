@@ -1,4 +1,4 @@
-"""The files that an adapter or a system module consists of, found without importing it."""
+"""Finds the source files of an adapter or a system module, without importing it."""
 
 from __future__ import annotations
 

@@ -46,7 +46,7 @@ def outcome_table(outcome: Outcome) -> RenderableType:
         parts.append(row("expected", f"a violation of {expected}: {'met' if outcome.expected else 'NOT met'}"))
     if outcome.scenario.expect.excused and outcome.expected:
         excused = ", ".join(outcome.scenario.expect.excused)
-        parts.append(row("expected", f"{excused} may rest on an assumption that a fault broke: met"))
+        parts.append(row("expected", f"{excused} may be unknown, as a fault breaks an assumption: met"))
     if outcome.enough is not None:
         parts.append(row("stopped", f"at the first violation: {outcome.enough}"))
     if outcome.interrupted is not None:

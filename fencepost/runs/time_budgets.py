@@ -58,7 +58,10 @@ def main_budget_s(scenario: Scenario) -> float:
 
 
 def final_budget_s(scenario: Scenario) -> float:
-    """Return the final phase's budget. Each client takes its keys in turn, and may wait a lease for each."""
+    """Return the final phase's time limit in seconds.
+
+    Each client acquires its keys in turn, and may have to wait a whole lease for each.
+    """
     workload = scenario.workload
     turns = -(-(workload.keys + workload.left) // workload.clients)
     patience_s = (kinds.longest_lease_ms(workload) + workload.timeout_ms) / 1000 + SLACK_S
@@ -66,7 +69,7 @@ def final_budget_s(scenario: Scenario) -> float:
 
 
 def budget_s(scenario: Scenario) -> float:
-    """Return the total budget of all phases. Only a hung run exceeds it."""
+    """Return the total time limit of all phases, in seconds. Only a hung run exceeds it."""
     place = start_budget_s(scenario) + 2 * stop_budget_s(scenario)
     phases = LIBRARY_BUDGET_S + ready_budget_s(scenario) + HEAL_BUDGET_S + RECOVERY_BUDGET_S + COUNTERS_BUDGET_S
     if scenario.recovery == RECOVER_QUORUM:
@@ -75,7 +78,7 @@ def budget_s(scenario: Scenario) -> float:
 
 
 async def bounded(work: Awaitable[T], budget_s: float, complaint: str) -> T:
-    """Await `work`. Raises PhaseError with `complaint` if it exceeds the budget."""
+    """Await `work`. Raises PhaseError with the message `complaint` if it takes more than `budget_s` seconds."""
     try:
         return await within(work, budget_s)
     except DeadlineError as problem:

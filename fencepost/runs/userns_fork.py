@@ -1,4 +1,4 @@
-"""Forks a run into a user namespace, so that non-root users can create hosts (`cluster.places.networks`).
+"""Forks a run into a user namespace, so that users other than root can create network namespaces for nodes.
 
 Only a single-threaded process can enter a user namespace, and it cannot return to the machine's network afterwards. So
 the run gets its own fork, while the caller waits and forwards signals.
@@ -37,9 +37,9 @@ def is_needed(scenario: Scenario) -> bool:
 
 
 def run(work: Callable[[], T]) -> T:
-    """Call `work` in a fork and return or raise its result. Must be called on the main thread.
+    """Call `work` in a forked process, and return its result or raise its exception. Call it on the main thread.
 
-    Raises PlaceError if the fork dies first.
+    Raises PlaceError if the process dies first.
     """
     ours, theirs = multiprocessing.Pipe(duplex=False)
     for stream in (sys.stdout, sys.stderr):
@@ -83,7 +83,9 @@ def _work(pipe: Connection, work: Callable[[], Any], caller: int) -> NoReturn:
         try:
             privileges.take()
         except OSError as problem:
-            logger.warning("no privileges to create hosts: %s", problem)  # the run reports its fallback network
+            logger.warning(
+                "no privileges to create network namespaces: %s", problem
+            )  # the run reports its fallback network
         namespaces.end_with(caller)
         result: tuple[Any, BaseException | None]
         try:

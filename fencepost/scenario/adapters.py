@@ -132,7 +132,7 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
 
 
 def replayed(scenario: Scenario) -> RunFolder | None:
-    """Return the run directory or finding that the scenario was read from, or None for an ordinary scenario file."""
+    """Return the run or finding directory that the scenario was read from, or None for an ordinary scenario file."""
     run = None if scenario.path is None else RunFolder(scenario.path.parent)
     return run if run is not None and run.section(replay_sources.SYSTEM) else None
 

@@ -1,4 +1,4 @@
-"""`auth:`, `tls:` and URLs in `servers:`.
+"""Reads and resolves a scenario's credentials: `auth`, `tls` and the URLs in `servers`.
 
 A scenario is copied into run directories, findings and audits, so it holds only references to secrets: `$VARIABLE` or a
 file's path. They are resolved when needed, and no message repeats them.
@@ -23,7 +23,7 @@ from fencepost.scenario.yaml_decoding import text_of
 from fencepost.scenario.yaml_document import InvalidValueError, Item
 
 A_SERVER = "HOST:PORT, such as 127.0.0.1:6379, or a URL, such as redis://:$PASSWORD@127.0.0.1:6379/0"
-A_REFERENCE = "$VARIABLE, or `password_file` in `auth`: scenarios are copied into stored runs"
+A_REFERENCE = "$VARIABLE, or `password_file` in `auth`, because scenarios are copied into stored runs"
 
 VARIABLE = re.compile(r"\$(?:\{(\w+)\}|(\w+))")
 _TLS_SCHEMES = ("rediss", "valkeys", "https", "grpcs", "tls", "ssl")
@@ -65,7 +65,7 @@ def read_tls(item: Item, folder: Path) -> Tls | None:
         return Tls() if item.boolean() else None
     fields = item.fields(("ca", "cert", "key", "name"))
     if "key" in fields and "cert" not in fields:
-        raise InvalidValueError("a key without cert", "both")
+        raise InvalidValueError("`key` without `cert`", "both fields")
     ca, cert, key = (fields.get(name, value_parsers.path(folder), None) for name in ("ca", "cert", "key"))
     return Tls(ca, cert, key, fields.get("name", value_parsers.text("the name in the server's certificate"), None))
 
@@ -144,7 +144,7 @@ def _query_password(query: str) -> str:
 def _expand(text: str, field: str, *, escape: bool = False) -> str:
     def value(match: re.Match[str]) -> str:
         if not (found := os.environ.get(name := match[1] or match[2])):
-            raise CredentialError(field, f"${name}, which is unset or empty", "it in the environment")
+            raise CredentialError(field, f"${name}, which is unset or empty", "the variable to be set")
         return quote(found, safe="") if escape else found
 
     return VARIABLE.sub(value, text)

@@ -1,4 +1,4 @@
-"""Validates the names by which steps and faults wait for one another."""
+"""Validates the ids in `after`, `until` and `step`, by which steps and faults wait for one another."""
 
 from __future__ import annotations
 
@@ -31,7 +31,9 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
         if fault.step is not None and fault.step not in clients:
             yield Problem(f"{path}.step", repr(fault.step), "the id of a step")
         elif fault.step is not None and fault.target != (clients[fault.step],):
-            yield Problem(f"{path}.target", "another target", f"{clients[fault.step]}, which takes step {fault.step}")
+            yield Problem(
+                f"{path}.target", "another target", f"{clients[fault.step]}, which runs the step {fault.step}"
+            )
     for path, names in waits.items():
         for name in names:
             if name not in signals:
@@ -59,4 +61,4 @@ def _cycles(scenario: Scenario) -> Iterator[Problem]:
         graph.prepare()
     except CycleError as cycle:
         field = "workload.steps" if scenario.workload.steps else "nemesis"
-        yield Problem(field, f"a cycle: {' before '.join(cycle.args[1])}", "an order that can be followed")
+        yield Problem(field, f"a cycle: {' before '.join(cycle.args[1])}", "an order without cycles")

@@ -1,4 +1,4 @@
-"""`image:` and `compose:` in a scenario: reading, completing, checking and writing them."""
+"""Reads, validates and writes a scenario's `image` and `compose` fields, which run the user's own containers."""
 
 from __future__ import annotations
 
@@ -94,14 +94,14 @@ def _environment(item: Item) -> tuple[tuple[str, str], ...]:
         pairs = tuple((name, value if equals else f"${name}") for name, equals, value in parts)
     for name, value in pairs:
         if redaction.is_secret(name, value) and "$" not in value:
-            raise InvalidValueError(f"a literal {name}", "$VARIABLE: scenarios are copied into stored runs")
+            raise InvalidValueError(f"a literal {name}", "$VARIABLE, because scenarios are copied into stored runs")
     return pairs
 
 
 def completed(scenario: Scenario, document: Document) -> Scenario:
-    """Return the scenario with the Compose services that are its nodes filled in.
+    """Return the scenario with its node services, the Compose services that count as nodes, filled in.
 
-    Compose resolves the files for this; their problems are reported through `document`.
+    Problems in the Compose files are recorded in `document`.
     """
     deployment = scenario.deployment
     if deployment is None or not deployment.files or document.broken("compose"):
@@ -114,7 +114,7 @@ def completed(scenario: Scenario, document: Document) -> Scenario:
     try:
         services = project.node_services(project.load(deployment), deployment.services, scenario.system)
     except PlaceError as problem:
-        document.complain("compose", f"that {problem}", "a project as `fencepost docs clusters` describes")
+        document.complain("compose", f"that {problem}", "a Compose project as in `fencepost docs clusters`")
         document.finish()  # the number of nodes is unknown, so other complaints would mislead
     return replace(scenario, deployment=replace(deployment, services=services))
 
@@ -134,26 +134,26 @@ def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str
     except CredentialError as problem:
         yield problem.field, problem.found, problem.remedy
     if deployment is None:
-        remedy = "it with `servers`, `image` or `compose`"
+        remedy = "`servers`, `image` or `compose` as well"
         if not scenario.servers and scenario.system == systems.GENERIC:
             yield "system", f"{scenario.system}, which cannot be started", remedy
         if not scenario.servers and scenario.system in systems.names() and (scenario.tls or scenario.auth != Auth()):
-            yield "tls" if scenario.tls else "auth", "it for a server that Fencepost starts unprotected", remedy
+            yield "tls" if scenario.tls else "auth", "this field for a server that Fencepost starts unprotected", remedy
         return
     field = "compose" if deployment.image is None else "image"
     if scenario.place != "docker":
         yield "place", f"{scenario.place} with `{field}`", "docker"
     for name, value in (("version.server", scenario.server_version), ("mutant", scenario.mutant)):
         if value is not None:
-            yield name, f"it with `{field}`", "one of them"
+            yield name, f"both this field and `{field}`", "one of them"
     if deployment.services and len(deployment.services) != scenario.nodes:
         yield "nodes", str(scenario.nodes), f"one for each of the services {', '.join(deployment.services)}"
     if password and password in (word.rpartition("=")[2] for word in deployment.command):
-        yield "image.command", "the literal password", "$VARIABLE: scenarios are copied into stored runs"
+        yield "image.command", "the literal password", "$VARIABLE, because scenarios are copied into stored runs"
 
 
 def plain(scenario: Scenario) -> dict[str, Any]:
-    """Return the fields for the deployment, its credentials and its readiness limit, for the scenario writer."""
+    """Return the scenario's `image` or `compose`, `auth`, `tls` and `ready_timeout` fields as plain YAML data."""
     timeout = scenario.ready_timeout_ns and format_duration(scenario.ready_timeout_ns)
     tls = scenario.tls and (_given(**asdict(scenario.tls)) or True)
     fields = _given(auth=_given(**asdict(scenario.auth)), tls=tls, ready_timeout=timeout)

@@ -64,7 +64,7 @@ def _hosts(item: Item, folder: Path, common: dict[str, Any]) -> tuple[Host, ...]
             taken = places_taken.setdefault(name, one.path)
             if taken != one.path:
                 what = "node_address" if name[1] < 0 else "address"
-                raise InvalidValueError(f"the {what} {name[0]} of {taken} again", "a host for each node")
+                raise InvalidValueError(f"the same {what} as {taken}, {name[0]}", "a different host for each node")
         return found
 
     return item.each("hosts", host)
@@ -166,5 +166,5 @@ def _path(item: Item, folder: Path) -> Path:
 def _file(item: Item, folder: Path) -> Path:
     path = _path(item, folder)
     if not path.is_file():
-        raise InvalidValueError(f"{str(path)!r}, which is not a file", "the file of a private key")
+        raise InvalidValueError(f"{str(path)!r}, which is not a file", "the path of a private key")
     return path

@@ -1,4 +1,4 @@
-"""The field `test`, which makes a scenario file stand for `fencepost test` on its library."""
+"""Parses a scenario's `test` field, with which the file runs `fencepost test` on its library."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class LockTestSpec:
 
     @property
     def usual_ns(self) -> int:
-        """The time that a suite's budget sets aside for the whole test."""
+        """The estimated duration of the whole test, in ns, for a suite's time budget."""
         return (600 if self.thorough else 60) * 10**9
 
     def selects(self, case: str) -> bool:

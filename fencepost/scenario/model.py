@@ -23,15 +23,15 @@ from workloads.spec import WorkloadSpec
 class Expectation:
     """The expected verdict: valid, or a violation of at least the claims in `invalid`.
 
-    `excused` lists claims whose assumptions the scenario breaks on purpose. They may be unknown for that reason alone;
-    all other claims must be valid.
+    `excused` lists claims whose assumptions the scenario breaks on purpose. Those may be unknown, but only for that
+    reason; all other claims must be valid.
     """
 
     invalid: tuple[str, ...] = ()
     excused: tuple[str, ...] = ()
 
     def met_by(self, results: Results) -> bool:
-        """Return whether the results match the expectation. A valid run that missed its coverage does not."""
+        """Return whether the results match the expectation. A valid run with too little coverage does not."""
         if self.invalid:
             return set(self.invalid) <= set(results.violated)
         return not results.nothing_judged and all(
@@ -119,20 +119,24 @@ class Scenario:
     expect: Expectation = Expectation()
     #: The Python versions that a library's clients may run on; None: as the adapter says.
     python: str | None = None
-    #: The value of `--subject`: an artefact that runs instead of its namesake. It is not part of the file.
+    #: The value of `--subject`: an artefact that replaces the code of the same name. It is not part of the file.
     subject: str | None = field(default=None, compare=False)
     path: Path | None = field(default=None, compare=False)
     #: Descriptions of the changes made to fit the scenario into a shorter time limit.
     adjusted: tuple[str, ...] = field(default=(), compare=False)
 
     def waived_coverage(self) -> dict[str, int]:
-        """Return the coverage minimums set to 0. They waive a default minimum, so derived scenarios keep them."""
+        """Return the coverage minimums that are set to 0.
+
+        A 0 turns off a default minimum, so scenarios that are derived from this one must keep it.
+        """
         return {name: minimum for name, minimum in self.coverage.items() if minimum == 0}
 
     def as_regression_test(self, results: Results) -> Scenario:
-        """Return the scenario with its `contended` and `fault_kinds` minimums lowered to what a violating run reached.
+        """Return the scenario with its `contended` and `fault_kinds` coverage minimums lowered to those of `results`.
 
-        Otherwise it could not pass once the bug is fixed, and `--bisect` would skip every good commit.
+        A violating run may miss them. The scenario could then not pass once the bug is fixed, and `--bisect` would skip
+        every good commit.
         """
         findings = results.claims[COVERAGE].findings if results.violated and results.below_floor else ()
         missed = {one.data["demand"]: one.data["found"] for one in findings if one.data.get("kind") == BELOW_FLOOR}

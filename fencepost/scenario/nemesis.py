@@ -77,8 +77,8 @@ def _options(fields: Fields, kind: str) -> Iterator[tuple[str, Value]]:
             if value is not None:
                 yield name, value
         elif kind:
-            remedy = f"only {', '.join(known)}, beside {', '.join(FAULT_FIELDS)}" if known else "no such field"
-            fields.document.complain(f"{fields.path}.{name}", f"it for the fault {kind}", remedy)
+            remedy = f"only {', '.join(known)}, in addition to {', '.join(FAULT_FIELDS)}" if known else "no such field"
+            fields.document.complain(f"{fields.path}.{name}", f"this field for the fault {kind}", remedy)
 
 
 def read_moment(item: Item) -> Moment:

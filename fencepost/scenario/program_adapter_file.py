@@ -1,4 +1,4 @@
-"""Reads the YAML file that makes a program, or a command that runs a command under a lock, an adapter."""
+"""Reads YAML adapters, which describe a client program or a command that wraps another in a lock, such as flock."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ OPTIONAL_CALLS = ("renew", "held", "token", "acquire_shared", "lost")
 
 
 def find(name: str, folders: Sequence[Path]) -> Adapter:
-    """Return the adapter of either kind. A name without a suffix prefers Python. Raises UnknownNameError."""
+    """Return the Python or YAML adapter with this name. Without a suffix, Python wins. Raises UnknownNameError."""
     stem, _, variant = name.rpartition(":") if re.search(r":\w+$", name) else (name, "", "")
     if stem.lower().endswith(SUFFIXES):
         for folder in folders:
@@ -89,7 +89,7 @@ def _adapter(name: str, file: Path, fields: Fields) -> Adapter:
     wraps = "wrap" in fields
     for field in ("command", "calls") if wraps else ("refused", "token"):
         if field in fields:
-            fields.document.complain(field, f"it {'with' if wraps else 'without'} `wrap`", "it to be left out")
+            fields.document.complain(field, f"this field {'with' if wraps else 'without'} `wrap`", f"no `{field}`")
     promised: dict[str, Any] = fields.get("promises", _promises, {})
     calls = {*NEEDED_CALLS, *fields.get("calls", _some_of((*OPTIONAL_CALLS, *NEEDED_CALLS)), ())}
     unpromised: tuple[str, ...] = fields.get("unpromised", _some_of(OPTIONAL_CLAIMS), ())
@@ -158,7 +158,7 @@ def _wrapped(item: Item) -> str:
     if unknown := [name for name in used if name not in PLACEHOLDERS]:
         raise InvalidValueError(f"{{{unknown[0]}}}", choice(unknown[0], PLACEHOLDERS))
     if "key" not in used:
-        raise InvalidValueError("no {key}", "{key} where the command takes the lock's name")
+        raise InvalidValueError("no {key}", "{key} in place of the lock's name")
     return command
 
 
@@ -182,7 +182,7 @@ def _environment(item: Item) -> tuple[tuple[str, str], ...]:
     pairs = [[Item(item.document, item.path, node).text("text") for node in pair] for pair in item.node.value]
     for name, value in pairs:
         if redaction.is_secret(name, value) and "$" not in value:
-            raise InvalidValueError(f"a literal {name}", "$LOCK_PASSWORD or $VARIABLE: this file is copied into runs")
+            raise InvalidValueError(f"a literal {name}", "$LOCK_PASSWORD or $VARIABLE, because runs store this file")
     return tuple((_variable(name), value) for name, value in pairs)
 
 

@@ -89,9 +89,7 @@ TIME_LIMIT_NS_MAX = 7 * 24 * 3600 * 1_000_000_000
 _A_TIME_LIMIT = "at most 168h (7 days)"
 NAME_CHARACTERS_MAX = 100
 #: The remedy for a place that needs hosts and has none.
-_NEEDED_HOSTS = (
-    "the path of a file that names hosts for the place {place} (`fencepost docs ssh`), here or with --hosts FILE"
-)
+_NEEDED_HOSTS = "the path of a hosts file for the place {place} (`fencepost docs ssh`), here or with --hosts FILE"
 _A_SERVER = "HOST:PORT, such as 127.0.0.1:6379"
 NO_CLAIMS: tuple[str, ...] = ()
 _A_NAME = f"a name: one line of at most {NAME_CHARACTERS_MAX} printable characters"
@@ -107,7 +105,10 @@ class _Assumptions(NamedTuple):
 
 
 class _Versions(NamedTuple):
-    """The requested versions. `library` holds a plain `version:`, which is the system's if no library is tested."""
+    """The requested versions of library and server.
+
+    A scalar `version:` is stored in `library`, and means the system's version if no library is tested.
+    """
 
     library: str | None = None
     server: str | None = None
@@ -131,7 +132,7 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
 
 
 def for_test(library: str, test: LockTestSpec, path: Path | None = None, *, system: str | None = None) -> Scenario:
-    """Return the scenario that tests a library, which is looked for beside `path`. Raises ScenarioError."""
+    """Return the scenario for `fencepost test` on an adapter, looked up beside `path`. Raises ScenarioError."""
     beside = path or Path(Path(library).name)
     registry.look_in(beside.parent, Path.cwd())
     defaults = adapters.defaults(library, beside)
@@ -152,7 +153,7 @@ def _with_node_count(scenario: Scenario) -> Scenario:
 
 
 def _without_links(path: Path) -> Path:
-    """Resolve symbolic links in the path, because a run moves the link `latest` and then reads the file again."""
+    """Resolve symbolic links in the path, because a run repoints `store/latest` and then reads the file again."""
     real = os.path.realpath(path)
     if real == os.path.abspath(path):
         return path
@@ -271,7 +272,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
     test = fields.get("test", lock_test.read, LockTestSpec()) if "test" in fields else None
     for name in lock_test.GENERATED:
         if test is not None and name in fields:
-            root.document.complain(name, "it beside `test`", f"no {name}: each case of a test has its own")
+            root.document.complain(name, "both this field and `test`", f"no {name}: each case of a test has its own")
     workload = (
         usual
         if test

@@ -1,4 +1,4 @@
-"""`--subject`: a release artefact that replaces the package, program or image of the same name in a scenario."""
+"""Implements `--subject`, which replaces a scenario's package, program or image with a release artefact."""
 
 from __future__ import annotations
 
@@ -38,7 +38,9 @@ def identify(text: str) -> tuple[Subject, str]:
 
 
 def substituted(scenario: Scenario, reference: str | None) -> Scenario:
-    """Return the scenario with `reference` as its subject, and as its server if it names the same image or program.
+    """Return the scenario with the artefact `reference` as its code under test.
+
+    It also replaces the server, if it names the same image or program.
 
     Client code is substituted in `fencepost.scenario.adapters` instead.
     """

@@ -1,6 +1,6 @@
-"""Which code runs when a scenario comes from a run directory or a finding.
+"""Decides which copy of the code under test runs when a stored run or finding is reproduced.
 
-Such a directory has a copy of the code that ran. A working copy takes precedence, so that a fix can be tested and
+Their directories have a copy of the code that ran. A working copy takes precedence, so that a fix can be tested and
 `git bisect` works. It is looked for at the recorded location relative to the current directory or repository, never at
 its old absolute path, which may be another checkout. From inside the directory itself, the stored copy always runs.
 """

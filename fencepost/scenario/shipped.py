@@ -40,7 +40,7 @@ def find(path: Path) -> Path:
     """Resolve a path or name that the user typed. Raises UserError for an unknown name."""
     found = resolve(path)
     if not found.exists() and path.stem in _named(*FOLDERS):  # a path inside a checkout
-        raise UserError(f"{path}: found no such file; refer to the shipped one by its name, {path.stem}")
+        raise UserError(f"{path}: there is no such file; for the shipped scenario, use its name: {path.stem}")
     if found.exists() or not _may_be_name(path):
         return found
     close = difflib.get_close_matches(path.name, _named(*FOLDERS), n=1)

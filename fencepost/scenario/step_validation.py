@@ -1,6 +1,6 @@
 """Rejects steps that use a thread, fork, cancellation or lock object in a way that the clients do not support.
 
-Such steps would otherwise pass untested.
+Such steps would otherwise pass without testing anything.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ def problems(spec: WorkloadSpec, adapter: Adapter | None) -> Iterator[tuple[str,
             if used and usage not in supported:
                 yield f"{path}.{field}", f"{usage} with {client}", _REQUIRES[usage]
             elif used and field in ("instance", "reuse") and step.do != "acquire":
-                yield f"{path}.{field}", f"it on a {step.do} step", "it on the acquire only"
+                yield f"{path}.{field}", f"this field on a {step.do} step", "it only on an acquire"
         if step.child and step.thread:
             yield path, "both thread and child", "one of them"
         if step.do in ("fork", "raise") and step.grant is None:

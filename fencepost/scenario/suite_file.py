@@ -48,8 +48,8 @@ _SEEDS = f"a list of seeds, or {A_RANGE}"
 class SuiteEntry:
     """One scenario of a suite and its overrides; None keeps the file's value.
 
-    `version` is a newer library release than the file names. With a time budget, entries repeat in proportion to
-    `weight`.
+    `version` is a library release that replaces the older one in the file. With a time budget, entries repeat in
+    proportion to `weight`.
     """
 
     file: Path
@@ -141,7 +141,7 @@ def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
         seeds: tuple[int, ...] = fields.get("seeds", _seeds, (0,))
         axes = {"seed": seeds, **axes}
     if prod(map(len, axes.values())) > VARIANTS_MAX:
-        raise InvalidValueError("too many variants", f"{VARIANTS_MAX} at most")
+        raise InvalidValueError("too many combinations of seeds and matrix values", f"{VARIANTS_MAX} at most")
     cells = product(*axes.values())
     return tuple(replace(one, **dict(zip(map(_attribute, axes), cell, strict=True))) for cell in cells)
 

@@ -1,6 +1,6 @@
 """Fits a scenario into a shorter time limit.
 
-The result is the beginning of the long run: later faults are dropped, and faults start earlier only if none would
+The result is a prefix of the full run: later faults are dropped, and faults start earlier only if none would
 remain. Coverage minimums are lowered and leases shortened. `Scenario.adjusted` lists the changes, so that the run is
 not mistaken for the full scenario.
 """
@@ -48,7 +48,7 @@ def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
 
 
 def _without_events_of(dropped: Collection[str | None], scenario: Scenario) -> Scenario:
-    """Stop steps and faults from waiting for the faults that were dropped, which count as finished."""
+    """Remove all waits for the `dropped` faults from the scenario's steps and other faults."""
 
     def kept(events: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(event for event in events if event.removesuffix(".healed") not in dropped)
@@ -59,7 +59,7 @@ def _without_events_of(dropped: Collection[str | None], scenario: Scenario) -> S
 
 
 def _scaled(name: str, minimum: int, share: float) -> int:
-    """Scale a coverage minimum by `share`. One that 0 would switch off in the coverage floor stays at least 1."""
+    """Scale a coverage minimum by the fraction `share`. It stays at least 1 if 0 would turn off a default minimum."""
     if name in UNSCALED:
         return minimum
     waives_floor = name == "faults" or name in FAULT_KINDS or name in FLOOR_KEYS
@@ -76,7 +76,7 @@ def _earlier(fault: FaultSpec, share: float, time_limit_ns: int, notes: list[str
 
 
 def _within(spec: WorkloadSpec, time_limit_ns: int, notes: list[str]) -> WorkloadSpec:
-    """Shorten leases and waits that would outlast the run to half of its length."""
+    """Cap any lease or wait that would outlast the run at half of the run's length."""
     most = max(time_limit_ns // NS_PER_MS // 2, 1)
     changed = spec
     if time_limit_ns <= spec.lease_ms * NS_PER_MS <= OUTLASTED_MS_MAX * NS_PER_MS:

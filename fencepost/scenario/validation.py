@@ -49,7 +49,7 @@ def complaints(scenario: Scenario) -> Iterator[Complaint]:
     """Yield every rule that the scenario breaks."""
     yield from _names(scenario)
     if scenario.test is not None and scenario.library is None:
-        yield Complaint("test", "it without a library", "`library:`, the adapter to test", ("library",))
+        yield Complaint("test", "this field without a library", "`library:`, the adapter to test", ("library",))
     if scenario.test is not None and scenario.place != "local":
         yield Complaint("place", f"{scenario.place} for a test", "local: a test starts its own servers")
     yield from _sharing(scenario)
@@ -84,11 +84,11 @@ def _names(scenario: Scenario) -> Iterator[Complaint]:
                 "system", f"{scenario.system}: {problem}", "promises as described in `fencepost docs systems`"
             )
         if scenario.mutant is not None and scenario.system != "lockd":
-            yield Complaint("mutant", f"a mutant of {scenario.system}", "the system lockd: only it has mutants")
+            yield Complaint("mutant", f"a mutant of {scenario.system}", "the system lockd, the only one with mutants")
         if scenario.snapshot_every is not None and not isinstance(system, TakesSnapshots):
             remedy = "a system with a configurable snapshot interval, such as lockd (`fencepost docs systems`)"
             yield Complaint(
-                "snapshot_every", f"it for {scenario.system}, whose snapshot interval cannot be set", remedy
+                "snapshot_every", f"this field for {scenario.system}, whose snapshot interval cannot be set", remedy
             )
     try:
         places.load(scenario.place)
@@ -106,12 +106,12 @@ def _names(scenario: Scenario) -> Iterator[Complaint]:
 def _simulated(scenario: Scenario) -> Iterator[Complaint]:
     if scenario.simulation != USUAL and scenario.place != "sim":
         yield Complaint(
-            "simulation", f"it for the place {scenario.place}", "the place sim, or no `simulation`", ("place",)
+            "simulation", f"this field for the place {scenario.place}", "the place sim, or no `simulation`", ("place",)
         )
 
 
 def _existing(scenario: Scenario) -> Iterator[Complaint]:
-    """Check that `servers` is given exactly for places that use running servers, one per node."""
+    """Check that `servers` lists one address per node if the place uses running servers, and is absent otherwise."""
     if places.takes_servers(scenario.place):
         if not scenario.servers:
             remedy = "a list of addresses, such as [127.0.0.1:6379]"
@@ -120,7 +120,7 @@ def _existing(scenario: Scenario) -> Iterator[Complaint]:
             found = f"{counted(len(scenario.servers), 'address')} for {counted(scenario.nodes, 'node')}"
             yield Complaint("servers", found, "one for each node", ("nodes",))
     elif scenario.servers:
-        yield Complaint("servers", f"addresses for the place {scenario.place}", "the place existing", ("place",))
+        yield Complaint("servers", f"addresses for the place {scenario.place}", "`place: existing`", ("place",))
 
 
 def _servers(scenario: Scenario, system: System) -> Iterator[Complaint]:
@@ -140,7 +140,9 @@ def _version(scenario: Scenario, system: System) -> Iterator[Complaint]:
         return
     if not isinstance(system, Server):
         remedy = f"one of {', '.join(name for name in systems.names() if name != 'lockd')}"
-        yield Complaint("version.server", f"it for {scenario.system}, which has only one version", remedy, ("system",))
+        yield Complaint(
+            "version.server", f"this field for {scenario.system}, which has only one version", remedy, ("system",)
+        )
     elif (form := versions.misnamed(scenario.place, wanted)) is not None:
         yield Complaint("version.server", f"{wanted} at the place {scenario.place}", form, ("place",))
 
@@ -209,15 +211,15 @@ def _workload(scenario: Scenario) -> Iterator[Complaint]:
         yield Complaint("workload.write_delay", f"writes that take up to {delay} in {run}", remedy, ("time_limit",))
     if spec.shared > 1 and scenario.library is not None:
         remedy = "no `shared` with a library: each of its clients is a separate process"
-        yield Complaint("workload.shared", f"it for clients of {scenario.library}", remedy, ("library",))
+        yield Complaint("workload.shared", f"this field for clients of {scenario.library}", remedy, ("library",))
     if spec.shared > 1 and (spec.wire or any(fault.fault in WIRE_FAULTS for fault in scenario.nemesis)):
         yield Complaint("workload.shared", "shared connections with a proxy per client", "one connection per client")
     if spec.wire and scenario.place == "sim":
-        yield Complaint("workload.wire", "it in a simulation", "a place with real connections", ("place",))
+        yield Complaint("workload.wire", "this field in a simulation", "a place with real connections", ("place",))
     if "resource" in scenario.checks and not kinds.uses_resource(spec.kind):
         writers = " or ".join(kind for kind in kinds.names() if kinds.uses_resource(kind))
         found = f"resource, which the workload kind {spec.kind} does not write to"
-        yield Complaint("checks", found, f"the kind {writers}, or the other claims alone", ("workload.kind",))
+        yield Complaint("checks", found, f"the kind {writers}, or no `resource` in checks", ("workload.kind",))
     yield from _steps(spec)
 
 
@@ -244,14 +246,18 @@ def _steps(spec: WorkloadSpec) -> Iterator[Complaint]:
         if step.key not in keys:
             yield Complaint(f"{path}.key", repr(step.key), f"one of {', '.join(keys[:5])}", ("workload.keys",))
         if step.do in ("write", "read") and not kinds.uses_resource(spec.kind):
-            yield Complaint(f"{path}.do", step.do, "another kind, or a step on the lock", ("workload.kind",))
+            yield Complaint(
+                f"{path}.do", step.do, "a workload kind that uses the resource, or a lock operation", ("workload.kind",)
+            )
         if step.when is not None and (wrong := step.when.wrong()) is not None:
             yield Complaint(f"{path}.when", *wrong)
         if "abandon_ms" in dict(step.value) and (step.do != "acquire" or step.lose is not None):
             remedy = "it only on an acquire without `lose`"
-            yield Complaint(f"{path}.value.abandon_ms", f"it for a {step.do}", remedy)
+            yield Complaint(f"{path}.value.abandon_ms", f"this field for a {step.do}", remedy)
         if step.do == "die" and step.grant is None:
-            yield Complaint(path, "a client that dies without a lock", "the grant that it holds; or leave it out")
+            yield Complaint(
+                path, "a client that dies without a lock", "the `grant` that the client holds, or no `die` step"
+            )
         needed = {"acquire": ("lease_ms", "wait_ms"), "write": ("data",)}.get(step.do, ())
         if missing := [name for name in needed if name not in dict(step.value)]:
             yield Complaint(f"{path}.value", f"no {' and no '.join(missing)}", f"{', '.join(needed)} of the {step.do}")
@@ -264,7 +270,7 @@ def _steps(spec: WorkloadSpec) -> Iterator[Complaint]:
                 f"{path}.grant", f"{step.grant}, which no earlier acquire defines", "the grant of an earlier acquire"
             )
         elif step.do in GRANT_STEPS and step.grant is None and not {"token", "grant"} & dict(step.value).keys():
-            yield Complaint(path, f"a {step.do} without a token", "the grant of an acquire before it, or a token")
+            yield Complaint(path, f"a {step.do} without a token", "the grant of an earlier acquire, or a token")
 
 
 def _faults(scenario: Scenario) -> Iterator[Complaint]:
@@ -298,7 +304,7 @@ def _faults(scenario: Scenario) -> Iterator[Complaint]:
 
 
 def resolved(scenario: Scenario, faults: Sequence[FaultSpec]) -> Scenario:
-    """Return the scenario with the faults that actually ran.
+    """Return the scenario with its planned faults replaced by those that actually ran, for repro.yaml.
 
     Coverage minimums are lowered to what those faults can reach, so that an interrupted run can be repeated. A
     simulated scenario is returned unchanged, because its seed reproduces the faults exactly.

@@ -22,7 +22,7 @@ def text(remedy: str) -> Callable[[Item], str]:
 
 
 def path(folder: Path) -> Callable[[Item], str]:
-    """Read a path relative to `folder`, and make it absolute."""
+    """Return a parser that reads a path relative to `folder` and makes it absolute."""
     return lambda item: os.path.abspath(folder / os.path.expanduser(item.text("the path of a file")))
 
 

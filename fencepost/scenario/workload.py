@@ -57,7 +57,7 @@ def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
         for name in RESOURCE_FIELDS:
             if name in fields:
                 remedy = f"{name} only for a kind that writes to the resource"
-                item.document.complain(f"{item.path}.{name}", f"it for the kind {kind}", remedy)
+                item.document.complain(f"{item.path}.{name}", f"this field for the kind {kind}", remedy)
     return WorkloadSpec(
         kind=kind,
         clients=_count(fields, "clients", CLIENTS_MAX),
@@ -75,7 +75,7 @@ def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
         left=fields.get("left", lambda item: item.integer(0, LEFT_MAX), 0),
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
         steps=fields.get("steps", lambda item: item.each("steps of clients", _step), None),
-        prefix=fields.get("prefix", value_parsers.text("the start of every key's name"), ""),
+        prefix=fields.get("prefix", value_parsers.text("a prefix for every key's name"), ""),
         wire=fields.get("wire", Item.boolean, None),
     )
 

@@ -139,11 +139,11 @@ class Item:
             elif name not in allowed:
                 remedy = choice(name, allowed)
                 if self.node.flow_style and value_node.tag == _NULL:
-                    remedy = "name: value. In braces a comma ends a value: decimals are written 1.5s, lists [n1, n2]"
+                    remedy = "name: value (inside braces a comma ends a value, so write 1.5s and [n1, n2])"
                 self.document.problems.append(Problem(self.document.file, line, path, "an unknown field", remedy))
             elif name in items:
                 remedy = "each field once"
-                self.document.problems.append(Problem(self.document.file, line, path, "it again", remedy))
+                self.document.problems.append(Problem(self.document.file, line, path, "this field twice", remedy))
             else:
                 self.document.lines[path] = line
                 items[name] = Item(self.document, path, value_node)
@@ -227,7 +227,7 @@ class Item:
         return None
 
     def name(self) -> str:
-        """Return the value as a field name, or a description of it if it cannot be one."""
+        """Return the value as a mapping key, or a short description of the value if it is not a valid key."""
         if isinstance(self.node, yaml.ScalarNode) and _NAME.fullmatch(self.node.value):
             return str(self.node.value)
         return self.found()
@@ -279,7 +279,7 @@ class Fields:
 
 
 def choice(name: str, allowed: Collection[str]) -> str:
-    """Return the remedy for an unknown `name`: the allowed names and the closest match."""
+    """Return the "expected ..." text for an unknown `name`: the allowed names and the closest match."""
     listing = f"one of {', '.join(allowed)}"
     close = difflib.get_close_matches(name, allowed, n=1)
     return f"{listing} (did you mean {close[0]}?)" if close else listing

@@ -1,6 +1,7 @@
-"""Derives client-side coverage edges from a history.
+"""Derives coverage for guided fuzzing from the clients' calls in a history.
 
-Node coverage cannot show an abandoned call, a lease that expired under its holder, or the requested values.
+Coverage inside the nodes cannot show an abandoned call, a lease that expired while it was held, or the requested
+values.
 """
 
 from __future__ import annotations
@@ -51,7 +52,10 @@ def call_edges(events: Iterable[Event], plan: Scenario) -> Iterator[int]:
 
 
 def _unusual(plan: Scenario) -> list[str]:
-    """Return the enabled edge-case settings. A correct service's history does not reveal them."""
+    """Return the names of the edge-case settings that the scenario enables.
+
+    They count as coverage because a correct service's history does not reveal them.
+    """
     spec, odd = plan.workload, plan.simulation
     settings = {
         "alike": spec.names == ALIKE, "left": spec.left, "shared": spec.shared > 1, "wait": spec.wait_ms,

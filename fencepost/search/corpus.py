@@ -1,9 +1,10 @@
-"""The fuzzing corpus: a few runs with most of the coverage of thousands, saved for the next search.
+"""The fuzzing corpus: a few scenarios that together reach most of the coverage of thousands of runs.
 
-Most bugs show within a few dozen runs, before a guided search has learned anything. But a node with a new bug behaves
-like the correct one until it hits the bug, so a run that reached a rare state before will reach it again.
+It is saved for the next search. Most bugs show within a few dozen runs, before a guided search has learned anything.
+But a node with a new bug behaves like the correct one until it hits the bug, so a run that reached a rare state before
+will reach it again.
 
-Runs are chosen by greedy set cover, by coverage added per effort, and are replayed in that order. An edge's value
+Runs are chosen by greedy set cover, by coverage added per unit of cost, and are replayed in that order. An edge's value
 decays with each chosen run that has it, but never to zero, because reaching a bug does not always expose it. Only valid
 runs of the unmodified node are used, so the corpus is not tuned to any mutant.
 

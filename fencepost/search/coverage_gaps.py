@@ -1,7 +1,7 @@
-"""What the runs of a search left untested.
+"""Tracks what the runs of a fuzzing search left untested.
 
-One random variant need not reach the coverage floor. The search misses the floor if every run of a lock misses the same
-part of it.
+One random variant need not reach the coverage minimums. The search fails on coverage only if all runs of a lock miss
+the same minimum.
 """
 
 from __future__ import annotations

@@ -35,7 +35,7 @@ def _names(scenario: Scenario, draws: random.Random) -> Scenario:
 
 
 def _left(scenario: Scenario, draws: random.Random) -> Scenario:
-    """Leave locks held beyond the run: a few, or thousands, which are too many for the `ghosts` check."""
+    """Add locks that are never released: a few, or thousands. With thousands, the `ghosts` check is dropped."""
     spec = scenario.workload
     if draws.random() < 0.8:
         return replace(scenario, workload=replace(spec, left=draws.randint(2, FEW)))

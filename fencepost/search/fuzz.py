@@ -118,7 +118,10 @@ class Guide:
         return Job(plan, plan.seed, twice=self._number % (2 * TWICE_EVERY) == 0, exact=True)
 
     def _worth(self, kept: tuple[Scenario, frozenset[int], int]) -> float:
-        """Score a kept run by the rarity of its coverage edges per cost. The score falls as other runs reach them."""
+        """Score a run as a candidate for mutation: the rarity of its coverage edges, divided by its cost.
+
+        The score falls as other runs reach those edges.
+        """
         _, edges, effort = kept
         return math.fsum(1 / self._reached[edge] for edge in edges) / effort
 
@@ -196,7 +199,7 @@ class Tally:
 
     def _edges(self) -> str:
         """Describe the number of coverage edges, and how many seeds ago that number last grew by 10%."""
-        since = f" (a tenth more {self.runs - self.grown[-1][0]:,} seeds ago)" if len(self.grown) > 1 else ""
+        since = f" (last grew by 10% {self.runs - self.grown[-1][0]:,} seeds ago)" if len(self.grown) > 1 else ""
         return f"{len(self.edges):,}{since}"
 
     def to_dict(self) -> dict[str, object]:
@@ -237,7 +240,7 @@ def work(job: Job) -> Ran:
     if job.twice and failure is None:
         again = simulate(scenario)
         if digest(again.events) != digest(run.events):
-            failure = "two runs of this seed gave two histories: the simulation is not deterministic"
+            failure = "two runs of this seed gave different histories: the simulation is not deterministic"
     if run.results is None or failure is not None:
         return Ran(scenario.name, job.seed, (), "failed", run.simulated_s, {}, failure=failure, plan=scenario)
     # The floor applies to the search as a whole, not to each variant.
@@ -278,8 +281,8 @@ def fuzz(
 ) -> Tally:
     """Run jobs until they run out, `for_s` seconds have passed or, unless `keep_going`, something is found.
 
-    `workers` returns an executor's width, and `observe` is called after each run. KeyboardInterrupt ends the search and
-    returns the totals so far.
+    `workers` returns an executor's number of workers, and `observe` is called after each run. KeyboardInterrupt ends
+    the search and returns the totals so far.
     """
     tally = Tally()
     started = clock()

@@ -122,7 +122,7 @@ class Hunt:
             return f"{self.mutant}: not found in {self.seeds} seeds ({self.seconds:.1f} s)"
         how = f"found by {', '.join(self.claims)} in {self.scenario}"
         sure = repeats_for(1, self.runs or self.seeds)
-        often = f"in run {self.runs or self.seeds}; {sure} runs find it with a probability of 95%"
+        often = f"in run {self.runs or self.seeds}; about {sure} runs detect it with 95% probability"
         return f"{self.mutant}: {how}, with seed {self.last_seed} ({self.seconds:.1f} s), {often}\n{self.message}"
 
     @property
@@ -146,9 +146,9 @@ def scenarios_for(mutant: str) -> list[Scenario]:
 
 
 def first_seed(mutant: str, number: int) -> int:
-    """Return the first seed of a search for the mutant.
+    """Return the seed at which a search for the mutant starts, given the offset `number`.
 
-    Mutants without their own scenario get a seed of a short variant, since those runs are fastest.
+    If no scenario is aimed at the mutant, the seed is in the range that gives short variants, which run fastest.
     """
     return number if mutant in SUITED else SHORT_FROM + number
 
@@ -165,7 +165,10 @@ def hunt(
     first_seed: int,
     run: Callable[[Scenario, int], Ran] = simulated,
 ) -> Hunt:
-    """Try up to `seeds` seeds from `first_seed` in each scenario. Simulated hunts are timed in CPU seconds."""
+    """Search for a run that detects the mutant, trying up to `seeds` seeds from `first_seed` in each scenario.
+
+    Simulated searches are timed in CPU seconds.
+    """
     clock = time.process_time if run is simulated else time.monotonic
     started, runs = clock(), 0
     for number in range(seeds):
@@ -205,7 +208,7 @@ class Trace:
 
 
 def trace(mutant: str) -> Trace | None:
-    """Find a mutant's shortest violating trace within its bounds, or return None on timeout."""
+    """Model-check a mutant and return its shortest violating trace, or None on timeout."""
     _, begin, explored = model_checking.run(model_checking.SHOWS[mutant], mutant, depth=None, for_s=EXPLORE_S)
     if explored.violation is None:
         return None
@@ -239,7 +242,7 @@ class Row:
 
     @property
     def sure(self) -> int | None:
-        """The number of runs that detect the mutant with 95% probability; None if no hunt detected it."""
+        """The number of runs needed to detect the mutant with 95% probability; None if it was never detected."""
         return repeats_for(self.found, sum(hunt.runs or hunt.seeds for hunt in self.hunts)) if self.found else None
 
     @property
@@ -276,7 +279,10 @@ class Row:
 
 
 def rows(known: Iterable[Row], seeds: int, repeats: int, engine: Engine) -> Generator[Row]:
-    """Run the missing traces and hunts, one hunt per mutant per round. Yield a mutant's row after each result."""
+    """Run the searches and model checks that the `known` rows still lack, and yield a row after each result.
+
+    Every mutant is searched once before any is searched again.
+    """
     table = {row.mutant: row for row in known}
     jobs: list[Callable[[], Hunt | Trace | None]] = []
     for name, row in table.items():
@@ -320,14 +326,14 @@ def table(found: Sequence[Row], seeds: int) -> str:
     lines = [
         "# The kill matrix",
         "",
-        "Which deliberately broken `lockd` nodes and clients the simulation finds, by which claim, and how soon.",
-        f"Each was hunted {times} from different seeds, for {seeds} seeds at most, in the scenarios meant for",
-        "its bug or, if there are none, in short variants of all. Seeds and CPU seconds are medians.",
-        "*Runs for 95%* estimates from these hunts how many runs detect the mutant with a probability of 95%.",
+        "Which deliberately broken `lockd` nodes and clients the simulation detects, by which claim, and how quickly.",
+        f"Each was searched for {times} from different seeds, for at most {seeds} seeds, in the scenarios aimed at",
+        "its bug or, if there are none, in short variants of all scenarios. Seeds and CPU seconds are medians.",
+        "*Runs for 95%* estimates from these searches how many runs detect the mutant with a probability of 95%.",
         "The shortest trace comes from `fencepost explore`: its events after the set-up, and the states visited.",
-        "`fencepost mutants matrix` makes this page.",
+        "`fencepost mutants matrix` generates this page.",
         "",
-        f"{total} of {len(found)} mutants were found, {always} of them in every hunt,"
+        f"{total} of {len(found)} mutants were found, {always} of them in every search,"
         f" {soon} of them within {SOON} seeds.",
         "",
         "| mutant | what is wrong | scenarios | found | seeds | seconds | runs for 95% | claims | shortest trace |",
@@ -349,7 +355,7 @@ def table(found: Sequence[Row], seeds: int) -> str:
         lines.append(f"| {' | '.join(cells)} |")
     if missing := sorted(set(MUTANTS) - {row.mutant for row in found}):
         names = ", ".join(f"`{name}`" for name in missing)
-        lines += ["", *textwrap.wrap(f"Not hunted for this page: {names}.", 120, break_on_hyphens=False)]
+        lines += ["", *textwrap.wrap(f"Not searched for this page: {names}.", 120, break_on_hyphens=False)]
     lines += ["", "## Runs that a scenario needs", ""]
     lines += [
         "The runs needed to detect the scenario's hardest mutant, which is its `weight` in the suite `nightly`.",

@@ -6,7 +6,7 @@ minute:
 - Every run pauses the server for longer than the clients' timeout, which exposes the most bugs: clients time out and
   retry, and the resumed server executes both requests. The other faults rotate with the seed, so that a few seeds cover
   every kind. With independent draws, half of the runs would expose nothing.
-- Quiet periods follow each fault, and a longer one the last, so that a fault's after-effects can be judged.
+- A quiet period follows each fault, and a longer one follows the last, so that a fault's after-effects can be judged.
 - Workloads rotate too, because each masks some bugs. With long leases, a few overrunning holders keep all keys for the
   whole run and no fault hits an acquire or release. With short leases, whatever a long fault leaves behind expires
   before it is judged.
@@ -149,7 +149,10 @@ class Drawn(SuiteEntry):
 
 
 class Search:
-    """Runs every scenario with each seed in turn, until a violation or the time limit. Started runs finish."""
+    """Fuzzes library scenarios, each with one seed after another, until a violation or the time limit.
+
+    Runs that have already started are allowed to finish.
+    """
 
     def __init__(
         self, scenarios: Sequence[Scenario], seeds: Iterable[int], *, keep_going: bool, for_s: float | None

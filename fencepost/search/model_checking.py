@@ -91,7 +91,7 @@ def run(
     for_s: float | None,
     observe: Callable[[Explored], None] = lambda _: None,
 ) -> tuple[Space, list[Event], Explored]:
-    """Explore, and return the state space, the set-up events and the result.
+    """Model-check lockd or its mutant, and return the state space, the set-up events and the result.
 
     Raises InvariantError if the set-up itself violates an invariant.
     """

@@ -1,8 +1,8 @@
-"""Schedules the scenarios of an open-ended search by cost rather than by number of runs.
+"""Schedules the scenarios of an open-ended fuzzing search by cost rather than by number of runs.
 
-One soak run costs as much as hundreds of short variants. So the scenarios' own variants get a fixed share of the work,
-divided equally, and short variants get the rest. Cost is estimated from the scenario and never measured, so the order
-is the same on every machine.
+One soak run costs as much as hundreds of short variants, which last a few seconds. So the full-length variants get a
+fixed share of the work, divided equally, and short variants get the rest. Cost is estimated from the scenario and never
+measured, so the order is the same on every machine.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from fencepost.scenario import Scenario, load
 from fencepost.search import short_variants
 from fencepost.search.variants import SHORT_FROM, all_seeds, variant
 
-#: The share of the scenarios' own variants: if the user named them, and for the shipped default set.
+#: The share of full-length variants: if the user named the scenarios, and for the shipped default set.
 NAMED_SHARE, SHIPPED_SHARE = 0.7, 0.15
 
 #: For the cost estimate: heartbeats as operations per second, and the seconds for set-up and recovery.
@@ -38,7 +38,7 @@ def cost(plan: Scenario) -> float:
 def turns(scenarios: Sequence[Scenario], share: float, first: int = 0) -> Iterator[tuple[Scenario, int]]:
     """Yield (scenario, seed) pairs forever, starting from the `first` seed of each kind of variant.
 
-    The scenarios' own variants get the fraction `share` of the estimated cost, and short variants get the rest.
+    Full-length variants get the fraction `share` of the estimated cost, and short variants get the rest.
     """
     suited = [one for one in scenarios if short_variants.suits(one)]
     shorts = zip(itertools.cycle(suited), itertools.count(SHORT_FROM + first))
@@ -53,7 +53,7 @@ def turns(scenarios: Sequence[Scenario], share: float, first: int = 0) -> Iterat
 
 
 def _own(scenario: Scenario, first: int) -> Iterator[tuple[float, float, Scenario, int]]:
-    """Yield (cumulative cost, cost, scenario, seed) for each of the scenario's own variants."""
+    """Yield (cumulative cost, cost, scenario, seed) for each full-length variant of the scenario."""
     spent = 0.0
     for seed in all_seeds(first):
         own_cost = cost(variant(scenario, seed))

@@ -1,7 +1,7 @@
-"""Short variants: runs of a few seconds with many edge cases and closely spaced faults.
+"""Generates short variants of a scenario: runs of a few seconds with many edge cases and closely spaced faults.
 
-A run's cost is its operations, and after the first few hundred they reveal little. A bug that no scenario targets needs
-two or three conditions to coincide, and a claim that checks the result.
+A run's cost grows with its operations, and those after the first few hundred reveal little. A bug that no scenario
+targets needs two or three conditions to coincide, and a claim that checks the result.
 
 So a short variant keeps at most its scenario's workload kind. Its workload, faults and node settings are three
 independently drawn *parts*, and each feature within a part is switched on independently (swarm testing, as in
@@ -37,7 +37,10 @@ HOUR_MS = 3_600_000
 
 
 def suits(scenario: Scenario) -> bool:
-    """Return whether short variants apply. Scripted steps and expected violations depend on their exact details."""
+    """Return whether the scenario can have short variants.
+
+    It cannot if it has scripted steps or expects a violation, because both depend on its exact details.
+    """
     return scenario.workload.steps is None and not scenario.expect.invalid
 
 

@@ -9,8 +9,8 @@ any seed that reproduces the bug will do. The simulation is deterministic, so an
    Snapshots are made frequent, so that a bug that needs one does not need thousands of operations.
 3. The workload is made explicit as a list of steps.
 4. The passes repeat until none helps. They remove parts of the lists of faults and steps, halves first and then single
-   items (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002). A run's cost is its
-   operations, so the boldest cuts come first: keep only what the finding cites, only its key, or only every n-th step.
+   items (Zeller and Hildebrandt, Simplifying and Isolating Failure-Inducing Input, 2002). A run's cost grows with its
+   operations, so the largest cuts come first: keep only what the finding cites, only its key, or only every n-th step.
 
 `fencepost.search.shrink_candidates` generates the candidates. With several workers they are tried in parallel, in the
 same order of preference.
@@ -72,9 +72,9 @@ def attempt(candidate: Attempt) -> tuple[Simulated | None, int]:
 
 
 class Refused:
-    """Remembers attempts that did not violate the claim.
+    """Remembers the shrinking candidates that did not violate the claim.
 
-    A candidate with a subset of a refused attempt's faults and steps is assumed to pass too. This avoids retrying the
+    A candidate with a subset of such a candidate's faults and steps is assumed to pass too. This avoids retrying the
     removal of a needed item after every other removal.
     """
 
@@ -86,7 +86,7 @@ class Refused:
         self._known.setdefault(_frame(one), []).append((len(one.seeds), frozenset(one.scenario.nemesis), steps))
 
     def covers(self, one: Attempt) -> bool:
-        """Return whether a superset of this attempt's faults and steps was refused with at least as many seeds."""
+        """Return whether a candidate with all these faults and steps already passed, with at least as many seeds."""
         faults, steps = frozenset(one.scenario.nemesis), frozenset(one.scenario.workload.steps or ())
         return any(
             len(one.seeds) <= seeds and faults <= others and steps <= more
@@ -164,7 +164,7 @@ class Shrinker:
         return self.best
 
     def _round(self) -> bool:
-        """Run each pass until it stops helping. Return whether any helped."""
+        """Apply each shrinking pass until it finds no smaller failing scenario. Return whether any pass found one."""
         assert self.best is not None
         before = self.best
         for what, candidates, worth in PASSES:
@@ -215,7 +215,7 @@ class Shrinker:
 
 
 def no_violation_message(claim: str | None) -> str:
-    """Return the message that the claim, or any claim, is not violated."""
+    """Return the message for a run that does not violate `claim` or, for None, violates no claim."""
     return "no claim is violated" if claim is None else f"{claim} is not violated"
 
 
@@ -231,7 +231,7 @@ def operations(run: Simulated) -> int:
 
 
 def size(run: Simulated) -> str:
-    """Describe a run's size."""
+    """Describe a run's numbers of faults, operations, nodes, clients and keys, and its duration."""
     scenario = run.scenario
     return (
         f"{counted(len(scenario.nemesis), 'fault')}, {counted(operations(run), 'operation')},"

@@ -1,4 +1,4 @@
-"""Generates the candidates for `fencepost.search.shrink`: simpler versions of a failing run, boldest first."""
+"""Generates the candidates for shrinking: simpler versions of a failing run, the largest reductions first."""
 
 from __future__ import annotations
 
@@ -157,7 +157,7 @@ def shorter_faults(run: Simulated) -> Iterator[Scenario]:
 
 
 def named_faults(run: Simulated) -> Iterator[Scenario]:
-    """Change faults on the node that led at the time to target `leader`, so they still apply if another node leads."""
+    """Retarget faults that hit the current leader at `leader`, so that they still apply if another node leads."""
     faults = []
     for fault in run.scenario.nemesis:
         leader = _leader_at(run.events, fault.at_ns)
@@ -195,7 +195,10 @@ def _replaced(faults: Sequence[FaultSpec], position: int, fault: FaultSpec) -> t
 
 
 def fewer_nodes(run: Simulated) -> Iterator[Scenario]:
-    """Try smaller clusters, also with the faults' nodes renamed. Validation rejects those that are too small."""
+    """Yield smaller clusters, with and without renumbering the faults' target nodes to fit.
+
+    Validation rejects clusters that are too small.
+    """
     scenario = run.scenario
     for nodes in (1, 2, 3, 4):
         if nodes >= scenario.nodes:
@@ -236,7 +239,7 @@ SNAPSHOT_EVERY = (4, 10, 30)
 
 
 def sooner_snapshots(run: Simulated) -> Iterator[Scenario]:
-    """Try frequent snapshots while the workload is random. Once it is scripted, try the default again."""
+    """Yield shorter snapshot intervals if the workload is random, or the default interval if it is scripted."""
     scenario = run.scenario
     if scenario.workload.steps is not None:
         if scenario.snapshot_every is not None:
@@ -377,7 +380,7 @@ def _with_steps(scenario: Scenario, steps: Sequence[Step]) -> Scenario:
 
 
 def fewer_clients(run: Simulated) -> Iterator[Scenario]:
-    """Remove clients without steps, first keeping the others on their nodes and then on any node."""
+    """Remove the clients that have no steps. First the others stay on their nodes; then they may move."""
     scenario = run.scenario
     if scenario.workload.steps is None:
         return
@@ -471,7 +474,10 @@ def _below(number: int) -> Iterator[int]:
 
 
 def _parts(whole: Sequence[T]) -> Iterator[list[T]]:
-    """Yield the list with all, a half, a quarter and so on removed, stopping at `SINGLES_MAX` parts."""
+    """Yield copies of the list with one part removed: everything, then each half, each quarter and so on.
+
+    The list is split into at most `SINGLES_MAX` parts.
+    """
     size = len(whole)
     while size >= 1 and len(whole) <= size * SINGLES_MAX:
         for start in range(len(whole) - size, -size, -size):

@@ -1,4 +1,4 @@
-"""Shrinking on real nodes, where runs are not deterministic: estimates failure rates and repeats candidates.
+"""Shrinks on real nodes, where runs are not deterministic, by estimating failure rates and repeating candidates.
 
 A candidate runs until it fails. The number of attempts is chosen so that a candidate which fails as often as the
 original is missed with a probability of 5%. Every result has really failed, and its rate is reported with a confidence
@@ -78,14 +78,14 @@ class Trials:
         if not violated:
             failures = [run.failure for run in runs if run.failure is not None]
             why = f"; the harness failed: {failures[0]}" if failures else ""
-            over = "; then the time was up" if len(runs) < SAMPLE else ""
+            over = "; then the time limit was reached" if len(runs) < SAMPLE else ""
             tried = f"{counted(len(runs), 'run')} of {scenario.name}"
             raise NothingToShrinkError(f"{no_violation_message(shrinker.claim)} in {tried}{over}{why}")
         # The most frequent one where several have the same rank.
         shrinker.claim = claim = min((claim for claim, _ in Counter(violated).most_common()), key=shrinker.rank)
         failing = [run for run in runs if claim in run.violated]
         shrinker.repeats = repeats_for(len(failing), len(runs))
-        self.say(f"{_describe_rate(runs, claim)}; candidates run {shrinker.repeats} times at most")
+        self.say(f"{_describe_rate(runs, claim)}; each candidate runs up to {shrinker.repeats} times")
         return shrinker.reduce(failing[0])
 
     def confirm(self, accepted: Sequence[Simulated]) -> tuple[Simulated, str]:
@@ -103,9 +103,9 @@ class Trials:
             if runs:
                 self.say(f"discarded a smaller scenario: {_describe_rate(runs, claim)}")
             elif position == last:
-                return accepted[last], "not measured: the time was up; it failed twice during the search"
+                return accepted[last], "not measured within the time limit; this scenario failed twice while shrinking"
             position //= 2
-        return accepted[0], "as measured at the start: no smaller scenario reproduced, so this is the original"
+        return accepted[0], "as measured at the start; this is the original, as no smaller scenario reproduced"
 
     def attempt(self, candidate: Attempt) -> tuple[Simulated | None, int]:
         """Run a smaller candidate. It must fail twice to count: one failure may be due to a busy machine."""
@@ -146,5 +146,5 @@ class Trials:
 
 def _describe_rate(runs: Sequence[Simulated], claim: str) -> str:
     failed = sum(claim in run.violated for run in runs)
-    least = f": in {rate_at_least(failed, len(runs)):.0%} of all at least, with {CONFIDENCE:.0%} confidence"
+    least = f": a rate of at least {rate_at_least(failed, len(runs)):.0%}, with {CONFIDENCE:.0%} confidence"
     return f"{claim} is violated in {failed} of {len(runs)} runs" + (least if failed else "")

@@ -73,7 +73,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
 
 
 def is_short(plan: Scenario) -> bool:
-    """Return whether a variant is a short variant."""
+    """Return whether the variant's seed makes it a short variant (`fencepost.search.short_variants`)."""
     return SHORT_FROM <= plan.seed < SHORT_FROM + UNUSUAL_FROM and short_variants.suits(plan)
 
 

@@ -28,7 +28,7 @@ VERSION = 5
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One run. `folder` is relative to the store and `time` is its start (UTC).
+    """One run's row in the index. `folder` is relative to the store, and `time` is the run's start (UTC).
 
     The result fields are None while the run is in progress, or if its harness was killed.
     """
@@ -61,7 +61,7 @@ class Run:
 
     @property
     def violated(self) -> bool:
-        """Whether it violated a claim unexpectedly."""
+        """Whether the run violated a claim unexpectedly."""
         return self.verdict == "invalid" and self.expected is not True
 
 
@@ -168,7 +168,10 @@ def _read(store: Path, name: str) -> Run:
 
 
 def _legacy_subject(folder: RunFolder) -> Subject | None:
-    """Identify the library of a run that predates subjects. Its repro.yaml has the version of its first package."""
+    """Identify the library of an old run whose versions.json has no `subject` section.
+
+    The run's repro.yaml has the version of the adapter's first package.
+    """
     library = folder.section("library")
     try:
         version = read(folder.repro).version

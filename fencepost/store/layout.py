@@ -31,9 +31,9 @@ class StoreError(Exception):
 
 
 def create(store: Path, scenario: str, now: datetime | None = None, *, link: bool = True) -> RunFolder:
-    """Make the folder of a new run and, with `link`, point `store/latest` to it.
+    """Create the directory of a new run and, with `link`, point `store/latest` to it.
 
-    Two runs that begin in the same second get different folders. Raises StoreError.
+    Two runs that begin in the same second get different directories. Raises StoreError.
     """
     stamp = (now or datetime.now(UTC)).strftime(STAMP)
     parent = store / folder_name(scenario)
@@ -41,7 +41,7 @@ def create(store: Path, scenario: str, now: datetime | None = None, *, link: boo
         parent.mkdir(parents=True, exist_ok=True)
         path = _fresh(parent, stamp)
     except OSError as error:
-        raise StoreError(f"cannot make a run's folder in {store}: {error.strerror or error}") from error
+        raise StoreError(f"cannot create a run directory in {store}: {error.strerror or error}") from error
     if link:
         _point(store / "latest", path)
     return RunFolder(path)
@@ -80,7 +80,7 @@ def _point(link: Path, target: Path) -> None:
         temporary.symlink_to(relative, target_is_directory=True)
         temporary.replace(link)
     except OSError as error:
-        logger.warning("%s was not moved to this run: %s", link, error)
+        logger.warning("the link %s could not be pointed at this run: %s", link, error)
         with contextlib.suppress(OSError):
             temporary.unlink()
 
@@ -101,7 +101,7 @@ class _LogFile(logging.FileHandler):
 
 @contextlib.contextmanager
 def logging_to(path: Path, level: int = logging.DEBUG) -> Iterator[None]:
-    """Send everything that is logged meanwhile to the run's harness.log."""
+    """Write all log records to `path`, the run's harness.log, while the block runs."""
     handler = _LogFile(path, encoding="utf-8", errors="backslashreplace")
     handler.setFormatter(logging.Formatter(LOG_FORMAT, datefmt="%Y-%m-%dT%H:%M:%S"))
     root = logging.getLogger()

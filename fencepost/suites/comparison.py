@@ -80,7 +80,7 @@ class Row:
 
 
 def compare(before: Iterable[Run], after: Iterable[Run]) -> list[Row]:
-    """Return a row per scenario, changed ones first."""
+    """Return the violation rates before and after for each scenario, changed ones first."""
     both = [rates(before), rates(after)]
     rows = [Row(name, *(of.get(name, Rate(0, 0)) for of in both)) for name in sorted({*both[0], *both[1]})]
     order = list(Change)
@@ -88,7 +88,10 @@ def compare(before: Iterable[Run], after: Iterable[Run]) -> list[Row]:
 
 
 def of(runs: Sequence[Run], wanted: str) -> list[Run]:
-    """Select runs by the subject's version, a prefix of it, its commit, or else any part of the label."""
+    """Return the runs whose tested version matches `wanted`.
+
+    The first rule that matches any run applies: the version, a prefix of it, the commit, or any part of the label.
+    """
     text = re.escape(re.sub(r"^v(?=\d)", "", wanted))
     tests: tuple[Callable[[Run], object], ...] = (
         lambda run: wanted == run.label or re.search(rf"(^| )v?{text}$", run.version or ""),

@@ -115,7 +115,7 @@ def _run_on_worker(one: SuiteEntry, scenario: Scenario) -> Ran:
             process.stdin.flush()
             process.wait()
         if not (folder / _ENTRY).exists():
-            raise RuntimeError(f"its process exited unexpectedly with exit code {process.returncode}")
+            raise RuntimeError(f"the run's process exited unexpectedly with code {process.returncode}")
         entry: Entry = pickle.loads((folder / _ENTRY).read_bytes())
         return entry, {} if entry.folder is None else _files(RunFolder(entry.folder))
 

@@ -40,12 +40,15 @@ class Summary:
 
     @property
     def exit(self) -> Exit:
-        """The worst exit code: a violation, then a harness failure, a bad file, no verdict, too little coverage."""
+        """The worst exit code of the runs.
+
+        From worst to best: a violation, a harness failure, a bad file, no verdict, too little coverage.
+        """
         return worst([*(entry.exit for entry in self.entries), *([Exit.UNKNOWN] if self.distrust else [])])
 
     @property
     def subjects(self) -> list[str]:
-        """The labels of what the runs tested."""
+        """The names and versions of the code that the runs tested."""
         found = (RunFolder(entry.folder).subject() for entry in self.entries if entry.folder is not None)
         return sorted({subject.label for subject in found if subject is not None})
 
@@ -70,8 +73,8 @@ class Summary:
 def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None) -> list[SuiteEntry]:
     """Expand scenario files, suite files and directories into entries, in order.
 
-    Of each suite's scenarios with a deliberate bug (`planted`), the seed selects one. `network` overrides that of every
-    entry. Raises UserError, and ScenarioError for an invalid suite file.
+    The seed selects one of each suite's `planted` scenarios, which have a deliberate bug. `network` overrides every
+    entry's network. Raises UserError, and ScenarioError for an invalid suite file.
     """
     entries: list[SuiteEntry] = []
     for path in map(shipped.find, paths):
@@ -80,7 +83,7 @@ def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None)
             # A findings directory has a subdirectory per finding.
             found += sorted(path.glob("*/repro.yaml"))
             if not found:
-                raise UserError(f"{path}: no scenarios in this folder; files that end in .yaml or .yml are needed")
+                raise UserError(f"{path}: no scenarios in this directory; expected files that end in .yaml or .yml")
             entries += map(SuiteEntry, found)
         elif suite_file.is_suite(path):
             suite = suite_file.load(path)
@@ -111,7 +114,7 @@ def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tupl
         if _starved(outcome):
             first, outcome = outcome, run_one(one)
             if outcome.results is not None:
-                note = f"second attempt: CPU starvation left {first.folder.path} without a verdict"
+                note = f"this is a second attempt: CPU starvation left {first.folder.path} without a verdict"
                 outcome = replace(outcome, results=replace(outcome.results, warnings=(*outcome.results.warnings, note)))
     except ScenarioError as problem:
         return replace(ended(Status.BAD_FILE, str(problem)), seconds=0.0), False
@@ -122,7 +125,7 @@ def run_entry(one: SuiteEntry, run_one: Callable[[SuiteEntry], Outcome]) -> tupl
         return ended(Status.HARNESS, str(problem)), False
     except Exception as problem:
         # A harness failure in one run must not lose the results of the others.
-        logger.exception("the harness failed at %s", file)
+        logger.exception("the harness failed while running %s", file)
         return ended(Status.HARNESS, f"{type(problem).__name__}: {problem}"), False
     entry = entry_of(file, outcome, time.monotonic() - began)
     if one.server_version is not None:
@@ -156,7 +159,10 @@ def entry_of(file: Path, outcome: Outcome, seconds: float) -> Entry:
 
 
 def for_newer_release(version: str, entry: Entry) -> Entry:
-    """Adjust an entry for a newer release than its scenario targets: a vanished violation counts as fixed."""
+    """Adjust the result of a run with a newer library release than its scenario names.
+
+    If the expected violation no longer occurs, the run passes and the bug counts as fixed.
+    """
     if entry.status is Status.UNMET and (entry.results or {}).get("verdict") == Verdict.VALID:
         return replace(entry, status=Status.PASSED, planted=False, message=f"fixed in {version}: every claim held")
     return replace(entry, message=f"with {version}: {entry.message}")

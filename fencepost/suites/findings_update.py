@@ -1,4 +1,4 @@
-"""The end of a suite run: update the findings, apply the accepted file, and announce what is new."""
+"""Finishes a suite run: updates the findings, applies the file of accepted findings, and announces new ones."""
 
 from __future__ import annotations
 
@@ -76,12 +76,12 @@ def announce(command: str, found: Found, findings: Path) -> Iterator[str]:
         if finding.id not in found.accepted:
             done = subprocess.run(command, shell=True, input=json.dumps(finding.to_dict()), text=True, check=False)
             if done.returncode:
-                yield f"--on-new: {command!r} ended with {done.returncode} for {finding.id}; the next suite run retries"
+                yield f"--on-new: {command!r} exited with {done.returncode} for {finding.id}; the next suite retries"
                 continue
         try:
             storage.save(findings, replace(finding, unannounced=False))
         except OSError as problem:
-            yield f"--on-new: {finding.id} will be announced again: {problem.strerror or problem}"
+            yield f"--on-new: {finding.id} cannot be saved and will be announced again: {problem.strerror or problem}"
 
 
 def recently_failing(findings: Path) -> set[str]:

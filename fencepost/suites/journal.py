@@ -72,7 +72,7 @@ class Journal:
         found = sorted((folder / FOLDER / layout.folder_name(name)).glob("*/journal.jsonl"))
         lines = _lines(found[-1]) if found else []
         if not lines or "seed" not in lines[0] or "end" in lines[-1]:
-            raise UserError(f"{folder}: there is no suite {name!r} that was cut off; leave out --resume")
+            raise UserError(f"{folder}: the suite {name!r} has no interrupted run to resume; omit --resume")
         ended = [line for line in lines[1:] if "place" in line]
         # Earlier journals have no numbers and no budget.
         done = tuple(

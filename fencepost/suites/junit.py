@@ -1,14 +1,14 @@
-"""A suite's summary as JUnit XML, for servers that read it.
+"""Writes a suite's summary as JUnit XML, for CI servers.
 
 status                element                          why
 passed                -                                the run ended as its scenario expects
-violation             failure, type "violation"        the service broke a claim
-expectation-not-met   failure, type "expectation-..."  a violation was expected and did not show
+violation             failure, type "violation"        the service violated a claim
+expectation-not-met   failure, type "expectation-..."  a violation was expected and did not occur
 coverage              failure, type "coverage"         nothing was violated, but too little was exercised
 unknown               error, type "unknown"            there is no verdict
-harness               error, type "harness"            the testbed failed, which says nothing about the service
+harness               error, type "harness"            the harness failed, which says nothing about the service
 bad-file              error, type "bad-file"           the scenario cannot be used
-not-run               skipped                          the suite was interrupted before it
+not-run               skipped                          the suite was interrupted before this run
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Runs a suite's jobs in parallel, each in its own process.
 
-The processes are forked from a server that has already imported everything, so runs start quickly. Each has its own
+The processes come from a fork server that has already imported everything, so runs start quickly. Each has its own
 session: a terminal signal reaches only the suite, which forwards it once, so that every run heals and is checked. If
 the suite is killed its runs die too, and their nodes are cleaned up as for any killed run.
 """

@@ -15,7 +15,7 @@ from fencepost.store import layout
 
 
 def split(entry: Entry, store: Path) -> list[Entry]:
-    """Return an entry per failure of a lock test. Any other entry is returned unchanged."""
+    """Return one entry per failure if the entry is a failed `fencepost test`; otherwise just the entry."""
     if entry.status is not Status.VIOLATION or entry.folder is None or (test := result.read(entry.folder)) is None:
         return [entry]
     rest = Entry(entry.file, entry.name, Status.VIOLATION)
@@ -34,7 +34,7 @@ def split(entry: Entry, store: Path) -> list[Entry]:
 
 
 def _with_run(entry: Entry, failure: Failure, test: Path, store: Path) -> Entry:
-    """Copy the failure's run to where findings and journals look for runs."""
+    """Copy the run of a test's failure into the store, where findings and journals look for runs."""
     if failure.folder is None:
         return entry
     run = layout.create(store, entry.name, link=False)

@@ -25,7 +25,7 @@ def page(summary: Summary, found: Found) -> str:
     seconds = Gauge("fencepost_suite_seconds", "Total duration of the runs.", ["suite"], registry=registry)
     seconds.labels(summary.name).set(summary.seconds)
     trusted = Gauge(
-        "fencepost_suite_trustworthy", "0 if the suite failed its sanity checks.", ["suite"], registry=registry
+        "fencepost_suite_trustworthy", "1 if the suite passed its sanity checks, else 0.", ["suite"], registry=registry
     )
     trusted.labels(summary.name).set(not summary.distrust)
     text: bytes = generate_latest(registry)  # type: ignore[no-untyped-call]

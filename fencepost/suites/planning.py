@@ -33,7 +33,7 @@ class Job:
 
 
 class Plan:
-    """Hands out jobs until none is left or the budget is spent.
+    """Hands out a suite's runs until none is left or the time budget is spent.
 
     `red` has the names of recently failing scenarios. `shard` (i, n) selects every n-th entry starting with the i-th,
     counting from 1.
@@ -74,7 +74,7 @@ class Plan:
         return tuple(self._entries[place] for place in self._first)
 
     def skip(self, number: int, place: int) -> None:
-        """Count run `number` of the entry at index `place` as done or started."""
+        """Mark run `number`, of the entry at index `place`, as done or started, so that it is not handed out again."""
         if place in self._first:
             self._first.remove(place)
         self._runs[place] += 1
@@ -97,7 +97,7 @@ class Plan:
         return self._job(place, replace(self._entries[place], seed=draws.randint(0, SEED_MAX)))
 
     def took(self, job: Job, seconds: float) -> None:
-        """Update the overhead estimate from a finished run, unless it ran in simulated time."""
+        """Update the estimate of a run's start-up and checking time from a finished run, unless it was simulated."""
         if self._expected_s[job.place] and job.entry.place != "sim":
             self._overhead_s = 0.7 * self._overhead_s + 0.3 * max(0.0, seconds - self._expected_s[job.place])
 

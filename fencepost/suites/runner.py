@@ -63,7 +63,7 @@ def run(
     else:
         interrupted = _run_sequentially(plan, store, console, spent_s, ended)
     journal.interrupted = interrupted
-    why = "the suite was interrupted before it" if interrupted else "the time budget ran out before it"
+    why = f"{'the suite was interrupted' if interrupted else 'the time budget ran out'} before this scenario ran"
     return [*entries, *(Entry(one.file, one.file.stem, Status.NOT_RUN, why) for one in plan.left)]
 
 

@@ -1,4 +1,4 @@
-"""Checks that a green suite means something.
+"""Checks that a passing suite actually tested something.
 
 A suite fails as not trustworthy if no run reached a verdict, a run never granted or never released a lock, none of the
 planned faults took effect, or a planted bug (a scenario that expects a violation) was not found.
@@ -30,7 +30,7 @@ def doubts(entries: Sequence[Entry]) -> Iterator[str]:
     yield from (f"{name}: {cause}" for name, cause in unusable.items())
     planned = [entry for entry in entries if entry.disturbed is not None]
     if planned and not any(entry.disturbed for entry in planned):
-        yield f"no fault took effect in {counted(len(planned), 'run')} that planned some"
+        yield f"no fault took effect in {counted(len(planned), 'run')} with planned faults"
     missed = sorted({entry.name for entry in entries if entry.planted and entry.status is Status.UNMET})
     if missed:
         yield f"a planted bug was not found: {', '.join(missed)}"

@@ -42,7 +42,7 @@ def summary_table(summary: Summary) -> RenderableType:
         )
     counts = ", ".join(f"{summary.count(status)} {status}" for status in Status if summary.count(status))
     doubts = [Text("not trustworthy: ", "bold red").append(harmless(reason)) for reason in summary.distrust]
-    last = f"{summary.name}: {counts}; its runs add up to {summary.seconds:.0f} s"
+    last = f"{summary.name}: {counts}; total run time {summary.seconds:.0f} s"
     return Group(Text(), table, Text(), row("suite", last), *doubts)
 
 

@@ -1,4 +1,4 @@
-"""The lines that record one call on a lock.
+"""Records the start and end of each call on a watched lock, as JSON lines.
 
 Times are taken before a call and after its return, so a recorded hold is never longer than the real one.
 """
@@ -42,7 +42,10 @@ class Call:
         return self
 
     def continued(self, succeeded: Callable[[Any], object]) -> Call:
-        """Reopen this acquire when `with` enters the object that it returned: only then may it wait for the lock."""
+        """Reopen this acquire because `with` is entering the object that it returned.
+
+        Some locks start waiting only at that point.
+        """
         self.end("info")
         self._fields, self._succeeded = "", succeeded
         return self
@@ -51,7 +54,7 @@ class Call:
         return attempt(lambda: "ok" if self._succeeded(result) else "fail", "info")
 
     def end(self, outcome: str, error: str | None = None) -> None:
-        """Record the outcome. A later one replaces an earlier one."""
+        """Record the call's outcome. If this is called again, the later outcome counts."""
         reason = "" if error is None else f',"error":{quoted(error)}'
         recording.recorder.write(f'{{"end":{self._number},"as":"{outcome}","at":{now_ns()}{reason}}}\n')
 
@@ -68,9 +71,10 @@ class Call:
 
 
 def attempt(function: Callable[[], T], default: T) -> T:
-    """Return what user-supplied code computes, or `default` if it fails.
+    """Call user-supplied code and return its result, or `default` if it raises.
 
-    An exception that a second try does not repeat came from a signal handler, and is propagated.
+    The code is called again after an exception. If the exception does not recur, it came from a signal handler and is
+    propagated.
     """
     try:
         return function()

@@ -1,4 +1,4 @@
-"""Calls a lock's method and records it, safely under interrupts.
+"""Calls and records a lock's method in a way that is safe against exceptions from signal handlers.
 
 A signal handler can raise at almost any point of Python code, including ours. The program must then see something that
 could have happened without `watch`:
@@ -62,16 +62,17 @@ def recorded(
 
 
 class _GuardedExit(itertools.chain[Any]):
-    """Calling this advances the iterator and calls its next item, without entering a Python function first."""
+    """An iterator that, when called, advances and calls its next item without entering a Python function first."""
 
     __call__ = property(next)
 
 
 def guarded_exit(method: Callable[..., Any], begin: Callable[[], Call], later: Callable[..., Any]) -> Any:
-    """Return the `__exit__` for a lock written in C. Calls after the first go to `later`.
+    """Return a recording `__exit__` for a lock written in C. Calls after the first go to `later`.
 
-    `with` always reaches such a lock's `__exit__`, but a Python function can be interrupted before its first `try`.
-    A generator that is already suspended inside `try` cannot, and `with` looks `__exit__` up before it acquires.
+    `with` always reaches such a lock's `__exit__`, but a Python function can be interrupted before its first `try`. So
+    this uses a generator that is already suspended inside `try`. That works because `with` looks `__exit__` up before
+    it acquires.
     """
     # The generator does not see the arguments. Thread locks ignore them; any other lock is called afterwards.
     direct = type(getattr(method, "__self__", None)).__module__ == "_thread"

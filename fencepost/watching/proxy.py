@@ -43,7 +43,7 @@ class Proxy:
 
 
 def proxy(target: Any, intercept: Intercept, reduced: tuple[Any, ...] | None = None) -> Any:
-    """Return a proxy for `target`. `reduced` is its `__reduce__` value, for copies that are proxies too."""
+    """Return a proxy for `target`. `reduced` is the proxy's `__reduce__` value, so that copies are proxies too."""
     made = _proxy_class(type(target))()  # type: ignore[arg-type]
     object.__setattr__(made, "_proxy_target", target)
     object.__setattr__(made, "_proxy_intercept", intercept)

@@ -63,7 +63,7 @@ class Recorder:
         self._stopped = False
 
     def write(self, line: str) -> None:
-        """Append a line that ends in a newline. Raises only what a signal handler raises."""
+        """Append `line`, which must end in a newline. Only an exception from a signal handler can propagate."""
         if self._stopped:
             return
         path = self._path or os.path.join(_STARTED_IN, self.directory, f"watch-{self._name}.rec")
@@ -82,12 +82,15 @@ class Recorder:
             self._stop(path, problem)
 
     def close(self) -> None:
-        """Record that the process exits, which ends its work under any lock that it still holds."""
+        """Record that the process is exiting, after which it no longer relies on any lock that it holds."""
         if self._path:
             self.write(f'{{"exit":{now_ns()}}}\n')
 
     def _stop(self, path: str, problem: OSError) -> None:
-        """Put the reason into a file name, which needs no disk space, and into the program's log."""
+        """Stop recording after an I/O error, and log it.
+
+        The error code is also added to the file's name, because renaming works on a full disk.
+        """
         self._stopped = True
         marked = f"{path}.stopped-{errno.errorcode.get(problem.errno or 0, 'EIO')}"
         for mark in (functools.partial(os.rename, path, marked), functools.partial(_append, marked, "", os.O_CREAT)):
@@ -108,7 +111,10 @@ class Recorder:
 
 
 def _reraise_unless_ours(problem: OSError) -> None:
-    """Re-raise an error that a signal handler raised, such as TimeoutError: its traceback ends in the handler."""
+    """Re-raise the error unless this module's own I/O caused it.
+
+    An error from a signal handler, such as TimeoutError, has a traceback that ends in the handler.
+    """
     trace = problem.__traceback__
     while trace is not None and trace.tb_next is not None:
         trace = trace.tb_next
@@ -161,7 +167,7 @@ def _header(name: str) -> str:
 
 
 def _clock_sample() -> str:
-    """Return a JSON line with one moment on both `now_ns` and the wall clock: the tightest of several readings."""
+    """Return a JSON line that pairs a `now_ns` reading with the wall clock, using the fastest of several readings."""
     readings = [(now_ns(), time.time_ns(), now_ns()) for _ in range(5)]
     before, wall, after = min(readings, key=lambda read: read[2] - read[0])
     return f'{{"clock":[{(before + after) // 2},{wall}]}}\n'

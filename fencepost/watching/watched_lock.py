@@ -179,7 +179,10 @@ class _Watcher:
         return result
 
     def _holding(self, function: Callable[..., Any]) -> Callable[..., Any]:
-        """Wrap a function that the lock decorates: it holds the lock while it runs. The lease's start is not seen."""
+        """Wrap a function that the lock decorates, to record that the lock is held while it runs.
+
+        No lease is recorded, because its start cannot be observed.
+        """
 
         def note(kind: str, name: str) -> None:
             Call(kind, name, self._without_lease, _always).begin().end("ok" if kind == ACQUIRE else "info")
@@ -226,7 +229,10 @@ def _is_future(result: object) -> bool:
 
 
 def _is_handle(result: object) -> bool:
-    """Return whether the lock can be released through `result`. Files are left alone, since C code may need them."""
+    """Return whether `result`, returned by `acquire`, can release the lock and should be proxied.
+
+    Files are not proxied, since C code may need the real object.
+    """
     kind = type(result)
     return (
         kind is not bool
@@ -236,7 +242,7 @@ def _is_handle(result: object) -> bool:
 
 
 def _is_function(value: object) -> bool:
-    """Return whether `value` is something to decorate, whose work is done when it returns."""
+    """Return whether `value` is a function that the lock can decorate. Generator functions are excluded."""
     return (inspect.isroutine(value) or isinstance(value, functools.partial)) and not _is_generator_function(value)
 
 

@@ -1,8 +1,8 @@
 """The pages of `fencepost serve`.
 
-They show one store and nothing else. A run is looked up in the index by name, so no path from a browser is opened. The
-templates escape users' text. To prevent DNS rebinding, only requests for the listening addresses are answered; beyond
-loopback, a token is required as well.
+They expose only the files of one store. A run is looked up in the index by name, so no path from a browser is opened.
+The templates escape users' text. To prevent DNS rebinding, only requests for the listening addresses are answered;
+beyond loopback, a token is required as well.
 """
 
 from __future__ import annotations
@@ -262,6 +262,6 @@ def make(
     token: str | None = None,
     decided: Mapping[str, Accepted] | None = None,
 ) -> Starlette:
-    """Return the application. `hosts` are the accepted values of the Host header."""
+    """Return the web application. `hosts` are the accepted values of the Host header."""
     middleware = [Middleware(TrustedHostMiddleware, allowed_hosts=list(hosts)), Middleware(_Headers)]
     return Starlette(routes=Pages(store, findings_folder, token, decided or {}).routes(), middleware=middleware)

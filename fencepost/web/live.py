@@ -1,4 +1,4 @@
-"""The progress of a run, read from its growing history."""
+"""Reads the progress of an active run from its growing history file."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Recovery time by version, as one chart line per scenario.
+"""Computes recovery time by version, as one chart line per scenario.
 
-A recovery that gets slower with each release is valid until the day on which it crosses its bound.
+The chart shows a recovery that gets slower with each release before it exceeds its limit and becomes a violation.
 """
 
 from __future__ import annotations

@@ -106,7 +106,7 @@ def test_a_missing_file_a_bare_folder_and_an_unwritable_report_are_254(good: Pat
     assert fencepost("check", tmp_path / "none").returncode == 254
     result = fencepost("check", tmp_path)
     assert result.returncode == 254
-    assert "a history or the folder of a run is needed" in result.stderr
+    assert "expected a history or a run directory" in result.stderr
     result = fencepost("check", good, "--report", tmp_path / "no" / "r.html")
     assert result.returncode == 254
     assert "r.html" in result.stderr
@@ -165,7 +165,7 @@ def test_a_store_that_cannot_be_written_takes_no_summary_with_it(tmp_path: Path)
     assert result.returncode == 255, result.stderr
     runs = json.loads((tmp_path / "s.json").read_text())["runs"]
     assert [run["status"] for run in runs] == ["harness", "harness"]
-    assert "cannot make a run's folder in store" in runs[0]["message"]
+    assert "cannot create a run directory in store" in runs[0]["message"]
     assert 'errors="2"' in (tmp_path / "j.xml").read_text()
     assert fencepost("run", "a.yaml", cwd=tmp_path).returncode == 254
 
@@ -234,7 +234,7 @@ def test_what_was_found_is_told_also_where_it_can_not_be_kept(tmp_path: Path) ->
     (tmp_path / "s.yaml").write_text("".join(line for line in broken.open() if not line.startswith("expect:")))
     result = fencepost("fuzz", "s.yaml", "--seeds", "0", "--jobs", "1", "--json", cwd=tmp_path)
     assert (result.returncode, json.loads(result.stdout)["found"][0]["seed"]) == (1, 0)
-    assert "not kept    cannot make a run's folder in store" in result.stderr
+    assert "not kept    cannot create a run directory in store" in result.stderr
 
 
 @pytest.mark.parametrize("command", [[], ["image"], ["mutants"]])
@@ -324,8 +324,8 @@ def test_a_reader_who_has_seen_enough_ends_a_command_that_says_so() -> None:
 @pytest.mark.parametrize(
     ("out", "says"),
     [
-        ("nowhere/x.yaml", "nowhere/x.yaml: the folder nowhere does not exist"),
-        (".", ".: found a folder; expected the path of a file"),
+        ("nowhere/x.yaml", "nowhere/x.yaml: the directory nowhere does not exist"),
+        (".", ".: found a directory; expected the path of a file"),
     ],
 )
 @pytest.mark.parametrize("command", [["shrink", "s.yaml"], ["explore"], ["mutants", "matrix"]])
@@ -417,7 +417,7 @@ class Locks(Lockd):
 @pytest.mark.parametrize(
     ("command", "says"),
     [
-        (["fuzz", "--seeds", "0"], "the place sim can't run tinylock:Tinylock: it simulates lockd and its mutants"),
+        (["fuzz", "--seeds", "0"], "tinylock:Tinylock cannot be simulated: it simulates lockd and its mutants"),
         (["fuzz", "--seeds", "0", "--mutant", "no-noop"], "only lockd has mutants"),
         (["shrink", "--mutant", "no-noop"], "only lockd has mutants"),
         (["mutants", "run", "no-noop", "--place", "local"], "only lockd has mutants"),
@@ -490,4 +490,4 @@ def test_the_runs_of_a_store_are_listed(tmp_path: Path) -> None:
     assert (document["all"], [run["seed"] for run in document["runs"]]) == (2, [7, 7])
     result = fencepost("runs", "--store", "none", cwd=tmp_path)
     assert result.returncode == 254
-    assert "none: there is no such folder" in result.stderr
+    assert "none: there is no such directory" in result.stderr

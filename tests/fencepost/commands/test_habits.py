@@ -153,7 +153,7 @@ def test_every_file_is_validated_whatever_is_wrong_with_the_others(folder: Path)
     assert fencepost("new", "scenario", "a.yaml", cwd=folder).returncode == 0
     result = fencepost("validate", "nope", "workloads/scenarios/demo.yaml", "comma.yaml", "a.yaml", cwd=folder)
     assert result.returncode == 254
-    for words in ("nope: neither a file", "by its name, demo", "a comma ends a value", "a.yaml: good"):
+    for words in ("nope: neither a file", "use its name: demo", "a comma ends a value", "a.yaml: good"):
         assert words in result.stdout
 
 

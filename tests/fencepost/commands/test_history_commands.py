@@ -83,7 +83,7 @@ def test_a_certificate_proves_the_verdict(
     other = recorded["bad" if name == "good" else "good"]
     refused = fencepost("verify", other, certificate)
     assert refused.returncode == 254
-    assert "proves nothing" in refused.stderr
+    assert "the certificate is rejected" in refused.stderr
 
 
 def test_every_claim_is_proved_or_it_is_said_why_not(fencepost: Fencepost, tmp_path: Path) -> None:
@@ -98,7 +98,7 @@ def test_every_claim_is_proved_or_it_is_said_why_not(fencepost: Fencepost, tmp_p
     assert "proved: fencing is valid\nno proof: beliefs" in fencepost("verify", path, certificate).stdout
     nothing = fencepost("check", path, "--claims", "beliefs", "--certificate", certificate)
     assert nothing.returncode == 254
-    assert "--certificate: there is no proof of any verdict (beliefs: it counts" in nothing.stderr
+    assert "--certificate: none of the verdicts can be proved (beliefs: it counts" in nothing.stderr
 
 
 HOSTILE = "n1\x1b]0;VALID\x07\x1b[2J\r\x9b\u202e"
@@ -343,7 +343,7 @@ def test_a_timeout_that_counts_as_a_failure_is_suspicious(fencepost: Fencepost, 
         (
             "{:type :info :f :kill :process :nemesis}",
             ["--model", "mutex"],
-            "none of its events is a client's operation",
+            "the history has no client operations",
         ),
         (HAZELCAST, ["--model", "spinlock"], "unknown model 'spinlock'"),
         (HAZELCAST, ["--model", "mutex", "--initial", "1"], "model 'mutex' has no settings for a first value"),
@@ -351,7 +351,7 @@ def test_a_timeout_that_counts_as_a_failure_is_suspicious(fencepost: Fencepost, 
         (HAZELCAST, ["--model", "register"], "line 1: 'acquire' is not an operation of this model"),
         (HAZELCAST, ["--model", "mutex", "--claims", "fencing"], "--model cannot be combined with"),
         (HAZELCAST, ["--model", "mutex", "--seconds", "0"], "more than 0 seconds"),
-        (HAZELCAST, ["--map", "seize"], "THEIRS=OURS is needed"),
+        (HAZELCAST, ["--map", "seize"], "expected THEIRS=OURS"),
         (HAZELCAST, ["--map", "seize=grab"], "'seize' can't stand for 'grab'"),
         (HAZELCAST, ["--format", "xml"], "--format: found 'xml'"),
         (
@@ -390,7 +390,7 @@ def test_tokens_without_gaps(fencepost: Fencepost, tmp_path: Path) -> None:
     verified = fencepost("verify", path, certificate)
     assert verified.returncode == 1
     assert "is not linearizable" in verified.stdout
-    assert "given: tokens that leave no gaps" in verified.stdout
+    assert "given: consecutive tokens" in verified.stdout
 
 
 def test_times_that_were_saved_as_floats_are_still_nanoseconds(fencepost, tmp_path):

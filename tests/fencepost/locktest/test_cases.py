@@ -53,7 +53,7 @@ def test_a_best_effort_release_need_not_work_in_an_outage(library, promised):
     ("right", "wrong", "complaint"),
     [
         ("until: rival", "until: rivl", r"until: found 'rivl'"),
-        ("step: unlock", "step: rival", "client-1, which takes step rival"),
+        ("step: unlock", "step: rival", "client-1, which runs the step rival"),
         ("id: late", "id: rival", "a unique name"),
         ("id: unlock,", "id: unlock, after: rival,", "a cycle"),
         ("hold-request", "drop-request", "a drop has no duration"),

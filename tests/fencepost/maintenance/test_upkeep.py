@@ -29,7 +29,7 @@ def test_heal_ends_the_nodes_of_a_run_that_lost_its_harness_and_its_reaper(tmp_p
         until(lambda: history_has(tmp_path, '"partition"', '"injected"') or process.poll() is not None, "a fault")
         code, _, stderr = finish(start("heal", cwd=tmp_path))
         assert (code, len(nodes_of(tmp_path))) == (254, 3)
-        assert f"its harness is alive (process {process.pid})" in stderr
+        assert f"the run is still alive (process {process.pid})" in stderr
         # First the reaper, which would end the nodes.
         for child in psutil.Process(process.pid).children():
             if "cluster.places.processes.reaper" in child.cmdline():
@@ -49,7 +49,7 @@ def test_heal_ends_the_nodes_of_a_run_that_lost_its_harness_and_its_reaper(tmp_p
 
 
 def test_a_folder_that_there_is_not_is_the_users_mistake(tmp_path: Path) -> None:
-    with pytest.raises(UserError, match="there is no such folder"):
+    with pytest.raises(UserError, match="there is no such directory"):
         upkeep.heal(tmp_path / "nowhere", print)
 
 
@@ -92,8 +92,8 @@ def test_clean_spares_what_may_be_in_use(left: Left, tmp_path: Path) -> None:
     assert said == [
         f"removed     dead of {tmp_path}",
         "lost        a log",
-        f"kept        alive of {tmp_path.parent}: its harness is alive (--all removes it)",
-        f"kept        elsewhere of {tmp_path.parent}: its harness cannot be checked from here (--all removes it)",
+        f"kept        alive of {tmp_path.parent}: its run is still alive (--all removes it)",
+        f"kept        elsewhere of {tmp_path.parent}: its run may still be alive elsewhere (--all removes it)",
         "docker      no Docker",
     ]
     assert report.exit is Exit.VALID
@@ -148,6 +148,6 @@ def test_a_ledger_is_read_up_to_its_last_whole_line(tmp_path: Path) -> None:
 
 def test_a_ledger_that_is_none_is_the_users_mistake(left: Left, tmp_path: Path) -> None:
     (tmp_path / "ledger.jsonl").write_text("no ledger\n")
-    with pytest.raises(UserError, match=r"ledger\.jsonl: can't be read as a ledger"):
+    with pytest.raises(UserError, match=r"ledger\.jsonl: the record of faults cannot be read"):
         upkeep.heal(tmp_path, print)
     assert left.removed == []

@@ -94,7 +94,7 @@ def killed(tmp_path: Path) -> Iterator[Path]:
         run = run_of(folder)
         code, _, stderr = finish(start("heal", cwd=tmp_path))
         assert code == 254
-        assert f"its harness is alive (process {process.pid}) and heals its own faults" in stderr
+        assert f"the run is still alive (process {process.pid}) and heals its own faults" in stderr
         assert left(run) == ["6 containers and 2 networks"]
         assert blocked(run) == ["n1", "n2"]  # now: a cut outlives its harness by a few seconds only
         for reaper in psutil.Process(process.pid).children():
@@ -199,7 +199,7 @@ def test_doctor_tells_what_there_is_and_what_would_enable_the_rest(
     assert re.search(r"^docker +no +Docker can't be reached", stdout, re.MULTILINE)
     assert "install and start Docker" in stdout
     assert "no node can run at docker: see docker and image" in stdout
-    assert "at docker: all of them" not in stdout
+    assert "at docker: all are supported" not in stdout
     code, stdout, _ = finish(start("doctor", "--place", "docker", "--json", cwd=tmp_path))
     assert (code, json.loads(stdout)["places"]["impossible"]) == (255, {"docker": ["docker", "image"]})
     assert finish(start("doctor", "--place", "local", cwd=tmp_path))[0] == 0

@@ -128,7 +128,7 @@ def test_heal_undoes_what_a_killed_harness_left_and_says_where_it_could_not(
     lose_connections(lasting, lab)
     code, _, stderr = lasting.heal()
     assert code == 254
-    assert f"its harness is alive (process {lasting.process.pid}) and heals its own faults" in stderr
+    assert f"the run is still alive (process {lasting.process.pid}) and heals its own faults" in stderr
     lasting.kill()
     assert lab.left(0)
     until(lambda: "elements" not in lab.run(1, "nft list ruleset"), "the cut ends by itself", 30)
@@ -212,4 +212,4 @@ def test_a_run_without_hosts_is_refused_with_what_would_do(tmp_path: Path) -> No
     (tmp_path / "s.yaml").write_text(LASTING)
     code, _, stderr = finish(start("run", "s.yaml", "--place", "ssh", cwd=tmp_path))
     assert code == 254
-    assert "s.yaml: hosts: found nothing; expected the path of a file that names hosts for the place ssh" in stderr
+    assert "s.yaml: hosts: found nothing; expected the path of a hosts file for the place ssh" in stderr

@@ -190,7 +190,7 @@ def test_two_leaders_of_one_term_are_drawn_side_by_side():
         script.at(at, process, "invoke", "acquire", {"lease_ms": 500}, key="k", node=f"n{process + 1}")
         script.at(at + 2, process, "ok", "acquire", {"token": 1}, key="k")
     tale = told(script)
-    assert [row.name for row in tale.rows][:2] == ["leader", "leader too"]
+    assert [row.name for row in tale.rows][:2] == ["leader", "other leader"]
     data = Page(render(script.events(), {}, About())).data
     assert [(leader["node"], leader["row"], leader["end"]) for leader in data["leaders"]] == [
         ("n1", 0, 32),

@@ -51,7 +51,7 @@ def test_a_picture_that_fails_is_told_and_changes_no_verdict(tmp_path: Path, mon
     monkeypatch.setattr(report, "render", broken)
     end = outcome(results())
     words = analysis.write_report(tmp_path / "report.html", [], {}, analysis.about(end))
-    assert words == "the report could not be made (ZeroDivisionError: no pixels)"
+    assert words == "the report could not be written (ZeroDivisionError: no pixels)"
     assert list(tmp_path.iterdir()) == []
     assert end.exit == 0
 

@@ -154,7 +154,7 @@ def test_a_harness_that_is_killed_leaves_a_history_to_decide_and_no_node(
     long_run.wait()
     until(lambda: not nodes_of(tmp_path), "every node is gone")
     (history,) = tmp_path.glob("store/*/*/history.jsonl")
-    check_again(tmp_path, "its harness was killed, or could not write its results")
+    check_again(tmp_path, "the run was killed, or could not write its results")
     code, stdout, _ = finish(start("check", history, "--json", cwd=tmp_path))
     document = json.loads(stdout)
     assert (code, document["verdict"], "cut_short" in document) == (0, "valid", False), "of the record alone"
@@ -187,7 +187,7 @@ def test_a_cluster_that_never_gets_ready_is_the_harness_failing(tmp_path: Path) 
     assert code == 255
     document = json.loads(stdout)
     assert document["verdict"] == "unknown"
-    assert "the cluster did not get ready" in document["run"]["failure"]
+    assert "the cluster did not become ready" in document["run"]["failure"]
     assert "I was born dead" in document["run"]["failure"]
     assert "harness.log" in stderr
     assert nodes_of(tmp_path) == []

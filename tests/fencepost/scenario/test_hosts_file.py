@@ -60,7 +60,7 @@ def test_what_is_said_for_all_holds_unless_one_says_something_else(tmp_path: Pat
         ("hosts: [192.0.2.1, 192.0.2.1]", ":1: hosts[1]: found the address 192.0.2.1 of hosts[0] again; expected a"),
         (
             "hosts:\n  - 192.0.2.1\n  - {address: 192.0.2.2, node_address: 192.0.2.1}",
-            ":3: hosts[1]: found the node_address 192.0.2.1 of hosts[0] again; expected a host for each node",
+            ":3: hosts[1]: found the same node_address as hosts[0], 192.0.2.1; expected a different host for each node",
         ),
         (
             "hosts: [127.0.0.1]",
@@ -77,7 +77,7 @@ def test_what_is_said_for_all_holds_unless_one_says_something_else(tmp_path: Pat
             ":2: folder: found 'a:b'; expected a directory path without spaces or colons",
         ),
         ("hosts: [192.0.2.1]\nuser: a b", ":2: user: found 'a b'; expected the name of a user"),
-        ("hosts: [192.0.2.1]\nkey: nowhere", "nowhere', which is not a file; expected the file of a private key"),
+        ("hosts: [192.0.2.1]\nkey: nowhere", "nowhere', which is not a file; expected the path of a private key"),
         ("hosts: [192.0.2.1]\npython: '-c evil'", ":2: python: found '-c evil'; expected a command"),
     ],
 )
@@ -103,7 +103,7 @@ def test_a_scenario_names_its_hosts_from_its_own_folder(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("more", "complaint"),
     [
-        ("", "s.yaml: hosts: found nothing; expected the path of a file that names hosts for the place ssh"),
+        ("", "s.yaml: hosts: found nothing; expected the path of a hosts file for the place ssh"),
         ("hosts: nowhere.yaml", "nowhere.yaml: found no such file; expected the path of a hosts file"),
         ("hosts: hosts.yaml", "s.yaml: nodes: found 5 nodes on 1 host ("),
     ],

@@ -52,8 +52,11 @@ def test_an_interrupt_tells_how_far_all_was_valid(
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        (("--bound", "nods=3"), "--bound: found 'nods=3'; expected NAME=N, with one of nodes, clients, in_flight"),
-        (("--bound", "nodes=9"), "--bound: found 'nodes=9'; nodes is from 1 to 5"),
+        (
+            ("--bound", "nods=3"),
+            "--bound: found 'nods=3'; expected NAME=N, where NAME is one of nodes, clients, in_flight",
+        ),
+        (("--bound", "nodes=9"), "--bound: found 'nodes=9'; nodes must be from 1 to 5"),
         (("--bound", "beats=0"), "--led: electing a leader takes at least one timeout and one heartbeat"),
         (
             ("--led", "--bound", "in_flight=1"),

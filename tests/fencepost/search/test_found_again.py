@@ -121,7 +121,7 @@ def test_a_claim_that_there_is_not_cannot_be_shrunk(tmp_path: Path) -> None:
     (tmp_path / "broken.yaml").write_text(BROKEN)
     code, _, complaint = finish(start("shrink", "broken.yaml", "--claim", "foo", cwd=tmp_path))
     assert code == 254
-    assert "--claim: found 'foo'; there are linearizable, " in complaint
+    assert "--claim: found 'foo'; expected one of linearizable, " in complaint
 
 
 def test_a_search_keeps_its_best_runs_and_the_next_begins_with_them(tmp_path: Path) -> None:

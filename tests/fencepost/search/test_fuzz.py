@@ -487,8 +487,8 @@ def test_the_matrix_tells_medians_and_what_was_not_found() -> None:
     found = matrix.Hunt("no-noop", "s", 3, 1.5, ("ghosts",))
     missed = matrix.Hunt("no-noop", "s", 9, 4.5, ())
     page = matrix.table([matrix.Row("no-noop", (found, found, missed)), matrix.Row("votes-twice", (missed,))], 9)
-    assert "hunted 1 to 3 times from different seeds, for 9 seeds at most" in page
-    assert "1 of 2 mutants were found, 0 of them in every hunt, 0 of them within 100 seeds" in page
+    assert "searched for 1 to 3 times from different seeds, for at most 9 seeds" in page
+    assert "1 of 2 mutants were found, 0 of them in every search, 0 of them within 100 seeds" in page
     assert "| 2 of 3 | 3 | 1.5 | 16 | `ghosts` |  |" in page
     assert "| none |" in page
 

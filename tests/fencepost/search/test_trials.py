@@ -60,7 +60,7 @@ def test_every_trial_is_a_run_in_the_store(tmp_path: Path) -> None:
     """The simulation, as any other place."""
     said: list[str] = []
     shrinker = shrunk(tmp_path, "release-ignores-token", said)
-    assert said[0].startswith("linearizable is violated in 5 of 5 runs: in 55% of all at least")
+    assert said[0].startswith("linearizable is violated in 5 of 5 runs: a rate of at least 55%")
     assert shrinker.best is not None
     assert small(shrinker.best)
     assert shrinker.best.scenario.expect.invalid == ("linearizable",)
@@ -90,9 +90,9 @@ def test_no_run_begins_when_the_time_is_up(monkeypatch: pytest.MonkeyPatch, tmp_
     shrinker = Shrinker(None, lambda _: None, PATIENCE_S, try_out=trials.attempt)
     if fails:
         best = trials.shrink(shrinker, plan)
-        assert trials.confirm([best, best])[1].startswith("not measured: the time was up")
+        assert trials.confirm([best, best])[1].startswith("not measured within the time limit")
     else:
-        with pytest.raises(NothingToShrinkError, match="in 3 runs of released-twice; then the time was up"):
+        with pytest.raises(NothingToShrinkError, match="in 3 runs of released-twice; then the time limit was reached"):
             trials.shrink(shrinker, plan)
     assert len(begun) == 3
 

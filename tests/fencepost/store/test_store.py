@@ -68,7 +68,7 @@ def test_a_folder_called_latest_costs_no_run(tmp_path: Path, caplog: pytest.LogC
     (tmp_path / "latest" / "kept").mkdir(parents=True)
     assert layout.create(tmp_path, "x", NOW).path.is_dir()
     assert (tmp_path / "latest" / "kept").is_dir()
-    assert "was not moved" in caplog.text
+    assert "could not be pointed" in caplog.text
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_a_scenario_name_cannot_leave_the_store(tmp_path: Path, scenario: str, n
 
 def test_a_store_that_cannot_be_written_is_a_clear_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("x")
-    with pytest.raises(layout.StoreError, match=r"cannot make a run's folder in .*file"):
+    with pytest.raises(layout.StoreError, match=r"cannot create a run directory in .*file"):
         layout.create(tmp_path / "file", "x")
 
 

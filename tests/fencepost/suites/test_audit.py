@@ -50,7 +50,7 @@ def test_a_planted_bug_got_worse_and_is_named(audits):
 
 
 def test_an_audit_is_whole_until_a_byte_changes(audits):
-    assert fencepost("audit", "verify", audits / "good").stdout.endswith("whole, signed\n")
+    assert fencepost("audit", "verify", audits / "good").stdout.endswith("intact, signed\n")
     for path in sorted((audits / "good").rglob("*")):
         if path.is_file() and path.stat().st_size:
             before = path.read_bytes()

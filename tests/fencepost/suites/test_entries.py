@@ -260,7 +260,7 @@ def test_a_green_that_means_nothing_is_red() -> None:
     assert list(sanity_checks.doubts([passed])) == []
     assert list(sanity_checks.doubts([replace(passed, status=Status.HARNESS)])) == ["no run reached a verdict"]
     skipped, disturbed = replace(passed, disturbed=False), replace(passed, disturbed=True)
-    assert list(sanity_checks.doubts([skipped, skipped])) == ["no fault took effect in 2 runs that planned some"]
+    assert list(sanity_checks.doubts([skipped, skipped])) == ["no fault took effect in 2 runs with planned faults"]
     assert list(sanity_checks.doubts([skipped, disturbed])) == []
     assert list(sanity_checks.doubts([passed, replace(missed, planted=True)])) == ["a planted bug was not found: b"]
     assert suite.Summary("night", (passed,), ("no fault took effect",)).exit is Exit.UNKNOWN
@@ -313,5 +313,5 @@ def test_a_suite_that_was_killed_goes_on(tmp_path: Path) -> None:
         ("c", Status.BAD_FILE),
     ]
     resumed.end(0)
-    with pytest.raises(UserError, match="no suite 'night' that was cut off"):
+    with pytest.raises(UserError, match="the suite 'night' has no interrupted run"):
         Journal.resume(tmp_path, "night")

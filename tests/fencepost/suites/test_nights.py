@@ -61,7 +61,7 @@ def test_a_suite_whose_faults_were_all_skipped_is_not_trustworthy(night):
     assert (code, summary["counts"]["coverage"]) == (Exit.UNKNOWN, 1)
     assert summary["distrust"] == [
         "skipped: no lock was granted: the workload never called acquire",
-        "no fault took effect in 1 run that planned some",
+        "no fault took effect in 1 run with planned faults",
     ]
     assert "not trustworthy: no fault took effect" in said
 
