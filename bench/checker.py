@@ -120,7 +120,7 @@ def _measure(path: Path) -> dict[str, float | str]:
     from checker.columns import claims as column_claims
     from checker.columns import sweep as column_sweep
     from checker.columns.reader import read_columns
-    from checker.explain.finding_messages import Narrator
+    from checker.explain.finding_messages import FindingBuilder
     from checker.history import paused_collector
     from checker.timeline import Timeline
 
@@ -132,7 +132,7 @@ def _measure(path: Path) -> dict[str, float | str]:
             (key, column_sweep.decide(column_sweep.Lock(columns, rows))) for key, rows in columns.by_key.items()
         ]
         marks.append(time.process_time())
-        narrator = Narrator(Timeline.of(columns.others))
+        narrator = FindingBuilder(Timeline.of(columns.others))
         others = [
             column_claims.check_mutual_exclusion(columns, narrator, Timeline.of(columns.others), clock_error=0.01),
             column_claims.check_fencing(columns, narrator, tokens_span_keys=True),

@@ -24,8 +24,8 @@ from typing import NamedTuple
 from cluster.mutants import MUTANTS
 from fencepost.scenario import Scenario, load
 from fencepost.search import corpus, scenario_schedule
-from fencepost.search.fuzz import Guide, jobs_of, work
-from fencepost.search.kill_matrix import SEED_STRIDE, SUITED
+from fencepost.search.fuzz import CoverageGuide, jobs_of, work
+from fencepost.search.kill_matrix import SEED_STRIDE, TARGETED_SCENARIOS
 from fencepost.search.simulated_run import simulate
 
 MOST_S = 600.0
@@ -57,7 +57,7 @@ def command() -> None:
     simulate(replace(min(shipped, key=scenario_schedule.cost), place="sim"))  # warm up, so that imports are not timed
     ways: dict[str, list[Search]] = {way: [] for way in WAYS if way in (chosen.only or WAYS)}
     print(f"{'mutant':<28}" + "".join(f"{way + ' s':>12}{'runs':>7}" for way in ways))
-    for mutant in chosen.mutants or sorted(set(MUTANTS) - set(SUITED)):
+    for mutant in chosen.mutants or sorted(set(MUTANTS) - set(TARGETED_SCENARIOS)):
         scenarios = [replace(one, mutant=mutant) for one in shipped]
         # Each mutant gets its own seeds, or one lucky seed would count many times.
         first = chosen.first + SEED_STRIDE * sorted(MUTANTS).index(mutant)
@@ -78,8 +78,8 @@ def search(
     scenarios: Sequence[Scenario], first: int, most_s: float, kept: Iterable[Scenario], *, guided: bool
 ) -> Search:
     """Fuzz until the scenarios' mutant is found, for at most `most_s` CPU seconds."""
-    planned = jobs_of(scenario_schedule.turns(scenarios, scenario_schedule.SHIPPED_SHARE, first))
-    guide = Guide(planned, kept)
+    planned = jobs_of(scenario_schedule.schedule(scenarios, scenario_schedule.SHIPPED_SHARE, first))
+    guide = CoverageGuide(planned, kept)
     started, runs = time.process_time(), 0
     while time.process_time() - started < most_s:
         ran = work(replace(next(guide if guided else planned), twice=False, edges=guided))

@@ -19,7 +19,7 @@ from cluster.libraries import adapter_metadata
 from fencepost.scenario import Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.search import library_fuzz
-from fencepost.search.fuzz import Ran
+from fencepost.search.fuzz import JobResult
 from fencepost.suites import latest_releases
 
 #: Adapter variants to test besides the first class of each file.
@@ -44,7 +44,7 @@ def entry(name: str, folder: Path) -> SuiteEntry:
     return SuiteEntry(file)
 
 
-def row(scenario: Scenario, runs: Sequence[Ran]) -> str:
+def row(scenario: Scenario, runs: Sequence[JobResult]) -> str:
     """Return the table row of a library. Runs in which the harness failed are not counted."""
     judged = [one for one in runs if one.failure is None]
     claims = Counter(claim for one in judged for claim in one.violated)
@@ -62,16 +62,16 @@ def search() -> int:
     parser = argparse.ArgumentParser(prog="python -m bench.libraries", description=__doc__)
     parser.add_argument("adapters", nargs="*", metavar="ADAPTER", help="default: all")
     parser.add_argument(
-        "--seeds", type=int, default=len(library_fuzz.WORKS), help="the number of seeds, starting from 0"
+        "--seeds", type=int, default=len(library_fuzz.PROFILES), help="the number of seeds, starting from 0"
     )
     parser.add_argument("--jobs", type=int, default=16, help="the number of parallel runs")
     parser.add_argument("--store", type=Path, default=Path("store"), help="the directory that stores runs")
     chosen = parser.parse_args()
     if unknown := set(chosen.adapters) - set(names()):
         parser.error(f"there is no adapter {', '.join(sorted(unknown))}; there are {', '.join(names())}")
-    runs: list[Ran] = []
+    runs: list[JobResult] = []
 
-    def told(ran: Ran, folder: Path | None) -> None:
+    def told(ran: JobResult, folder: Path | None) -> None:
         runs.append(ran)
         _say(f"{ran.scenario} seed {ran.seed}: {ran.failure or ', '.join(ran.violated) or 'nothing'}  {folder}")
 
@@ -81,7 +81,7 @@ def search() -> int:
         searched = library_fuzz.Search(scenarios, range(chosen.seeds), keep_going=True, for_s=None)
         tally = searched.run(chosen.jobs, chosen.store, told)
     rows = {str(one.library): row(one, [ran for ran in runs if ran.scenario == one.name]) for one in scenarios}
-    print(HEAD + "\n".join(rows.values()), searched.words(), sep="\n\n")
+    print(HEAD + "\n".join(rows.values()), searched.describe(), sep="\n\n")
     return int(tally.interrupted or bool(tally.failed))
 
 

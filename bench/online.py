@@ -128,7 +128,7 @@ def _run(operations: int, watch: Watch, seed: int) -> tuple[float, float, int]:
 
 
 def _fail(alarm: Alarm) -> None:
-    raise AssertionError(alarm.words())
+    raise AssertionError(alarm.describe())
 
 
 async def _load(operations: int, observe: Callable[[Event], object] | None, seed: int, history: Path) -> int:

@@ -37,7 +37,7 @@ from checker.claims import (
     semaphore_permits,
 )
 from checker.claims.exemptions import Exemptions
-from checker.explain.finding_messages import Narrator
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
 from checker.operations import LOST
@@ -60,7 +60,7 @@ class _Case(msgspec.Struct, frozen=True):
     history: History
     settled: Settled
     timeline: Timeline
-    narrator: Narrator
+    narrator: FindingBuilder
     options: Options
     promises: Promises
     found: Mapping[str, int]
@@ -76,7 +76,7 @@ def _mutual_exclusion(case: _Case) -> ClaimResult:
     claim, history, ordered = mutual_exclusion, case.settled.history, case.promises.tokens != "none"
     decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered, prefilter=case.prefilter)
     return claim.with_exemptions(
-        history, case.exemptions, decide, partial(overlaps.clashes, ordered=ordered, prefilter=True)
+        history, case.exemptions, decide, partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
     )
 
 
@@ -185,7 +185,7 @@ def check(
         if coverage_floor.applies(options):
             found |= coverage_floor.measure(history.by_key.values(), history.events, timeline, options)
         settled = _settled(history, options)
-        case = _Case(history, settled, timeline, Narrator(timeline), options, promises, found, exemptions, wanted)
+        case = _Case(history, settled, timeline, FindingBuilder(timeline), options, promises, found, exemptions, wanted)
         bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]
         results = {}
         for claim in wanted:
@@ -258,7 +258,7 @@ def granted(history: History) -> list[Operation]:
     return [one for one in history.operations if one.f == "acquire" and one.outcome == "ok"]
 
 
-def _token_missing(claim: str, grants: list[Operation], narrator: Narrator, *, promised: bool) -> ClaimResult:
+def _token_missing(claim: str, grants: list[Operation], narrator: FindingBuilder, *, promised: bool) -> ClaimResult:
     """Return the result of a token claim for `grants` that lack a token, although tokens are promised or others have
     one."""
     verdict = Verdict.INVALID if promised and claim == "fencing" else Verdict.UNKNOWN

@@ -103,10 +103,12 @@ class Fault:
     healing: int | None = None
     healing_s: float | None = None
 
-    def words(self) -> str:
+    def describe(self) -> str:
         where = f" of {', '.join(self.targets)}" if self.targets else ""
         until = "not healed" if self.end_s is None else f"to {self.end_s:.3f} s"
         return f"{self.kind}{where} ({self.id}, {self.start_s:.3f} s {until})"
+
+    words = describe  # the released name
 
     def to_dict(self) -> dict[str, Any]:
         plain = {name: getattr(self, name) for name in self.__slots__}
@@ -167,7 +169,7 @@ class ClaimResult:
         }
 
 
-def _earned(result: ClaimResult) -> ClaimResult:
+def _unless_vacuous(result: ClaimResult) -> ClaimResult:
     """Return the result, as `not judged` if it is valid only because there was no case to judge."""
     vacuous = result.verdict is Verdict.VALID and result.judged == 0
     return replace(result, verdict=Verdict.NOT_JUDGED) if vacuous else result
@@ -190,7 +192,7 @@ class Results:
     matched: Mapping[str, int] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "claims", {name: _earned(result) for name, result in self.claims.items()})
+        object.__setattr__(self, "claims", {name: _unless_vacuous(result) for name, result in self.claims.items()})
 
     @property
     def verdict(self) -> Verdict:

@@ -30,7 +30,7 @@ async def all_of(steps: Iterable[Awaitable[T]]) -> list[T]:
     return done
 
 
-async def to_its_end(work: Coroutine[Any, Any, T]) -> T:
+async def uncancellable(work: Coroutine[Any, Any, T]) -> T:
     """Return the result of `work`. If the caller is cancelled, let the work finish first."""
     task = asyncio.create_task(work)
     try:

@@ -11,7 +11,7 @@ ARCHIVES = (".whl", ".tar.gz", ".tgz", ".zip")
 
 
 def is_folder(package: str) -> bool:
-    """Return whether a requirement, as `located` returns it, is a local folder, sdist or wheel."""
+    """Return whether a requirement, as `with_absolute_path` returns it, is a local folder, sdist or wheel."""
     return os.path.isabs(package)
 
 
@@ -20,7 +20,7 @@ def project(package: str) -> str:
     return re.split(r"[<>=!~;@\s]", package, maxsplit=1)[0]
 
 
-def bare(package: str) -> str:
+def normalized_name(package: str) -> str:
     """Return a requirement's normalized name."""
     return re.sub(r"[-_.]+", "-", project(package).partition("[")[0]).lower()
 
@@ -31,7 +31,7 @@ def split_extras(package: str) -> tuple[str, str]:
     return (package, "") if found is None or os.path.exists(package) else (found[1], found[2])
 
 
-def located(package: str, folder: Path) -> str:
+def with_absolute_path(package: str, folder: Path) -> str:
     """Return a local requirement as an absolute path, and any other unchanged.
 
     Paths are relative to `folder`. One without a leading dot is first looked for in the current directory.

@@ -70,14 +70,14 @@ A_SHARE = "a percentage, such as 1%, or a share from 0 to 1, such as 0.01"
 _TYPED = {ord("\u2212"): "-", ord("\u2013"): "-", ord("\u2014"): "-", ord("\u200b"): None, ord("\ufeff"): None}
 
 
-def tidy(text: str) -> str:
+def normalize_characters(text: str) -> str:
     """Replace look-alike characters, such as non-breaking spaces, with plain ones."""
     return " ".join(unicodedata.normalize("NFKC", text.translate(_TYPED)).split())
 
 
 def parse_duration_ns(text: str) -> int:
     """Parse a duration in one unit, or in several descending ones such as 1h30m."""
-    text = tidy(text)
+    text = normalize_characters(text)
     parts, place = [], 0
     while match := _PART.match(text, place):
         parts.append((match[1], match[2]))
@@ -116,7 +116,7 @@ def parse_duration_ms(text: str) -> int:
 
 def parse_range_ms(text: str) -> tuple[int, int]:
     """Parse `low..high`, or one duration for both bounds. A unit given only at the end applies to both."""
-    ends = _BETWEEN.split(tidy(text))
+    ends = _BETWEEN.split(normalize_characters(text))
     try:
         if len(ends) == 2 and re.fullmatch(_NUMBER, ends[0]) and (one := re.fullmatch(_PART, ends[1])):
             ends[0] += one[2]
@@ -138,7 +138,7 @@ def format_range_ms(bounds: tuple[int, int]) -> str:
 
 def parse_size(text: str) -> int:
     """Parse a positive size into bytes."""
-    text = tidy(text)
+    text = normalize_characters(text)
     match = re.fullmatch(_SIZE, text)
     if match is None:
         _refuse(text, A_SIZE)
@@ -159,7 +159,7 @@ def format_size(size: int) -> str:
 
 def parse_rate(text: str) -> float:
     """Parse a rate into operations per second."""
-    text = tidy(text)
+    text = normalize_characters(text)
     if match := re.fullmatch(_SHORT_RATE, text):
         return float(match[1])
     match = re.fullmatch(_RATE, text)
@@ -177,7 +177,7 @@ def format_rate(rate: float) -> str:
 
 def parse_step_ns(text: str) -> int:
     """Parse a duration with a mandatory sign."""
-    text = tidy(text)
+    text = normalize_characters(text)
     sign = {"+": 1, "-": -1}.get(text[:1])
     if sign is None:
         raise ValueError(A_STEP)
@@ -190,7 +190,7 @@ def format_step(ns: int) -> str:
 
 def parse_speed(text: str) -> int:
     """Parse a bandwidth into bytes per second."""
-    text = tidy(text)
+    text = normalize_characters(text)
     match = re.fullmatch(_SPEED, text)
     if match is None:
         _refuse(text, A_SPEED)
@@ -209,7 +209,7 @@ def format_speed(bytes_s: int) -> str:
 
 def parse_share(text: str) -> float:
     """Parse a percentage into a fraction."""
-    text = tidy(text)
+    text = normalize_characters(text)
     match = re.fullmatch(_PERCENT, text)
     if match is None:
         _refuse(text, A_SHARE)
@@ -218,7 +218,7 @@ def parse_share(text: str) -> float:
 
 def parse_numbers(text: str) -> range:
     """Parse an inclusive range of integers, or a single integer."""
-    ends = _BETWEEN.split(tidy(text))
+    ends = _BETWEEN.split(normalize_characters(text))
     if len(ends) > 2 or not all(re.fullmatch(r"[0-9]{1,20}", end) for end in ends) or int(ends[0]) > int(ends[-1]):
         raise ValueError(A_RANGE)
     return range(int(ends[0]), int(ends[-1]) + 1)

@@ -1,7 +1,7 @@
 """Looks up a system or place by its name in a scenario.
 
 Built-in ones have short names. Users name their own as `package.module:Class`, so a new lock service needs no change
-here. `look_in` adds directories to the import path.
+here. `extend_import_path` adds directories to the import path.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ def is_own(name: str) -> bool:
     return ":" in name
 
 
-#: The directories that `look_in` has added to `sys.path`.
+#: The directories that `extend_import_path` has added to `sys.path`.
 _added: set[Path] = set()
 
 
-def look_in(*folders: Path) -> None:
+def extend_import_path(*folders: Path) -> None:
     """Append these directories to `sys.path`, last so that they cannot shadow installed modules."""
     for folder in map(Path.resolve, folders):
         if str(folder) not in sys.path:
@@ -45,7 +45,7 @@ def home(module_name: str) -> Path | None:
 
 def hidden(name: str, folder: Path) -> Path | None:
     """Return the module file for `name` in `folder` if it is shadowed by a module already imported from another
-    `look_in` directory. Python imports each name only once."""
+    `extend_import_path` directory. Python imports each name only once."""
     module_name = name.partition(":")[0].partition(".")[0]
     loaded_from = home(module_name)
     if loaded_from not in _added or loaded_from == folder.resolve():

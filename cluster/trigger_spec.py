@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
+class Trigger:
     """A condition that a fault or client step waits for, from its planned time on: any node logs a line that matches
     `log`, or its `counter` grows by `grows`. The action starts `after_ns` later."""
 

@@ -83,7 +83,9 @@ class Result:
         if found is not None:
             clock_error = clock_error_of(RunFolder(self.folder))
             wire = log.read(RunFolder(self.folder).wire)
-            yield from plain_text.lines(explanation.tell(*found, read(self.history).events, clock_error, wire), width)
+            yield from plain_text.lines(
+                explanation.explain_finding(*found, read(self.history).events, clock_error, wire), width
+            )
         if self.results.coverage_short:
             yield from (f"coverage is too low: {one.message}" for one in self.results.claims[COVERAGE].findings)
         for name, claim in self.results.claims.items():
@@ -113,10 +115,10 @@ def run(
     options = {"--seed": seed, "--nodes": nodes, "--time-limit": time_limit, "--place": place, "--store": store}
     arguments = [f"{name}={value}" for name, value in options.items() if value is not None]
     arguments += ["--stop-at-first"] * stop_at_first
-    return called(["run", "--json", *arguments, "--", os.fspath(scenario)])
+    return run_command(["run", "--json", *arguments, "--", os.fspath(scenario)])
 
 
-def called(arguments: Sequence[str], variables: Mapping[str, str] | None = None) -> Result:
+def run_command(arguments: Sequence[str], variables: Mapping[str, str] | None = None) -> Result:
     """Run a `fencepost` command that runs one scenario, and return its parsed JSON result.
 
     `variables` are added to its environment. Raises UserError if no run took place.

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 #: The errors for a full disk or an exceeded quota.
-NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
+DISK_FULL_ERRORS = (errno.ENOSPC, errno.EDQUOT)
 
 
 def document(path: Path) -> dict[str, Any]:

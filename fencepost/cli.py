@@ -1,7 +1,7 @@
 """The entry point of `fencepost`. It turns every result, exception and interrupt into an exit code.
 
-The commands are imported only after `startup.ours_first` has reordered `sys.path`. No fault can be active that early,
-so Ctrl-C during start-up exits immediately without a traceback.
+The commands are imported only after `startup.prefer_own_packages` has reordered `sys.path`. No fault can be active that
+early, so Ctrl-C during start-up exits immediately without a traceback.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from typing import NoReturn
 
 from fencepost import option_defaults, startup
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 #: How long the interpreter may take to shut down after the command has finished.
 END_S_MAX = 10.0
@@ -32,7 +32,7 @@ def main() -> NoReturn:
     quiet = signal.getsignal(signal.SIGINT) is signal.default_int_handler
     if quiet:
         signal.signal(signal.SIGINT, _leave)
-    startup.ours_first()
+    startup.prefer_own_packages()
     startup.escape_unencodable_output()
     try:
         from fencepost import commands
@@ -56,7 +56,7 @@ def main() -> NoReturn:
 
 def _warning(message: Warning | str, *_: object, **__: object) -> str:
     """Format a warning without its source location."""
-    return harmless(f"fencepost: warning: {message}") + "\n"
+    return escape_controls(f"fencepost: warning: {message}") + "\n"
 
 
 def _leave(number: int, frame: object) -> NoReturn:  # noqa: ARG001
@@ -86,17 +86,17 @@ def _exit_code(app: Callable[[], object]) -> int:
     except SystemExit as left:
         # Typer exits with 0 for --help and --version, 2 for bad arguments, 1 for a broken pipe and 130 for Ctrl-C.
         if left.code == 130:
-            return _complain("interrupted", Exit.HARNESS)
+            return _report_error("interrupted", Exit.HARNESS)
         if left.code == 2:  # Typer has printed the message
             format_message = getattr(
                 left.__context__, "format_message", lambda: "wrong arguments"
             )  # with the option's name
             return _as_json(format_message(), Exit.BAD_INPUT)
         if left.code == 1:
-            return _complain("stopped because the output pipe was closed", Exit.HARNESS)
+            return _report_error("stopped because the output pipe was closed", Exit.HARNESS)
         return {0: Exit.VALID, None: Exit.VALID}.get(left.code, Exit.HARNESS)  # type: ignore[arg-type]
     except KeyboardInterrupt:
-        return _complain("interrupted", Exit.HARNESS)
+        return _report_error("interrupted", Exit.HARNESS)
     except Exception as problem:
         return _explain(problem)
     return Exit.VALID
@@ -111,23 +111,23 @@ def _explain(problem: Exception) -> int:
     match problem:
         case ScenarioError():
             # Each line starts with FILE:LINE, like a compiler's.
-            print(harmless(str(problem)), file=sys.stderr)
+            print(escape_controls(str(problem)), file=sys.stderr)
             return _as_json(str(problem), Exit.BAD_INPUT)
         case UserError() | HistoryError() | OptionsError():
-            return _complain(str(problem), Exit.BAD_INPUT)
+            return _report_error(str(problem), Exit.BAD_INPUT)
         case MemoryError():
-            return _complain(
+            return _report_error(
                 "out of memory; to check a long history with less, use --jobs 1 and omit --report and --certificate",
                 Exit.HARNESS,
             )
         case PlaceError():
-            return _complain(str(problem), Exit.HARNESS)
-    return _complain(_unexpected(problem), Exit.HARNESS)
+            return _report_error(str(problem), Exit.HARNESS)
+    return _report_error(_unexpected(problem), Exit.HARNESS)
 
 
-def _complain(message: str, code: Exit) -> Exit:
+def _report_error(message: str, code: Exit) -> Exit:
     with contextlib.suppress(BrokenPipeError):  # as after `2>&1 | head`
-        print(harmless(f"fencepost: {message}"), file=sys.stderr)
+        print(escape_controls(f"fencepost: {message}"), file=sys.stderr)
         _as_json(message, code)
     return code
 

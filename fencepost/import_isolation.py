@@ -10,7 +10,7 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 from types import ModuleType
 
-from fencepost.startup import HOME, OURS
+from fencepost.startup import HOME, PACKAGES
 
 _lock = threading.RLock()
 #: Our modules whose names belong to the program outside of `own_packages`.
@@ -24,7 +24,7 @@ def own_packages() -> Iterator[None]:
     The calling program's packages of the same names are restored afterwards.
     """
     with _lock:
-        if not (taken := {name for name in OURS if _is_foreign(name)}):
+        if not (taken := {name for name in PACKAGES if _is_foreign(name)}):
             yield
             return
         theirs = _remove(taken)

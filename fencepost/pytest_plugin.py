@@ -15,7 +15,7 @@ import pytest
 
 from fencepost.exits import UserError
 from fencepost.import_isolation import own_packages
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter
@@ -139,7 +139,7 @@ def pytest_terminal_summary(terminalreporter: TerminalReporter) -> None:
     ]
     if lines:
         terminalreporter.section("Fencepost caveats", yellow=True)
-        terminalreporter.line(harmless("\n".join(lines)))
+        terminalreporter.line(escape_controls("\n".join(lines)))
 
 
 def _expect_passed(test: pytest.Item, result: Result) -> None:
@@ -203,14 +203,14 @@ def _run(
     request: pytest.FixtureRequest, folder: Path, describe: Callable[[], Mapping[str, Any]], seed: int | None = None
 ) -> Result:
     with own_packages():
-        from fencepost.api import called
+        from fencepost.api import run_command
         from fencepost.libraries import fixture_scenario
 
     path = folder / "scenario.yaml"
     arguments = ["run", "--json", f"--store={_store(request.config)}", *([] if seed is None else [f"--seed={seed}"])]
     try:
         fixture_scenario.write(path, describe())
-        result = called([*arguments, str(path)], fixture_scenario.module_path())
+        result = run_command([*arguments, str(path)], fixture_scenario.module_path())
     except UserError as problem:
         raise pytest.fail.Exception(str(problem), pytrace=False) from None
     _expect_passed(request.node, result)

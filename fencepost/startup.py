@@ -14,25 +14,26 @@ import sys
 from importlib import metadata
 from typing import NoReturn
 
-OURS = ("checker", "cluster", "nemesis", "workloads")
+PACKAGES = ("checker", "cluster", "nemesis", "workloads")
 HOME = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
 
-def ours_first() -> None:
+def prefer_own_packages() -> None:
     """Reorder `sys.path` so that Fencepost's packages come before others of the same name.
 
     Child processes of `multiprocessing` inherit the order.
     """
     before = sys.path[: sys.path.index(HOME)] if HOME in sys.path else list(sys.path)
-    others = [folder for folder in before if os.path.abspath(folder) != HOME and _has_one_of_ours(folder)]
+    others = [folder for folder in before if os.path.abspath(folder) != HOME and _has_conflicting_package(folder)]
     if others:
         kept = [folder for folder in sys.path if folder not in others]
         sys.path[:] = [*kept, *([] if HOME in kept else [HOME]), *others]
 
 
-def _has_one_of_ours(folder: str) -> bool:
+def _has_conflicting_package(folder: str) -> bool:
     return any(
-        os.path.isdir(path) or os.path.isfile(f"{path}.py") for path in (os.path.join(folder, name) for name in OURS)
+        os.path.isdir(path) or os.path.isfile(f"{path}.py")
+        for path in (os.path.join(folder, name) for name in PACKAGES)
     )
 
 
@@ -52,7 +53,7 @@ def package_conflict() -> str | None:
     """Return an error message if another distribution provides one of our packages, else None."""
     for name, owners in metadata.packages_distributions().items():
         others = sorted({owner for owner in owners if owner != "fencepost"})
-        if name in OURS and others:
+        if name in PACKAGES and others:
             return (
                 f"the package {name} of {', '.join(others)} is installed in the same environment, over Fencepost's "
                 f"{name}: install Fencepost in an environment of its own, such as with pipx"
@@ -62,7 +63,7 @@ def package_conflict() -> str | None:
 
 def lockd() -> NoReturn:
     """Run the console script `lockd`."""
-    ours_first()
+    prefer_own_packages()
     escape_unencodable_output()
     try:
         from cluster.node.cli import main

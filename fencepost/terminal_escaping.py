@@ -28,6 +28,6 @@ def _in_shell(found: re.Match[str]) -> str:
     return f"\\x{code:02x}" if code < 0x80 else f"\\x{code - 0xDC00:02x}" if code >= 0xD800 else f"\\u{code:04x}"
 
 
-def harmless(text: str) -> str:
+def escape_controls(text: str) -> str:
     """Replace control characters with Python escapes, such as \\x1b."""
     return _CONTROL.sub(lambda found: found[0].encode("unicode_escape").decode(), text)

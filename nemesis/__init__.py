@@ -4,7 +4,7 @@
 - `schedule`: turns specs and a seed into planned injections.
 - `targets` and `shapes`: which nodes a fault affects, and which links a partition cuts.
 - `injector`: the injector interface. `faults` has its implementations.
-- `fault_journal`: the on-disk record of unhealed faults.
+- `fault_ledger`: the on-disk record of unhealed faults.
 - `nemesis`: runs the schedule.
 - `cluster_monitor`: tracks leaders, counters and clocks during the run.
 

@@ -66,11 +66,11 @@ class SupportsLateEvidence(Protocol):
 
 @runtime_checkable
 class NeedsLookahead(Protocol):
-    """An injector that must inspect the cluster `notice_ns` before its fault starts."""
+    """An injector that must inspect the cluster `lookahead_ns` before its fault starts."""
 
-    def notice_ns(self, planned: Planned) -> int: ...
+    def lookahead_ns(self, planned: Planned) -> int: ...
 
-    async def foresee(self, planned: Planned) -> None:
+    async def look_ahead(self, planned: Planned) -> None:
         """Inspect the cluster without changing it. If that fails, `prepare` should skip the fault."""
 
 

@@ -33,7 +33,7 @@ class Form(StrEnum):
     KINDS = "a list of faults"  # their names
 
 
-class Aim(StrEnum):
+class TargetType(StrEnum):
     """What a kind of fault targets."""
 
     LINKS = "links"  # given as a shape, a target's links, or explicit cuts
@@ -66,7 +66,7 @@ class Kind:
     """
 
     needs: Capability | None
-    aims: Aim
+    aims: TargetType
     parameters: Mapping[str, Parameter] = field(default_factory=dict)
     one_of: Collection[str] = ()
     nodes_min: int = 1
@@ -126,63 +126,67 @@ _PHASE = (20, 60_000)
 
 KINDS: Mapping[str, Kind] = MappingProxyType(
     {
-        PARTITION: Kind(Capability.CUT_LINKS, Aim.LINKS, {"port": Parameter(Form.PORT)}),
+        PARTITION: Kind(Capability.CUT_LINKS, TargetType.LINKS, {"port": Parameter(Form.PORT)}),
         FLAPPING: Kind(
             Capability.CUT_LINKS,
-            Aim.LINKS,
+            TargetType.LINKS,
             {
                 "port": Parameter(Form.PORT),
                 "down": Parameter(Form.SPAN, (100, 800), limits=_PHASE),
                 "up": Parameter(Form.SPAN, (100, 800), limits=_PHASE),
             },
         ),
-        DELAY: Kind(Capability.SHAPE_LINKS, Aim.LINKS, {"delay": Parameter(Form.SPAN, required=True, limits=_DELAY)}),
+        DELAY: Kind(
+            Capability.SHAPE_LINKS, TargetType.LINKS, {"delay": Parameter(Form.SPAN, required=True, limits=_DELAY)}
+        ),
         THROTTLE: Kind(
-            Capability.SHAPE_LINKS, Aim.LINKS, {"rate": Parameter(Form.SPEED, required=True, limits=(100, 1e12))}
+            Capability.SHAPE_LINKS, TargetType.LINKS, {"rate": Parameter(Form.SPEED, required=True, limits=(100, 1e12))}
         ),
-        STALL: Kind(Capability.SHAPE_LINKS, Aim.LINKS),
-        RESET: Kind(Capability.SHAPE_LINKS, Aim.LINKS, {"interval": Parameter(Form.SPAN, (200, 1000), limits=_PHASE)}),
+        STALL: Kind(Capability.SHAPE_LINKS, TargetType.LINKS),
+        RESET: Kind(
+            Capability.SHAPE_LINKS, TargetType.LINKS, {"interval": Parameter(Form.SPAN, (200, 1000), limits=_PHASE)}
+        ),
         LARGE_PACKETS: Kind(
-            Capability.SHAPE_LINKS, Aim.LINKS, {"largest": Parameter(Form.SIZE, 1000, limits=(64, 1e6))}
+            Capability.SHAPE_LINKS, TargetType.LINKS, {"largest": Parameter(Form.SIZE, 1000, limits=(64, 1e6))}
         ),
-        LOSS: Kind(Capability.LOSE_PACKETS, Aim.LINKS, {"share": Parameter(Form.SHARE, 0.05)}),
-        DUPLICATE: Kind(Capability.SHAPE_FRAMES, Aim.LINKS, {"share": Parameter(Form.SHARE, 0.2)}),
-        REORDER: Kind(Capability.SHAPE_FRAMES, Aim.LINKS, {"share": Parameter(Form.SHARE, 0.2)}),
-        CORRUPT: Kind(Capability.CORRUPT_LINKS, Aim.LINKS, {"share": Parameter(Form.SHARE, 0.05)}),
-        KILL: Kind(Capability.KILL, Aim.NODES, {"stagger": Parameter(Form.SPAN, limits=(0, 2_000))}),
-        STOP: Kind(Capability.KILL, Aim.NODES),
+        LOSS: Kind(Capability.LOSE_PACKETS, TargetType.LINKS, {"share": Parameter(Form.SHARE, 0.05)}),
+        DUPLICATE: Kind(Capability.SHAPE_FRAMES, TargetType.LINKS, {"share": Parameter(Form.SHARE, 0.2)}),
+        REORDER: Kind(Capability.SHAPE_FRAMES, TargetType.LINKS, {"share": Parameter(Form.SHARE, 0.2)}),
+        CORRUPT: Kind(Capability.CORRUPT_LINKS, TargetType.LINKS, {"share": Parameter(Form.SHARE, 0.05)}),
+        KILL: Kind(Capability.KILL, TargetType.NODES, {"stagger": Parameter(Form.SPAN, limits=(0, 2_000))}),
+        STOP: Kind(Capability.KILL, TargetType.NODES),
         CRASH_LOOP: Kind(
             Capability.KILL,
-            Aim.NODES,
+            TargetType.NODES,
             {
                 "down": Parameter(Form.SPAN, (50, 500), limits=_PHASE),
                 "up": Parameter(Form.SPAN, (100, 1500), limits=_PHASE),
             },
         ),
-        PAUSE: Kind(Capability.PAUSE, Aim.NODES),
-        CLIENT_PARTITION: Kind(Capability.CUT_CLIENTS, Aim.NODES),
-        LOSE_REPLY: Kind(Capability.LOSE_REPLIES, Aim.NODES),
-        CLIENT_PAUSE: Kind(None, Aim.CLIENTS),
-        CLIENT_KILL: Kind(Capability.HAVE_CLIENT_PROCESSES, Aim.CLIENTS),
+        PAUSE: Kind(Capability.PAUSE, TargetType.NODES),
+        CLIENT_PARTITION: Kind(Capability.CUT_CLIENTS, TargetType.NODES),
+        LOSE_REPLY: Kind(Capability.LOSE_REPLIES, TargetType.NODES),
+        CLIENT_PAUSE: Kind(None, TargetType.CLIENTS),
+        CLIENT_KILL: Kind(Capability.HAVE_CLIENT_PROCESSES, TargetType.CLIENTS),
         CLIENT_CLOCK: Kind(
-            Capability.HAVE_CLIENT_PROCESSES, Aim.CLIENTS, {"jump": Parameter(Form.STEP, required=True)}
+            Capability.HAVE_CLIENT_PROCESSES, TargetType.CLIENTS, {"jump": Parameter(Form.STEP, required=True)}
         ),
         CLIENT_DISCONNECT: Kind(
             Capability.LOSE_REPLIES,
-            Aim.CLIENTS,
+            TargetType.CLIENTS,
             {"mode": Parameter(Form.CHOICE, "silent", choices=("silent", "reset"))},
         ),
         **dict.fromkeys(
             MESSAGE_FAULTS,
             Kind(
                 Capability.LOSE_REPLIES,
-                Aim.CLIENTS,
+                TargetType.CLIENTS,
                 {"request": Parameter(Form.LABEL), "nth": Parameter(Form.ORDINAL, 1)},
             ),
         ),
         CLOCK: Kind(
             Capability.TURN_LEASE_CLOCKS,  # or wall clocks: see `needs`
-            Aim.NODES,
+            TargetType.NODES,
             {
                 "clock": Parameter(Form.CLOCK, "lease"),
                 "jump": Parameter(Form.STEP),
@@ -192,16 +196,16 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
             },
             one_of=("jump", "strobe", "rate"),
         ),
-        DISK_STALL: Kind(Capability.BREAK_DISKS, Aim.NODES),
+        DISK_STALL: Kind(Capability.BREAK_DISKS, TargetType.NODES),
         DISK_SLOW: Kind(
-            Capability.BREAK_DISKS, Aim.NODES, {"slow": Parameter(Form.SPAN, (20, 200), limits=(1, 10_000))}
+            Capability.BREAK_DISKS, TargetType.NODES, {"slow": Parameter(Form.SPAN, (20, 200), limits=(1, 10_000))}
         ),
-        DISK_FULL: Kind(Capability.BREAK_DISKS, Aim.NODES),
-        DISK_ERROR: Kind(Capability.BREAK_DISKS, Aim.NODES),
-        DISK_LOSE_UNSYNCED: Kind(Capability.BREAK_DISKS, Aim.NODES, {"slow": Parameter(Form.SPAN, (20, 60))}),
+        DISK_FULL: Kind(Capability.BREAK_DISKS, TargetType.NODES),
+        DISK_ERROR: Kind(Capability.BREAK_DISKS, TargetType.NODES),
+        DISK_LOSE_UNSYNCED: Kind(Capability.BREAK_DISKS, TargetType.NODES, {"slow": Parameter(Form.SPAN, (20, 60))}),
         DISK_FLIP: Kind(
             Capability.CHANGE_FILES,
-            Aim.NODES,
+            TargetType.NODES,
             {
                 "file": Parameter(Form.PATTERN, "*"),
                 "bits": Parameter(Form.SIZE, 1, limits=(1, 1e6)),
@@ -211,23 +215,25 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
         ),
         DISK_TRUNCATE: Kind(
             Capability.CHANGE_FILES,
-            Aim.NODES,
+            TargetType.NODES,
             {"file": Parameter(Form.PATTERN, "*"), "share": Parameter(Form.SHARE, 0.3)},
         ),
         DISK_RESTORE: Kind(
-            Capability.CHANGE_FILES, Aim.NODES, {"age": Parameter(Form.SPAN, required=True, limits=(100, 3_600_000))}
+            Capability.CHANGE_FILES,
+            TargetType.NODES,
+            {"age": Parameter(Form.SPAN, required=True, limits=(100, 3_600_000))},
         ),
-        DISK_WIPE: Kind(Capability.CHANGE_FILES, Aim.NODES),
+        DISK_WIPE: Kind(Capability.CHANGE_FILES, TargetType.NODES),
         TRANSFER: Kind(
             Capability.MOVE_LEADERSHIP,
-            Aim.NODES,
+            TargetType.NODES,
             {"interval": Parameter(Form.SPAN, limits=_PHASE)},
             nodes_min=2,
             targets={"follower": 2},
         ),
         MEMBERSHIP: Kind(
             Capability.CHANGE_MEMBERS,
-            Aim.NODES,
+            TargetType.NODES,
             {"change": Parameter(Form.CHOICE, "remove", choices=("remove", "replace"))},
             nodes_min=2,
             # Random targets must leave a majority of the original cluster, which is impossible with two nodes.
@@ -235,14 +241,14 @@ KINDS: Mapping[str, Kind] = MappingProxyType(
         ),
         STARVE: Kind(
             Capability.STARVE_CPU,  # or memory: see `needs`
-            Aim.NODES,
+            TargetType.NODES,
             {
                 "cpu": Parameter(Form.SHARE, limits=(0.01, 1)),
                 "memory": Parameter(Form.MEMORY, limits=(2**20, float("inf"))),
             },
             one_of=("cpu", "memory"),
         ),
-        RANDOM: Kind(None, Aim.NOBODY, {"kinds": Parameter(Form.KINDS)}),
+        RANDOM: Kind(None, TargetType.NOBODY, {"kinds": Parameter(Form.KINDS)}),
     }
 )
 

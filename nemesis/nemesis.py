@@ -24,21 +24,21 @@ from typing import Any, Literal, Protocol
 from checker.history import NEMESIS
 from cluster.errors import PlaceError
 from cluster.places.base import Place
-from nemesis.fault_journal import Entry, Ledger
+from nemesis.fault_ledger import Entry, Ledger
 from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.faults.registry import built_in
 from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsClientTimeout, SupportsLateEvidence
 from nemesis.kinds import DROPS, MESSAGE_FAULTS
 from nemesis.named_events import HEALED, TIMEOUT, Signals
 from nemesis.schedule import Planned
-from nemesis.spec import FOR_NS_MIN, FaultSpec, Moment
-from nemesis.triggers import moment
+from nemesis.spec import FOR_NS_MIN, FaultSpec, Trigger
+from nemesis.triggers import await_trigger
 
 #: Undoing faults takes milliseconds, including node restarts. A place that takes this long is stuck.
 HEAL_BUDGET_S = 10.0
 #: Healing that needs a working service, such as re-adding members, is retried for this long while the rest recovers.
 HEAL_ALL_BUDGET_S = 25.0
-HEAL_AGAIN_S = 1.0
+HEAL_RETRY_S = 1.0
 #: Evidence after healing waits for restarted nodes to answer; it must not hold up the end of a run for long.
 CONFIRM_BUDGET_S = 5.0
 #: Covers the slowest injection: signal timeouts for three processes, plus the probes.
@@ -140,7 +140,7 @@ class Nemesis:
         PlaceError after undoing the rest."""
         if self._healing is None or self._healing.done():
             self._healing = asyncio.create_task(self._heal_all())
-        await _to_the_end(self._healing)
+        await _uncancellable(self._healing)
 
     # ---- running one fault
 
@@ -164,7 +164,7 @@ class Nemesis:
                     await asyncio.sleep(planned.start_ns / 1e9)
         except TimeoutError:
             reason = f"the time limit came while it waited for {', '.join(planned.spec.waits_for)}"
-            self._tell(planned.id, planned.spec.fault, "skipped", reason=reason)
+            self._record_action(planned.id, planned.spec.fault, "skipped", reason=reason)
             return False
         return True
 
@@ -187,9 +187,9 @@ class Nemesis:
     async def _inject_and_heal(self, planned: Planned) -> None:
         injector = self._injectors[planned.spec.fault]
         if isinstance(injector, NeedsLookahead):
-            await self._sleep_until(planned.start_ns - injector.notice_ns(planned))
+            await self._sleep_until(planned.start_ns - injector.lookahead_ns(planned))
             async with self._step:
-                await self._change(injector.foresee(planned))
+                await self._change(injector.look_ahead(planned))
         if not planned.spec.waits_for:
             await self._sleep_until(planned.start_ns)
         if planned.spec.when is not None and not await self._moment(planned, planned.spec.when):
@@ -208,8 +208,8 @@ class Nemesis:
         else:
             return
         # A fault that cannot be healed stays active. `heal_all` retries it at the end of the run and reports it.
-        while not await self._heal_one(fault) and self._left_ns() > HEAL_AGAIN_S * 1e9:
-            await asyncio.sleep(HEAL_AGAIN_S)
+        while not await self._heal_one(fault) and self._left_ns() > HEAL_RETRY_S * 1e9:
+            await asyncio.sleep(HEAL_RETRY_S)
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:
         """Return the lock that makes injections and healings run one at a time; a no-op for a `patient` injector."""
@@ -228,14 +228,14 @@ class Nemesis:
     def _left_ns(self) -> int:
         return self._started_ns + self._time_limit_ns - self._clock()
 
-    async def _moment(self, planned: Planned, wanted: Moment) -> bool:
+    async def _moment(self, planned: Planned, wanted: Trigger) -> bool:
         try:
-            seen = await moment(self._place, self._place.nodes, wanted)
+            seen = await await_trigger(self._place, self._place.nodes, wanted)
         except (Skipped, PlaceError) as reason:
-            self._tell(planned.id, planned.spec.fault, "skipped", reason=str(reason))
+            self._record_action(planned.id, planned.spec.fault, "skipped", reason=str(reason))
             return False
         except asyncio.CancelledError:
-            self._tell(
+            self._record_action(
                 planned.id, planned.spec.fault, "skipped", reason="the run ended before its `when` condition held"
             )
             raise
@@ -254,7 +254,7 @@ class Nemesis:
         try:
             fault = await injector.prepare(planned)
         except (Skipped, PlaceError) as reason:
-            self._tell(planned.id, planned.spec.fault, "skipped", reason=str(reason))
+            self._record_action(planned.id, planned.spec.fault, "skipped", reason=str(reason))
             return None
         return fault if await self._change(self._apply(injector, fault)) else None
 
@@ -294,9 +294,9 @@ class Nemesis:
             try:
                 await self._heal([active.fault for active in self._active.values()])
             except PlaceError:
-                if clock() + HEAL_AGAIN_S > deadline:
+                if clock() + HEAL_RETRY_S > deadline:
                     raise
-                await asyncio.sleep(HEAL_AGAIN_S)
+                await asyncio.sleep(HEAL_RETRY_S)
             else:
                 return
 
@@ -338,9 +338,9 @@ class Nemesis:
         detail = dict(fault.detail)
         if fault.id in self._moments:
             detail["when"] = self._moments[fault.id]
-        self._tell(fault.id, fault.kind, action, targets=list(fault.targets), detail=detail, **extra, **more)
+        self._record_action(fault.id, fault.kind, action, targets=list(fault.targets), detail=detail, **extra, **more)
 
-    def _tell(self, id: str, kind: str, action: Action, **more: Any) -> None:
+    def _record_action(self, id: str, kind: str, action: Action, **more: Any) -> None:
         self._record(NEMESIS, "info", kind, value={"fault": id, "action": action, **more})
 
     def _resolve(self, done: _Done) -> FaultSpec:
@@ -355,7 +355,7 @@ def _whole_ms(ns: int) -> int:
     return ns // 1_000_000 * 1_000_000
 
 
-async def _to_the_end(task: asyncio.Task[None]) -> None:
+async def _uncancellable(task: asyncio.Task[None]) -> None:
     """Wait for `task`; a cancellation takes effect only when it is done."""
     cancelled: asyncio.CancelledError | None = None
     while not task.done():

@@ -18,7 +18,7 @@ from types import MappingProxyType
 
 from cluster.places.base import Capability
 from nemesis import kinds
-from nemesis.kinds import KINDS, RANDOM, Aim, Value
+from nemesis.kinds import KINDS, RANDOM, TargetType, Value
 from nemesis.spec import CLIENT_TARGETS, FOR_NS_MIN, SHAPES, TARGETS, FaultSpec, first_start_ns, validate
 
 MS = 1_000_000
@@ -102,9 +102,9 @@ def _draw(on: Sequence[str], spec: FaultSpec, start_ns: int, intensity: float, d
 
 def _where(kind: str, draws: random.Random) -> tuple[str | None, str | None]:
     match KINDS[kind].aims:
-        case Aim.LINKS if kind == kinds.PARTITION or draws.random() < 0.5:
+        case TargetType.LINKS if kind == kinds.PARTITION or draws.random() < 0.5:
             return draws.choice(tuple(SHAPES)), None
-        case Aim.CLIENTS:
+        case TargetType.CLIENTS:
             return None, draws.choice(CLIENT_TARGETS)
     return None, draws.choice(tuple(KINDS[kind].targets or TARGETS))
 

@@ -17,7 +17,7 @@ from types import MappingProxyType
 from cluster.places.base import Capability, Clock
 from cluster.plurals import counted
 from cluster.systems.base import Feature
-from cluster.trigger_spec import Moment
+from cluster.trigger_spec import Trigger
 from nemesis import kinds
 from nemesis.kinds import (
     DISK_RESTORE,
@@ -27,15 +27,15 @@ from nemesis.kinds import (
     PARTITION,
     PAUSE,
     RANDOM,
-    Aim,
     Form,
     Kind,
     Parameter,
+    TargetType,
     Value,
 )
 from nemesis.named_events import STARTED
 
-__all__ = ["FAULTS", "KILL", "PARTITION", "PAUSE", "FaultSpec", "Moment", "Problem", "first_start_ns", "validate"]
+__all__ = ["FAULTS", "KILL", "PARTITION", "PAUSE", "FaultSpec", "Problem", "Trigger", "first_start_ns", "validate"]
 
 #: Every fault kind, with the capability that it needs, if any.
 FAULTS: Mapping[str, Capability | None] = MappingProxyType({name: kind.needs for name, kind in KINDS.items()})
@@ -106,7 +106,7 @@ class FaultSpec:
     for_ns: int = 0
     cuts: tuple[tuple[str, str], ...] | None = None
     options: tuple[tuple[str, Value], ...] = ()
-    when: Moment | None = None
+    when: Trigger | None = None
     # The fields below are not in the repr, which seeds the draws of `random`.
     #: The name by which steps and other faults wait for this one; see `nemesis.named_events`.
     id: str | None = dataclasses.field(default=None, repr=False)
@@ -156,7 +156,7 @@ class Problem:
 
 
 #: The system has whatever the place's capabilities need.
-NOTHING_LACKS: Mapping[Capability, Feature] = MappingProxyType({})
+NO_MISSING_FEATURES: Mapping[Capability, Feature] = MappingProxyType({})
 
 
 def validate(
@@ -165,7 +165,7 @@ def validate(
     time_limit_ns: int,
     capabilities: Collection[Capability] = tuple(Capability),
     clients: int | None = None,
-    lacking: Mapping[Capability, Feature] = NOTHING_LACKS,
+    lacking: Mapping[Capability, Feature] = NO_MISSING_FEATURES,
     ports: Collection[str] | None = None,
     files: Collection[str] | None = None,
     roles: Collection[str] = ROLES,
@@ -184,8 +184,8 @@ def validate(
     problems = []
     needs = kinds.needs(spec.fault, dict(spec.options))
     if needs is not None and needs not in capabilities:
-        problems.append(_unable("fault", spec.fault, needs, lacking))
-    if spec.target in ROLES and kind.aims in (Aim.NODES, Aim.LINKS):
+        problems.append(_why_unsupported("fault", spec.fault, needs, lacking))
+    if spec.target in ROLES and kind.aims in (TargetType.NODES, TargetType.LINKS):
         if spec.target not in roles:
             has = f"the system's own roles, {_listing(roles)}" if roles else "a system with that role"
             problems.append(Problem("target", f"{spec.target!r}, a role that this system does not have", has))
@@ -193,7 +193,7 @@ def validate(
     else:
         problems += _AIMED[kind.aims](spec, nodes, clients)
     problems += _option_problems(spec, kind, capabilities, lacking)
-    problems += _moment_problems(spec)
+    problems += _trigger_problems(spec)
     problems += _signal_problems(spec)
     port = spec.given().get("port")
     if port is not None and ports is not None and needs in capabilities and port not in ports:
@@ -252,7 +252,7 @@ def _node_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -
     if len(nodes) < kind.nodes_min:
         found = f"{spec.fault} with {counted(len(nodes), 'node')}"
         return [Problem("fault", found, f"at least {counted(kind.nodes_min, 'node')}")]
-    problems = _shapeless(spec)
+    problems = _unexpected_shape_problems(spec)
     named = kind.targets or TARGETS
     choice = f"one of {_listing(named)}, or a list of nodes"
     if spec.target is None:
@@ -270,7 +270,7 @@ def _node_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -
 
 
 def _client_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -> list[Problem]:  # noqa: ARG001
-    problems = _shapeless(spec)
+    problems = _unexpected_shape_problems(spec)
     choice = f"one of {_listing(CLIENT_TARGETS)}, or a list of clients such as [client-0, client-3]"
     if spec.target is None:
         problems.append(Problem("target", f"a {spec.fault} without a target", choice))
@@ -294,21 +294,24 @@ def _is_client(name: str, clients: int | None) -> bool:
 
 def _untargeted_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -> list[Problem]:  # noqa: ARG001
     if spec.target is None:
-        return _shapeless(spec)
-    return [*_shapeless(spec), Problem("target", f"a target for the fault {spec.fault}", "none: it draws its own")]
+        return _unexpected_shape_problems(spec)
+    return [
+        *_unexpected_shape_problems(spec),
+        Problem("target", f"a target for the fault {spec.fault}", "none: it draws its own"),
+    ]
 
 
-_AIMED: Mapping[Aim, Callable[[FaultSpec, Sequence[str], int | None], list[Problem]]] = MappingProxyType(
+_AIMED: Mapping[TargetType, Callable[[FaultSpec, Sequence[str], int | None], list[Problem]]] = MappingProxyType(
     {
-        Aim.LINKS: _link_problems,
-        Aim.NODES: _node_problems,
-        Aim.CLIENTS: _client_problems,
-        Aim.NOBODY: _untargeted_problems,
+        TargetType.LINKS: _link_problems,
+        TargetType.NODES: _node_problems,
+        TargetType.CLIENTS: _client_problems,
+        TargetType.NOBODY: _untargeted_problems,
     }
 )
 
 
-def _shapeless(spec: FaultSpec) -> list[Problem]:
+def _unexpected_shape_problems(spec: FaultSpec) -> list[Problem]:
     return [
         Problem(field, f"{field} for the fault {spec.fault}", "a target; only link faults take a shape or cuts")
         for field, value in (("shape", spec.shape), ("cuts", spec.cuts))
@@ -316,7 +319,7 @@ def _shapeless(spec: FaultSpec) -> list[Problem]:
     ]
 
 
-def _unable(field: str, fault: str, needs: Capability, lacking: Mapping[Capability, Feature]) -> Problem:
+def _why_unsupported(field: str, fault: str, needs: Capability, lacking: Mapping[Capability, Feature]) -> Problem:
     """Explain whether the place, the system or the clients lack support for a fault."""
     if needs is Capability.HAVE_CLIENT_PROCESSES:
         return Problem(
@@ -354,7 +357,7 @@ def _option_problems(
             if name not in KINDS or name == RANDOM:
                 yield Problem("kinds", repr(name), f"some of {_listing([other for other in KINDS if other != RANDOM])}")
             elif wanted is not None and wanted not in capabilities:
-                yield _unable("kinds", name, wanted, lacking)
+                yield _why_unsupported("kinds", name, wanted, lacking)
 
 
 def _value_problems(name: str, parameter: Parameter, value: Value) -> Iterator[Problem]:
@@ -379,7 +382,7 @@ def _value_problems(name: str, parameter: Parameter, value: Value) -> Iterator[P
                 yield Problem(name, "..".join(map(str, ends)) + unit, f"from {low:g} to {high:g}{unit}")
 
 
-def _moment_problems(spec: FaultSpec) -> list[Problem]:
+def _trigger_problems(spec: FaultSpec) -> list[Problem]:
     moment = spec.when
     if moment is None:
         return []

@@ -61,7 +61,7 @@ def choose(
     return tuple(node for node in nodes if node in drawn)
 
 
-async def playing(
+async def nodes_in_role(
     place: Place, target: str | Sequence[str], candidates: Collection[str], budget_s: float = LEADER_BUDGET_S
 ) -> Collection[str]:
     """Return the candidates that report the role `target`, retrying for `budget_s` if none does. If `target` is not a

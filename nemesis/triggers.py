@@ -13,24 +13,24 @@ from collections.abc import Sequence
 
 from cluster.places.base import Place, ReadsLogs
 from nemesis.injector import Skipped
-from nemesis.spec import Moment
+from nemesis.spec import Trigger
 from nemesis.targets import ask_all
 
 POLL_S = 0.005
 #: The fault is skipped if its trigger does not fire within this time.
-MOMENT_BUDGET_S = 10.0
+TRIGGER_BUDGET_S = 10.0
 
 
-async def moment(place: Place, nodes: Sequence[str], wanted: Moment) -> str:
+async def await_trigger(place: Place, nodes: Sequence[str], wanted: Trigger) -> str:
     """Wait for the trigger and describe what fired it. Raises Skipped on timeout."""
     try:
-        async with asyncio.timeout(MOMENT_BUDGET_S):
+        async with asyncio.timeout(TRIGGER_BUDGET_S):
             if wanted.log is not None:
                 return await _line(place, nodes, re.compile(wanted.log.encode()))
             return await _growth(place, nodes, wanted.counter or "", wanted.grows)
     except TimeoutError:
         what = f"no log had {wanted.log!r}" if wanted.log is not None else f"{wanted.counter} did not grow"
-        raise Skipped(f"{what} within {MOMENT_BUDGET_S:g} s") from None
+        raise Skipped(f"{what} within {TRIGGER_BUDGET_S:g} s") from None
 
 
 async def _line(place: Place, nodes: Sequence[str], pattern: re.Pattern[bytes]) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from checker.history import Event
-from workloads.behaviours import Agenda, Behaviour, Persistent, Step
+from workloads.behaviours import Agenda, Behaviour, Step, SupportsResume
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 
@@ -24,7 +24,7 @@ MORE_MS = 2_000
 
 
 @dataclass(frozen=True, slots=True)
-class Leaves:
+class AbandonsLocks:
     """A client that behaves like `inner`, but sometimes acquires an extra key with a long lease and keeps it."""
 
     spec: WorkloadSpec
@@ -44,5 +44,5 @@ class Leaves:
     def _leaves(self, draws: Seed) -> bool:
         return draws.chance(FEW_SHARE if self.spec.left <= FEW else MANY_SHARE)
 
-    def persist(self, agenda: Agenda) -> Agenda:
-        return self.inner.persist(agenda) if isinstance(self.inner, Persistent) else ()
+    def resume_after_unknown(self, agenda: Agenda) -> Agenda:
+        return self.inner.resume_after_unknown(agenda) if isinstance(self.inner, SupportsResume) else ()

@@ -47,10 +47,10 @@ class Behaviour(Protocol):
 
 
 @runtime_checkable
-class Persistent(Behaviour, Protocol):
+class SupportsResume(Behaviour, Protocol):
     """A behaviour whose client continues after an unknown outcome, with a new connection and process number."""
 
-    def persist(self, agenda: Agenda) -> Agenda:
+    def resume_after_unknown(self, agenda: Agenda) -> Agenda:
         """Return the remaining steps after an `info` ended the first step of `agenda`."""
 
 
@@ -58,7 +58,7 @@ def client(behaviour: Behaviour, seed: Seed) -> Generator:
     """Return a generator that runs the turns of `behaviour` on one thread.
 
     A rate limit may delay the first step of a turn; the other steps are not rate-limited. Unless the behaviour is
-    `Persistent`, an `info` ends the turn, because the process is retired and its successor has no state.
+    `SupportsResume`, an `info` ends the turn, because the process is retired and its successor has no state.
     """
     return _Client(behaviour, seed)
 
@@ -111,8 +111,8 @@ class _Client(msgspec.Struct, frozen=True):
             return self
         agenda: Agenda = ()
         if event.type == "info":
-            if isinstance(self.behaviour, Persistent):
-                agenda = self.behaviour.persist(self.agenda)
+            if isinstance(self.behaviour, SupportsResume):
+                agenda = self.behaviour.resume_after_unknown(self.agenda)
         else:
             agenda = self.behaviour.react(self.seed.split(self.turns - 1), self.agenda, event)
         due_ns = event.time + agenda[0].after_ns if agenda else 0

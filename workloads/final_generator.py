@@ -46,7 +46,7 @@ def recovery(spec: WorkloadSpec, threads: Sequence[int], longest_ms: int | None 
     )
 
 
-def turns(steps: Sequence[tuple[int, Step]]) -> Generator:
+def per_thread_steps(steps: Sequence[tuple[int, Step]]) -> Generator:
     """Return a generator in which each thread takes its steps in order, and at once releases what it is granted."""
     own: dict[int, list[Generator]] = {}
     for thread, step in steps:

@@ -121,7 +121,7 @@ class Nothing:
         return self
 
 
-def sooner(left: Wait, right: Wait) -> Wait:
+def earliest(left: Wait, right: Wait) -> Wait:
     """Return the wait that ends first."""
     if left.until_ns is None:
         return right

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from checker.history import Event
 from workloads.behaviours import NS_PER_MS
-from workloads.generator import PENDING, Answer, Context, Generator, Op, Wait, sooner
+from workloads.generator import PENDING, Answer, Context, Generator, Op, Wait, earliest
 from workloads.seeds import Seed
 
 #: The range of the delay before the second release, in ms.
@@ -40,7 +40,7 @@ class Hedged:
         answer, inner = self.inner.op(ctx.only(self.first))
         after = replace(self, inner=inner)
         if isinstance(answer, Wait):
-            return sooner(answer, wait), after
+            return earliest(answer, wait), after
         if answer is None and self.again is not None:
             return wait, after
         return answer, after

@@ -48,7 +48,7 @@ from cluster.systems.base import (
     SupportsSharedLocks,
     TagsRequests,
 )
-from cluster.systems.contract_checks import SLACK_S, foreign
+from cluster.systems.contract_checks import SLACK_S, call_third_party
 from workloads.generator import CallFault, Generator, Nothing, Op
 from workloads.op_dispatch import Dispatcher, Invocation, Recorder, WorkloadError
 
@@ -61,8 +61,8 @@ NOT_CONNECTED = "not-connected"
 ABANDONED = "abandoned"
 KILLED = "killed"
 UNENDING = "no-end"
-REST_MS_MIN = 50
-REST_MS_MAX = 1000
+BACKOFF_MS_MIN = 50
+BACKOFF_MS_MAX = 1000
 #: The time limit for closing a connection, which can hang if the node is paused or cut off.
 CLOSE_S_MAX = 1.0
 
@@ -97,9 +97,9 @@ class ProcessBackedClient(Protocol):
 
 @runtime_checkable
 class SupportsDetach(Protocol):
-    """A `ProcessBackedClient` whose process keeps running with its locks after `close`, unless `doom` was called."""
+    """A client whose process keeps running with its locks after `close`, unless `kill_on_close` was called."""
 
-    def doom(self) -> None: ...
+    def kill_on_close(self) -> None: ...
 
 
 @runtime_checkable
@@ -186,9 +186,9 @@ class Interpreter:
             call, reason = self._failure
             raise HarnessError(f"a client failed: {call}: {reason!r}") from reason
 
-    def tell(self, event: Event) -> None:
+    def notify(self, event: Event) -> None:
         """Pass the generator an event that did not come from a client."""
-        self._dispatcher.tell(self._clock(), event)
+        self._dispatcher.notify(self._clock(), event)
         self._inbox.wakeup.set()
 
     def stop(self) -> None:
@@ -196,7 +196,7 @@ class Interpreter:
         self._stopped = True
         self._inbox.wakeup.set()
 
-    # ---- nemesis.faults.clients.Freezer
+    # ---- nemesis.faults.clients.ClientControl
 
     @property
     def threads(self) -> Sequence[int]:
@@ -224,7 +224,7 @@ class Interpreter:
             self._deliver(done)
         self._inbox.wakeup.set()
 
-    def bury(self, threads: Collection[int]) -> None:
+    def mark_killed(self, threads: Collection[int]) -> None:
         """Record that these clients are about to be killed: their open calls become `info` and their grants end.
 
         Call this before the kill, because another client may acquire the lock right after it.
@@ -245,7 +245,7 @@ class Interpreter:
 
     def reconnect(self, client: int) -> None:
         """Reset an idle client: it gives up its grants, and gets a new connection and process number."""
-        self.bury([client])
+        self.mark_killed([client])
         self._disconnect(self._workers[client])
         self._dispatcher.retire(client)
 
@@ -313,7 +313,7 @@ class Interpreter:
             release = Op(done.thread, "release", op.key, {**(done.outcome.value or {})})
             self._grants.setdefault(done.thread, []).append(release)
         if done.outdated and isinstance(worker.client, SupportsDetach):
-            worker.client.doom()
+            worker.client.kill_on_close()
         ended = done.outcome.type == "info" or done.outdated
         gone = backed is not None and ended and backed.gone
         if ended:
@@ -420,7 +420,7 @@ class Interpreter:
             try:
                 worker.client = await self._connect(worker.node, op.thread % self._clients)
             except NodeUnreachable:
-                rest_ms = min(REST_MS_MAX, REST_MS_MIN << min(worker.refused, 10))
+                rest_ms = min(BACKOFF_MS_MAX, BACKOFF_MS_MIN << min(worker.refused, 10))
                 worker.refused += 1
                 return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), rest_ms)
             worker.refused = 0
@@ -429,7 +429,7 @@ class Interpreter:
             worker.tagged = worker.client if isinstance(worker.client, TagsRequests) else None
         if op.f == "acquire" and isinstance(worker.client, SupportsDetach) and self._inherits(op):
             # A reentrant library would grant the lock to this process again, which would look like two holders.
-            return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), REST_MS_MIN, outdated=True)
+            return _Completion(op.thread, Outcome("fail", error=NOT_CONNECTED), BACKOFF_MS_MIN, outdated=True)
         if worker.tagged is not None:
             # The tag links the nodes' own records to the history.
             worker.tagged.tag = str(invoked.index)
@@ -466,18 +466,18 @@ async def _ask(client: LockClient, op: Op) -> Outcome:
                 if not isinstance(client, SupportsSharedLocks):
                     return Outcome("fail", error=UNABLE)
                 acquire = client.acquire_shared
-            call = foreign("acquire", acquire, key, value["lease_ms"], value["wait_ms"])
+            call = call_third_party("acquire", acquire, key, value["lease_ms"], value["wait_ms"])
             return await (call if "abandon_ms" not in value else _abandon(client, call, value["abandon_ms"]))
         case "release":
-            return await foreign("release", client.release, key, _grant(value))
+            return await call_third_party("release", client.release, key, _grant(value))
         case "renew" if isinstance(client, SupportsRenewal):
-            return await foreign("renew", client.renew, key, _grant(value), value.get("lease_ms"))
+            return await call_third_party("renew", client.renew, key, _grant(value), value.get("lease_ms"))
         case "lost" if isinstance(client, SupportsLossCheck):
-            return await foreign("lost", client.lost, key, _grant(value))
+            return await call_third_party("lost", client.lost, key, _grant(value))
         case "renew" | "lost":
             return Outcome("fail", error=UNABLE)
         case "inspect":
-            return await foreign("inspect", client.inspect, key)
+            return await call_third_party("inspect", client.inspect, key)
     raise ValueError(f"unknown client operation {op.f!r}")
 
 
@@ -515,7 +515,7 @@ async def _abandon(client: LockClient, call: Coroutine[Any, Any, Outcome], after
 
 async def _close(client: LockClient) -> None:
     try:
-        await within(foreign("close", client.close), CLOSE_S_MAX)
+        await within(call_third_party("close", client.close), CLOSE_S_MAX)
     except Exception:
         # The connection is discarded anyway.
         return

@@ -8,7 +8,7 @@ from functools import partial
 from types import MappingProxyType
 
 from workloads import script_thread_mapping
-from workloads.abandoned_locks import Leaves
+from workloads.abandoned_locks import AbandonsLocks
 from workloads.behaviours import Behaviour, client
 from workloads.combinators import limit, stagger, time_limit
 from workloads.final_generator import recovery
@@ -124,7 +124,7 @@ def build(
     def one(thread: int) -> Generator:
         own = root.split("client").split(thread)
         behaviour = kind.behaviour(spec, thread)
-        paced = client(Leaves(spec, behaviour) if spec.left else behaviour, own.split("turns"))
+        paced = client(AbandonsLocks(spec, behaviour) if spec.left else behaviour, own.split("turns"))
         if spec.operations is not None:
             paced = limit(spec.operations, paced)
         return stagger(own.split("pace"), spec.rate / spec.clients, paced)

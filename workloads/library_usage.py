@@ -65,7 +65,7 @@ class Worker:
             return ()
         return (self._acquire(seed.split("inner"), seed.split("inner").pick(later)),)
 
-    def persist(self, agenda: Agenda) -> Agenda:
+    def resume_after_unknown(self, agenda: Agenda) -> Agenda:
         """Continue after a library exception: retry a release, and skip any other step."""
         done, left = agenda[0], agenda[1:]
         if done.f == "release" and done.attempt + 1 < RELEASES_MAX:

@@ -16,7 +16,7 @@ from checker.history import Event, EventType
 from checker.operations import LOST
 from cluster.libraries.call_context import FORK
 from cluster.systems.base import Outcome
-from workloads.generator import Context, Generator, Op, Wait, sooner
+from workloads.generator import Context, Generator, Op, Wait, earliest
 
 
 class WorkloadError(Exception):
@@ -105,7 +105,7 @@ class Dispatcher:
         if isinstance(answer, Op):
             return self._invoke(answer, now)
         if self._resting:
-            answer = sooner(answer, Wait(self._resting[0][0]))
+            answer = earliest(answer, Wait(self._resting[0][0]))
         if answer.until_ns is None and not self._open and not self._frozen:
             raise WorkloadError("the workload waits for an event while no operation is open")
         return answer
@@ -121,7 +121,7 @@ class Dispatcher:
             heapq.heappush(self._resting, (now + rest_ns, thread))
         else:
             self._free = (*self._free, thread)
-        self.tell(now, event)
+        self.notify(now, event)
         return event
 
     def give_up(self, release: Op, error: str, now: int) -> None:
@@ -129,10 +129,10 @@ class Dispatcher:
 
         The grant may end at once, so this is recorded as a release of unknown outcome.
         """
-        self.tell(now, self._write(release, "invoke", release.value))
+        self.notify(now, self._write(release, "invoke", release.value))
         event = self._write(release, "info", None, error)
         self.retire(release.thread)
-        self.tell(now, event)
+        self.notify(now, event)
 
     def notice(self, grant: Op) -> None:
         """Record that a library reported a grant as lost without being asked."""
@@ -159,10 +159,10 @@ class Dispatcher:
         event = self._write(op, "invoke", op.value)
         self._free = tuple(thread for thread in self._free if thread != op.thread)
         self._open[op.thread] = op
-        self.tell(now, event)
+        self.notify(now, event)
         return Invocation(op, process, self.node(op.thread), event.index)
 
-    def tell(self, now: int, event: Event) -> None:
+    def notify(self, now: int, event: Event) -> None:
         """Pass an event to the generator."""
         if self._generator is not None:
             self._generator = self._generator.update(self._context(now), event)

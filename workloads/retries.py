@@ -33,6 +33,6 @@ class Retries:
     def react(self, seed: Seed, agenda: Agenda, event: Event) -> Agenda:
         return Mutex(self.spec).react(seed, agenda, event)
 
-    def persist(self, agenda: Agenda) -> Agenda:
+    def resume_after_unknown(self, agenda: Agenda) -> Agenda:
         done = agenda[0]
         return () if done.attempt + 1 >= ATTEMPTS_MAX else (retried(done, PAUSE_NS), *agenda[1:])

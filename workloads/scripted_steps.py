@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from checker.history import Event
 from workloads.behaviours import names
-from workloads.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, sooner
+from workloads.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, earliest
 from workloads.spec import Step
 
 #: What a step may do.
@@ -68,7 +68,7 @@ class _Script(msgspec.Struct, frozen=True):
                 continue
             start_ns = step.at_ns + max((script.signals[name] for name in step.after), default=0)
             if ctx.time < start_ns:
-                wait = sooner(wait, Wait(start_ns))
+                wait = earliest(wait, Wait(start_ns))
                 continue
             running = {**self.running, step.client: replace_fields(step, at_ns=ctx.time)}
             return self._op(step), replace(script._without(step), running=running)

@@ -19,7 +19,7 @@ _PAIRS = (
 )
 
 
-def alike(number: int) -> str:
+def similar_name(number: int) -> str:
     """Return the name of key `number`, counted from 1. Keys 1 and 2 are a pair, as are 3 and 4, and so on."""
     turn, place = divmod(number - 1, 2 * len(_PAIRS))
     name = _PAIRS[place // 2][place % 2]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from cluster.trigger_spec import Moment
-from workloads.similar_keys import ALIKE, PLAIN, alike
+from cluster.trigger_spec import Trigger
+from workloads.similar_keys import ALIKE, PLAIN, similar_name
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +24,7 @@ class Step:
     key: str
     value: tuple[tuple[str, Any], ...] = ()
     grant: str | None = None
-    when: Moment | None = None
+    when: Trigger | None = None
     lose: str | None = None
     #: The name by which other steps and faults wait for this one.
     id: str | None = None
@@ -89,7 +89,7 @@ class WorkloadSpec:
 
     def key_name(self, number: int) -> str:
         """Return the name of a key. Numbers 1 to `keys` are the ordinary keys, and higher ones the abandoned keys."""
-        return self.prefix + (alike(number) if self.names == ALIKE else f"k{number}")
+        return self.prefix + (similar_name(number) if self.names == ALIKE else f"k{number}")
 
     def key_names(self) -> tuple[str, ...]:
         """Return the names of all keys, with the abandoned ones last."""

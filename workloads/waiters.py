@@ -16,7 +16,7 @@ from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 
 DEAD_SHARE = 0.2
-PATIENCES = (0.2, 1.0, 1.0, 4.0)
+WAIT_FACTORS = (0.2, 1.0, 1.0, 4.0)
 
 #: The longest lease, as a multiple of the scenario's.
 WAITER_LEASES_MAX = 2
@@ -30,7 +30,7 @@ class Waiters:
 
     def begin(self, seed: Seed, turn: int) -> Agenda:
         key = self.spec.key_name(seed.split("key").between(1, self.spec.keys))
-        wait_ms = max(1, int(self.spec.wait_ms * seed.split("patience").pick(PATIENCES)))
+        wait_ms = max(1, int(self.spec.wait_ms * seed.split("patience").pick(WAIT_FACTORS)))
         lease_ms = self.spec.lease_ms * seed.split("lease").between(1, WAITER_LEASES_MAX)
         value = {"lease_ms": lease_ms, "wait_ms": wait_ms}
         if seed.split("dies").chance(DEAD_SHARE):

@@ -14,8 +14,8 @@ from checker.history import OPEN, Operation
 from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens
 from checker.lock.lease_constraints import Timed
-from checker.lock.operation_index import Facts, TokenEvidence
-from checker.lock.sweep import Reach, Sweep
+from checker.lock.operation_index import OperationIndex, TokenEvidence
+from checker.lock.sweep import PartialLinearization, Sweep
 from checker.verifier import Witness
 
 
@@ -53,18 +53,18 @@ def _written(intervals: Sequence[column_sweep.Interval]) -> Witness:
 def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict[str, Witness]:
     """Return the hold intervals of each linearizable key. `one_order`: tokens increase across all keys."""
     if not one_order:
-        return {key: _swept(Sweep(Facts.of(operations)), operations) for key, operations in keys.items()}
+        return {key: _swept(Sweep(OperationIndex.of(operations)), operations) for key, operations in keys.items()}
     verdict = together.decide(keys)
     assert isinstance(verdict, together.Fits)
     return {
-        key: witness(Facts.of(operations).token_evidence, operations, verdict.ways[key])
+        key: witness(OperationIndex.of(operations).token_evidence, operations, verdict.ways[key])
         for key, operations in keys.items()
     }
 
 
 def without_gaps(operations: Sequence[Operation]) -> Witness:
     """Return the hold intervals of a key with consecutive tokens, numbering the grants that no client observed."""
-    facts = Facts.of(operations)
+    facts = OperationIndex.of(operations)
     found = _swept(dense_tokens.sweep_of(facts), operations)
     if facts.token_evidence:
         first = facts.token_evidence[0].token - found.token.index(facts.token_evidence[0].token)
@@ -81,10 +81,12 @@ def _swept(sweep: Sweep, operations: Sequence[Operation]) -> Witness:
     return witness(sweep.token_evidence, operations, sweep.ended)
 
 
-def witness(token_evidence: Sequence[TokenEvidence], operations: Sequence[Operation], ended: Reach) -> Witness:
+def witness(
+    token_evidence: Sequence[TokenEvidence], operations: Sequence[Operation], ended: PartialLinearization
+) -> Witness:
     """Convert a linearization of one key to hold intervals. `ended` is the last step of `checker.lock.sweep`."""
     unknown = [one.invoke.index for one in operations if one.f == "acquire" and one.outcome == "info"]
-    way: list[Reach] = []
+    way: list[PartialLinearization] = []
     reach = ended.before
     while reach is not None and reach.moment >= 0:
         way.append(reach)
@@ -105,7 +107,9 @@ def witness(token_evidence: Sequence[TokenEvidence], operations: Sequence[Operat
     )
 
 
-def lasting(key: str, operations: Sequence[Operation], times: Sequence[int], clock_error: float) -> Witness | None:
+def lease_witness(
+    key: str, operations: Sequence[Operation], times: Sequence[int], clock_error: float
+) -> Witness | None:
     """Return the key's latest possible hold intervals in which no grant ends before its lease; None if there are none.
 
     `times` has the time (ns) of every event of the history.
@@ -114,7 +118,7 @@ def lasting(key: str, operations: Sequence[Operation], times: Sequence[int], clo
     verdict = together.decide_timed(key, timed)
     if not isinstance(verdict, together.Fits):
         return None
-    found = witness(Facts.of(timed.operations).token_evidence, timed.operations, verdict.ways[key])
+    found = witness(OperationIndex.of(timed.operations).token_evidence, timed.operations, verdict.ways[key])
     enters = [timed.clock.placed(moment, times) for moment in found.enter]
     exits = [(None, None) if moment is None else timed.clock.placed(moment, times) for moment in found.exit]
     found.enter, found.entered_ns = [gap for gap, _ in enters], [time for _, time in enters]

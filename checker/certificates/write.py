@@ -157,7 +157,7 @@ def _lease_witnesses(case: _Case) -> dict[str, Witness]:
     times = [event.time for event in case.judged.events]
     found: dict[str, Witness] = {}
     for key, operations in case.judged.by_key.items():
-        held = witnesses.lasting(key, operations, times, case.options.clock_error)
+        held = witnesses.lease_witness(key, operations, times, case.options.clock_error)
         if held is None:
             raise NoProofError(f"the history is not linearizable on key {key!r}, so the ends of its leases are unknown")
         found[key] = held

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import Counter
 
 from checker.claims.exemptions import Exemptions
-from checker.claims.fault_windows import DISTURBED, Calm, by_process
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.claims.fault_windows import DISTURBED, FaultWindows, by_process
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -29,8 +29,8 @@ RAISED = "raised "
 MIDDLE_S = 2.0
 
 
-def check(history: History, narrator: Narrator, exemptions: Exemptions) -> ClaimResult:
-    calm, timeline = Calm(exemptions.impacts), exemptions.timeline
+def check(history: History, narrator: FindingBuilder, exemptions: Exemptions) -> ClaimResult:
+    calm, timeline = FaultWindows(exemptions.impacts), exemptions.timeline
     first = by_process(history.operations)
     findings: list[Finding] = []
     violations = judged = 0
@@ -43,7 +43,7 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions) -> Claim
         if first[one.process] is one or "abandon_ms" in one.value:
             continue
         began, end = one.invoke.time, one.completion.time
-        exempt_ns = calm.held_up_ns(one)
+        exempt_ns = calm.paused_ns(one)
         if exempt_ns is None:
             if (until := calm.until(one)) == began:
                 exempted[DISTURBED] += 1

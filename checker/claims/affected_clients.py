@@ -11,7 +11,7 @@ from checker.verdict import Fault
 CLIENT = "client-"
 
 
-def touched(fault: Fault) -> frozenset[int] | None:
+def affected_by(fault: Fault) -> frozenset[int] | None:
     """Return the numbers of the only clients that the fault can affect; None if it can affect any client."""
     names = [next((end for end in link if end.startswith(CLIENT)), "") for link in fault.cuts]
     if fault.kind.startswith(CLIENT) or not names:

@@ -22,10 +22,10 @@ from typing import NamedTuple
 from checker.claims import reacquire_after_heal
 from checker.claims.exemptions import SETTLE_NS, Exemptions
 from checker.claims.fault_impact import FOREVER
-from checker.claims.fault_windows import DISTURBED, Calm
+from checker.claims.fault_windows import DISTURBED, FaultWindows
 from checker.claims.possible_holds import Span, possible, refused, wait_end
 from checker.claims.reacquire_after_heal import FREE_NS
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.options import Options
 from checker.timeline import NANOSECONDS, Timeline
@@ -40,34 +40,34 @@ SILENT = "no answer within "
 #: A waiter that eventually got the lock was only slow, unless it waited this long for a free lock.
 LONG_NS = 5 * NANOSECONDS
 #: One refusal is enough if no other client asked within this time.
-APART_NS = NANOSECONDS
+ISOLATED_NS = NANOSECONDS
 #: Otherwise this many refusals are needed, each this long after the key became free: a release may be asynchronous.
 REFUSALS_MIN = 3
 RELEASED_NS = NANOSECONDS // 4
 
 
-class Asked(NamedTuple):
+class AcquireAttempt(NamedTuple):
     """An acquire that waited or was refused, and the time (ns) from which its wait counts against availability."""
 
     by: Operation
     since: int
 
 
-def check(history: History, narrator: Narrator, exemptions: Exemptions, options: Options) -> ClaimResult:
-    calm, timeline, permits = Calm(exemptions.impacts), exemptions.timeline, exemptions.promises.permits
+def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, options: Options) -> ClaimResult:
+    calm, timeline, permits = FaultWindows(exemptions.impacts), exemptions.timeline, exemptions.promises.permits
     findings: list[Finding] = []
     violations = unserved = served = disturbed = 0
     for operations in history.by_key.values():
         served += sum(one.f == "acquire" and one.outcome == "ok" and not _waited(one) for one in operations)
         since = {one.index: calm.since(one) for one in operations if _unserved(one) or _waited(one)}
-        calls = [Asked(one, begins) for one in operations if (begins := since.get(one.index)) is not None]
+        calls = [AcquireAttempt(one, begins) for one in operations if (begins := since.get(one.index)) is not None]
         unserved += len(calls)
         disturbed += len(since) - len(calls)
         if not calls:
             continue
         held = list(possible(operations, exemptions, options.late_s_max))
         refusals = [one for one in calls if not _may_hold(one.by)]
-        found = list(_free(refusals, held, _isolated(operations, APART_NS), permits, timeline))
+        found = list(_free(refusals, held, _isolated(operations, ISOLATED_NS), permits, timeline))
         for one in calls:
             if _may_hold(one.by):
                 # This call may itself hold the lock, but that does not explain its own wait.
@@ -113,7 +113,7 @@ def _asked_until(one: Operation) -> int:
 
 
 def _repeated(
-    refusals: Sequence[Asked], held: Sequence[Span], isolated: Collection[int], exemptions: Exemptions
+    refusals: Sequence[AcquireAttempt], held: Sequence[Span], isolated: Collection[int], exemptions: Exemptions
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
     """Find the first period in which a free key was refused `REFUSALS_MIN` times.
 
@@ -138,7 +138,7 @@ def _repeated(
 
 
 def _free(
-    calls: Sequence[Asked], held: Sequence[Span], isolated: Collection[int], permits: int, timeline: Timeline
+    calls: Sequence[AcquireAttempt], held: Sequence[Span], isolated: Collection[int], permits: int, timeline: Timeline
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
     """Find the periods in which the key was free but clients failed to acquire it.
 
@@ -164,8 +164,8 @@ def _free(
             first = asked_since[place] = since
         # A definite refusal, not a late answer, while no other client asked.
         denied = one.error == "held" and one.index in isolated and begin == one.invoke.time
-        alone = denied and start <= begin - APART_NS and over >= end + APART_NS
-        alone = alone and not timeline.busy_ns(begin - APART_NS, end)
+        alone = denied and start <= begin - ISOLATED_NS and over >= end + ISOLATED_NS
+        alone = alone and not timeline.busy_ns(begin - ISOLATED_NS, end)
         if alone or until - first - timeline.busy_ns(first, until) > (LONG_NS if one.outcome == "ok" else FREE_NS):
             reported.add(place)
             yield one, min(first, since), last
@@ -202,7 +202,7 @@ def _isolated(operations: Sequence[Operation], apart_ns: int) -> set[int]:
     return found
 
 
-def _finding(asked: Operation, since: int, last: Operation | None, narrator: Narrator, permits: int) -> Finding:
+def _finding(asked: Operation, since: int, last: Operation | None, narrator: FindingBuilder, permits: int) -> Finding:
     assert asked.completion is not None
     until = asked.completion.time
     free = "no client held it" if permits == 1 else f"one of its {permits} permits was free"

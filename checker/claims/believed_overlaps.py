@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker.explain.finding_messages import Narrator
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import Terms, by_time, uses
 from checker.lock.ordered_exclusion import NEVER
@@ -20,7 +20,7 @@ from checker.verdict import ClaimResult, Finding, Verdict
 CLAIM = "beliefs"
 
 
-def check(history: History, narrator: Narrator) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder) -> ClaimResult:
     """Count how often (`overlaps`) and for how many `seconds` several clients believed that they held the same key."""
     grants = overlaps = most = shared_ns = 0
     first: tuple[Operation, Operation] | None = None

@@ -43,7 +43,7 @@ SESSION_NS = 30 * NANOSECONDS
 
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
-DOUBTS = {
+UNCERTAIN_CAUSES = {
     STARVATION: "only CPU starvation could explain this; repeat the run on a less busy machine",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
     SHORT_SESSION: "a fault explains this only if the session timeout is shorter than the lease; declare the promise"
@@ -110,7 +110,7 @@ class Exemptions:
         nests_until = 0 if abandons else OPEN if timeline.final is None else timeline.final
         self.terms = self.strict = Terms(clock_error, promises.lease != "ends", nests_until=nests_until)
         if self._connected or set(promises.survives) != set(EVERYTHING):
-            self.terms = self._terms(DOUBTS)
+            self.terms = self._terms(UNCERTAIN_CAUSES)
 
     @cached_property
     def impacts(self) -> Impacts:
@@ -122,7 +122,7 @@ class Exemptions:
         if result.verdict is not Verdict.VALID:
             return result
         raised = {threat.doubt for threats in self._by_grant.values() for threat in threats}
-        left = [doubt for doubt in DOUBTS if doubt in raised]
+        left = [doubt for doubt in UNCERTAIN_CAUSES if doubt in raised]
         while left:
             doubt = left.pop()
             without = check(self._terms(left))
@@ -141,7 +141,7 @@ class Exemptions:
         An unanswered request may still be on its way, and a restarted server or a new leader may restart all leases.
         """
         if last.outcome == "info":
-            for one in self.impacts.felt_by(last):
+            for one in self.impacts.affecting(last):
                 if one.start <= since and not one.closes and one.kind not in CLOCKS:
                     since = max(since, one.delivered)
         for start, end in self._lease_restarts:
@@ -217,7 +217,7 @@ class Exemptions:
         assumed = session and promises.session_timeout_s is None
         life = lifetime_ns(promises, grant.lease_ns)
         margin = round((min(life, grant.lease_ns or life) if assumed else life) * RENEWED_WITH_LEFT)
-        felt = self.impacts.felt_by(grant)
+        felt = self.impacts.affecting(grant)
         reached = [one for one in felt if self._reaches(one, grant)]
         for one in felt:
             doubt = None if one in reached else OTHER_SERVER
@@ -253,7 +253,7 @@ class Exemptions:
         """Return the earliest time (ns) of the grant: shortly before its reply, unless a fault delayed the reply."""
         earliest = _completed(grant) - SETTLE_NS
         if earliest > grant.invoke.time:
-            felt = self.impacts.felt_by(grant)
+            felt = self.impacts.affecting(grant)
             spans = [(one.delivered, one.start) for one in felt if one.kind not in CLOCKS and self._reaches(one, grant)]
             for end, start in sorted(spans, reverse=True):
                 if end >= earliest:
@@ -274,7 +274,7 @@ class Exemptions:
         alive = [] if self.promises.several else list(key.seen_alive(grant, bound, lost))
         for sign in alive:
             # During a fault a library may refuse a free lock because it cannot reach its servers.
-            felt = self.impacts.felt_by(sign)
+            felt = self.impacts.affecting(sign)
             if not any(one.start <= _completed(sign) and sign.invoke.time <= one.end + SETTLE_NS for one in felt):
                 return None
         return threat if threat.sure and not alive else threat._replace(doubt=threat.doubt or LATE_LOSS)
@@ -353,5 +353,5 @@ def _completed(one: Operation) -> int:
 
 def _doubted(finding: Finding, doubt: str) -> Finding:
     headline, newline, rest = finding.message.partition("\n")
-    message = f"{headline}; {DOUBTS[doubt]}{newline}{rest}"
+    message = f"{headline}; {UNCERTAIN_CAUSES[doubt]}{newline}{rest}"
     return replace(finding, verdict=Verdict.UNKNOWN, message=message, data={**finding.data, "kind": doubt})

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -21,7 +21,7 @@ CLAIM = "order"
 MS = 1_000_000
 
 
-def check(history: History, narrator: Narrator, timeline: Timeline, *, margin_s: float) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, margin_s: float) -> ClaimResult:
     findings: list[Finding] = []
     waiters = overtaken = 0
     exempt: set[int] = set()
@@ -93,7 +93,7 @@ def _done_ns(operation: Operation) -> int:
     return operation.completion.time
 
 
-def _finding(waiter: Operation, other: Operation, narrator: Narrator) -> Finding:
+def _finding(waiter: Operation, other: Operation, narrator: FindingBuilder) -> Finding:
     later_s = (_asked_ns(other) - _asked_ns(waiter)) / NANOSECONDS
     headline = f"key {waiter.key!r}: a waiter was overtaken by one that asked {later_s:.3f} s later"
     got = "acquired the lock second" if waiter.outcome == "ok" else "timed out"

@@ -26,11 +26,11 @@ RESTARTS = frozenset(
 #: Faults that lose one message and close its connection.
 DROPS = frozenset({"lose-reply", "drop-request", "drop-reply"})
 #: Faults that hold up a process or its messages without losing any.
-HOLD_UPS = frozenset({"pause", "client-pause", "client-partition", "delay", "hold-request", "hold-reply"})
+DELAYING_FAULTS = frozenset({"pause", "client-pause", "client-partition", "delay", "hold-request", "hold-reply"})
 CLOCKS = frozenset({"clock", "client-clock"})
 #: Faults that drop packets. TCP backs off exponentially, so a connection can stay silent for as long again afterwards.
 _PACKETS = frozenset({"partition", "flapping", "loss", "large-packets"})
-_KEEP_CONNECTIONS = HOLD_UPS | CLOCKS | _PACKETS | {
+_KEEP_CONNECTIONS = DELAYING_FAULTS | CLOCKS | _PACKETS | {
     "throttle", "stall", "duplicate", "reorder", "starve", "disk-stall", "disk-slow", "transfer"
 }  # fmt: skip
 #: Faults that name servers but affect only their client connections.
@@ -96,7 +96,7 @@ class Impacts:
         """Return the number of the client that made the call."""
         return operation.process % self._clients
 
-    def felt_by(self, operation: Operation) -> list[Impact]:
+    def affecting(self, operation: Operation) -> list[Impact]:
         """Return the faults of servers and of the operation's own client."""
         client = self.client(operation)
         return [one for one in self.all if one.clients is None or client in one.clients]
@@ -112,7 +112,7 @@ class Impacts:
         start = nanoseconds(fault.start_s)
         end = FOREVER if fault.end_s is None else nanoseconds(fault.end_s)
         heals = end if fault.healing_s is None else nanoseconds(fault.healing_s)
-        touched = affected_clients.touched(fault)
+        touched = affected_clients.affected_by(fault)
         nodes = _servers(fault)
         if fault.cuts and not any(name.startswith(affected_clients.CLIENT) for link in fault.cuts for name in link):
             nodes = self._isolated(fault.cuts, self.leaders(start, end)) or nodes

@@ -5,29 +5,29 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from checker.claims.exemptions import SETTLE_NS
-from checker.claims.fault_impact import HOLD_UPS, Impact, Impacts
+from checker.claims.fault_impact import DELAYING_FAULTS, Impact, Impacts
 from checker.history import Operation
 from checker.timeline import NANOSECONDS
 
 #: A client pause up to this long, such as a garbage collection, exempts a delay of the same length and nothing more.
-MOMENT_NS = 2 * NANOSECONDS
+SHORT_PAUSE_NS = 2 * NANOSECONDS
 
 #: The reason under which claims count the calls that they do not judge.
 DISTURBED = "fault during the call"
 
 
-class Calm:
+class FaultWindows:
     """Finds the faults of servers, and of its own client, that overlap a call. Ignores the kinds in `ignored`."""
 
     def __init__(self, impacts: Impacts, ignored: Collection[str] = ()) -> None:
         self._impacts = impacts
         self._ignored = ignored
 
-    def held_up_ns(self, operation: Operation) -> int | None:
-        """Return how long (ns) the caller was paused; None above `MOMENT_NS`, or if another fault hit the call."""
+    def paused_ns(self, operation: Operation) -> int | None:
+        """Return how long (ns) the caller was paused; None above `SHORT_PAUSE_NS`, or if another fault hit the call."""
         felt = self.during(operation)
         paused = sum(one.end - one.start for one in felt)
-        return paused if paused <= MOMENT_NS and all(one.kind == "client-pause" for one in felt) else None
+        return paused if paused <= SHORT_PAUSE_NS and all(one.kind == "client-pause" for one in felt) else None
 
     def until(self, operation: Operation) -> int:
         """Return the time (ns) until which the call was undisturbed."""
@@ -37,18 +37,18 @@ class Calm:
     def since(self, operation: Operation) -> int | None:
         """Return the time (ns) from which the call was undisturbed; None if a fault did more than delay its client."""
         felt = self.during(operation)
-        if any(one.clients is None or one.kind not in HOLD_UPS for one in felt):
+        if any(one.clients is None or one.kind not in DELAYING_FAULTS for one in felt):
             return None
         return max([operation.invoke.time, *(one.end + SETTLE_NS for one in felt)])
 
-    def away(self, operation: Operation) -> bool:
+    def ends_during_fault(self, operation: Operation) -> bool:
         """Return whether the call ended while a fault that affects it was still in force, before its healing began."""
         return any(one.heals > _end(operation) for one in self.during(operation))
 
     def during(self, operation: Operation, since: int | None = None) -> list[Impact]:
         """Return the faults from `since` (default: `SETTLE_NS` before the call) to the end of the call."""
         start, end = operation.invoke.time - SETTLE_NS if since is None else since, _end(operation)
-        felt = self._impacts.felt_by(operation)
+        felt = self._impacts.affecting(operation)
         return [one for one in felt if one.start <= end and one.end >= start and one.kind not in self._ignored]
 
 

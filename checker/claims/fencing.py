@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from itertools import accumulate
 
 from checker.explain import two_op_cycles
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator, completed_s, invoked_s
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, completed_s, invoked_s
 from checker.history import History, Operation
 from checker.lock import precedence
 from checker.lock.grant_intervals import reentries
@@ -20,7 +20,9 @@ from checker.verdict import ClaimResult, Finding, Verdict
 CLAIM = "fencing"
 
 
-def check(history: History, narrator: Narrator, *, tokens_span_keys: bool, prefilter: bool = False) -> ClaimResult:
+def check(
+    history: History, narrator: FindingBuilder, *, tokens_span_keys: bool, prefilter: bool = False
+) -> ClaimResult:
     """Judge the claim. `prefilter`: leave out of the graph the grants that cannot be part of a violation."""
     groups = token_groups(history, tokens_span_keys=tokens_span_keys)
     examined = filter(None, map(_suspects, groups) if prefilter else groups)
@@ -57,7 +59,7 @@ def _suspects(grants: Sequence[Operation]) -> list[Operation]:
     return sorted(suspects, key=lambda one: one.index)
 
 
-def finding(first: Operation, second: Operation, narrator: Narrator) -> Finding:
+def finding(first: Operation, second: Operation, narrator: FindingBuilder) -> Finding:
     kind = "duplicate" if first.token == second.token else "order"
     key = first.key if first.key == second.key else None
     where = f"key {key!r}" if key is not None else f"keys {first.key!r} and {second.key!r}"
@@ -74,7 +76,11 @@ def finding(first: Operation, second: Operation, narrator: Narrator) -> Finding:
             f"asked only at {invoked_s(second):.3f} s and got token {second.token}",
         )
     tokens = [first.token, second.token]
-    cycle = two_op_cycles.twins(first, second) if kind == "duplicate" else two_op_cycles.out_of_order(first, second)
+    cycle = (
+        two_op_cycles.duplicate_token(first, second)
+        if kind == "duplicate"
+        else two_op_cycles.out_of_order(first, second)
+    )
     shortest = precedence.shortest_cycle(precedence.build(token_groups=[(first, second)]))
     data = {"kind": kind, "tokens": tokens, "cycle": cycle, "precedence_cycle": shortest}
     operations = list(zip((first, second), roles, strict=True))

@@ -21,7 +21,7 @@ import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import NEMESIS, History, Operation
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -52,12 +52,12 @@ class _Disruption(NamedTuple):
     down: tuple[str, ...] = ()
 
 
-def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, timeline: Timeline) -> ClaimResult:
     start = _final_phase(history)
     if start is None:
         return _unknown("the history has no final phase, in which every key is acquired once more", "no-phase")
     findings: list[Finding] = []
-    calm, disruptions = _calm_from(timeline), _disruptions(history, timeline)
+    calm, disruptions = _stable_from(timeline), _disruptions(history, timeline)
     keys = not_had = leased = 0
     untried: list[str] = []
     for key, operations in history.by_key.items():
@@ -71,7 +71,7 @@ def check(history: History, narrator: Narrator, timeline: Timeline) -> ClaimResu
             leased += 1
         elif not had:
             not_had += 1
-            findings.append(_finding(key, acquires[-1], _culprit(operations, start), narrator))
+            findings.append(_finding(key, acquires[-1], _likely_cause(operations, start), narrator))
     if not history.by_key:
         return _unknown("no key was ever used, so the final phase had none to acquire", "no-key")
     if untried:
@@ -96,7 +96,7 @@ def _final_phase(history: History) -> int | None:
     return None
 
 
-def _calm_from(timeline: Timeline) -> float:
+def _stable_from(timeline: Timeline) -> float:
     """Return the history position after the last fault and the last leader change."""
     ends = [math.inf if fault.end is None else fault.end for fault in (*timeline.faults, *timeline.attempts)]
     return max([*ends, *(after.index for _, after in timeline.leader_changes())], default=0)
@@ -166,7 +166,7 @@ def _received_no_token(operation: Operation) -> bool:
     return operation.outcome == "info" and result is not None and "token" in result and result["token"] is None
 
 
-def _culprit(operations: Sequence[Operation], final: int) -> tuple[Operation, str] | None:
+def _likely_cause(operations: Sequence[Operation], final: int) -> tuple[Operation, str] | None:
     """Return the likely cause of a stuck lock, with a phrase that describes it; None if there is no candidate.
 
     It is the last unsuccessful release, or acquire of unknown outcome, before the position `final`.
@@ -185,7 +185,7 @@ def _culprit(operations: Sequence[Operation], final: int) -> tuple[Operation, st
     return None
 
 
-def _finding(key: str, last: Operation, culprit: tuple[Operation, str] | None, narrator: Narrator) -> Finding:
+def _finding(key: str, last: Operation, culprit: tuple[Operation, str] | None, narrator: FindingBuilder) -> Finding:
     refused = last.outcome == "fail" and last.error in REFUSALS
     verdict = Verdict.INVALID if refused else Verdict.UNKNOWN
     if refused:

@@ -17,14 +17,14 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from heapq import heappop, heappush
 
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator, completed_s, invoked_s
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, completed_s, invoked_s
 from checker.history import History, Operation
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "resource"
 
 
-def check(history: History, narrator: Narrator) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder) -> ClaimResult:
     findings: list[Finding] = []
     unissued: list[Operation] = []
     violations = guarded_writes = refused = unguarded_writes = lost = 0
@@ -52,10 +52,10 @@ def check(history: History, narrator: Narrator) -> ClaimResult:
     if judged.verdict is Verdict.VALID and unissued:
         return ClaimResult(Verdict.UNKNOWN, (_unissued_finding(unissued, narrator),), judged.numbers)
     touched = sum(operation.f in ("write", "read") for operation in history.operations)
-    return replace(judged, judged=touched) if touched else untouched(judged)
+    return replace(judged, judged=touched) if touched else unused_result(judged)
 
 
-def untouched(judged: ClaimResult) -> ClaimResult:
+def unused_result(judged: ClaimResult) -> ClaimResult:
     """Return the result for a history in which no client used the resource."""
     message = "no client wrote to or read a resource under the lock"
     finding = Finding(CLAIM, Verdict.NOT_JUDGED, message, data={"kind": "untouched"})
@@ -70,7 +70,7 @@ def _with_unissued_tokens(operations: Sequence[Operation], guarded: Sequence[Ope
     return [one for one in written if one.token not in shown] if shown else []
 
 
-def _unissued_finding(unissued: Sequence[Operation], narrator: Narrator) -> Finding:
+def _unissued_finding(unissued: Sequence[Operation], narrator: FindingBuilder) -> Finding:
     headline = (
         f"{len(unissued)} guarded writes carry tokens that the lock never issued: such a guard protects nothing, and "
         "its refusals say nothing about the lock"
@@ -114,7 +114,7 @@ def _accepted_write(operation: Operation) -> bool:
     return operation.f == "write" and operation.outcome == "ok"
 
 
-def finding(accepted: Operation, stale: Operation, narrator: Narrator) -> Finding:
+def finding(accepted: Operation, stale: Operation, narrator: FindingBuilder) -> Finding:
     headline = (
         f"key {stale.key!r}: the guarded resource accepted token {stale.token}"
         f" after it had accepted token {accepted.token}, a larger one"

@@ -25,7 +25,7 @@ from typing import Any
 from checker.claims import linearizable
 from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS, broken_assumption
 from checker.explain import linearizability_cycles, two_op_cycles
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.cross_grant_constraints import Refused, Undecided, decide_timed
 from checker.lock.lease_constraints import Timed
@@ -37,7 +37,7 @@ CLAIM = "leases"
 
 
 def check(
-    history: History, narrator: Narrator, timeline: Timeline, *, clock_error: float, late_s_max: float | None
+    history: History, narrator: FindingBuilder, timeline: Timeline, *, clock_error: float, late_s_max: float | None
 ) -> ClaimResult:
     findings: list[Finding] = []
     latest_s = 0.0
@@ -100,7 +100,7 @@ def _undecided(key: str, together: Undecided) -> Finding:
     return Finding(CLAIM, Verdict.UNKNOWN, headline, key, data={"kind": "undecided", "cases": together.cases})
 
 
-def _together(history: History, refused: Refused, timed: Timed, narrator: Narrator, *, exempt: bool) -> Finding:
+def _together(history: History, refused: Refused, timed: Timed, narrator: FindingBuilder, *, exempt: bool) -> Finding:
     """Return the finding for a grant that ended before its lease, where only several operations together show it.
 
     `exempt`: a fault exceeded the declared clock error, so the verdict is `unknown`.
@@ -221,7 +221,7 @@ def _late(grant: Operation, shows: Sequence[Operation], lease_ns: int) -> tuple[
 
 
 def _early(
-    grant: Operation, observation: Operation, shown_before: Operation | None, narrator: Narrator, *, exempt: bool
+    grant: Operation, observation: Operation, shown_before: Operation | None, narrator: FindingBuilder, *, exempt: bool
 ) -> Finding:
     headline = f"key {grant.key!r}: token {grant.token} was lost before its lease could be over"
     if exempt:
@@ -238,7 +238,7 @@ def _early(
 
 
 def _too_late(
-    grant: Operation, proof: Operation, late_s: float, narrator: Narrator, late_s_max: float, *, exempt: bool
+    grant: Operation, proof: Operation, late_s: float, narrator: FindingBuilder, late_s_max: float, *, exempt: bool
 ) -> Finding:
     headline = (
         f"key {grant.key!r}: token {grant.token} held {late_s:.3f} s past its lease; {late_s_max:g} s are allowed"

@@ -19,14 +19,14 @@ from typing import Any
 import msgspec
 
 from checker.explain import cross_key_cycles
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator, completed_s, invoked_s
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder, completed_s, invoked_s
 from checker.explain.linearizability_cycles import Edge, cycle_of
 from checker.history import OPEN, History, Operation
 from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens
 from checker.lock.grant_intervals import PROOFS
 from checker.lock.operation_index import Duplicate
-from checker.lock.sweep import Later, Reach, Refusal, decide
+from checker.lock.sweep import LaterBound, PartialLinearization, Refusal, decide
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "linearizable"
@@ -35,7 +35,7 @@ Keys = Mapping[str, Sequence[Operation]]
 
 
 def check(
-    history: History, narrator: Narrator, *, tokens_span_keys: bool = False, tokens_dense: bool = False
+    history: History, narrator: FindingBuilder, *, tokens_span_keys: bool = False, tokens_dense: bool = False
 ) -> ClaimResult:
     """Check each key separately, and all keys together if they share one token sequence."""
     result = _decide_keys(history.by_key, narrator, tokens_span_keys, tokens_dense)
@@ -47,7 +47,7 @@ def _observes_lock(one: Operation) -> bool:
     return answered and one.f in PROOFS
 
 
-def _decide_keys(keys: Keys, narrator: Narrator, tokens_span_keys: bool, tokens_dense: bool) -> ClaimResult:
+def _decide_keys(keys: Keys, narrator: FindingBuilder, tokens_span_keys: bool, tokens_dense: bool) -> ClaimResult:
     joint = together.decide(keys, tokens_dense=tokens_dense) if tokens_span_keys and len(keys) > 1 else None
     counted = tokens_dense and joint is None
     if isinstance(joint, together.Fits):
@@ -73,7 +73,7 @@ def _decide_keys(keys: Keys, narrator: Narrator, tokens_span_keys: bool, tokens_
     return ClaimResult(verdict, tuple(findings), {"keys": len(keys), "violations": refused})
 
 
-def _counted(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Finding:
+def _counted(key: str, reason: Duplicate | Refusal, narrator: FindingBuilder) -> Finding:
     """Return the finding for a key that is linearizable only if its tokens may have gaps."""
     assert isinstance(reason, Refusal)
     headline = f"key {key!r}, with consecutive tokens: {_headline(reason)}"
@@ -82,7 +82,7 @@ def _counted(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Findi
 
 
 def together_result(
-    joint: together.Refused | together.Undecided, decided: Keys, keys: int, narrator: Narrator
+    joint: together.Refused | together.Undecided, decided: Keys, keys: int, narrator: FindingBuilder
 ) -> ClaimResult:
     """Return the result of a failed or undecided joint check of keys that are each linearizable.
 
@@ -98,10 +98,10 @@ def together_result(
     return ClaimResult(Verdict.INVALID, (_together(joint, decided, narrator),), {"keys": keys, "violations": 1})
 
 
-def _together(joint: together.Refused, decided: Keys, narrator: Narrator) -> Finding:
+def _together(joint: together.Refused, decided: Keys, narrator: FindingBuilder) -> Finding:
     reason = joint.reason
     data: dict[str, Any]
-    if isinstance(reason, together.Shortage):
+    if isinstance(reason, together.AcquireShortage):
         token = reason.shown_by.token
         headline = (
             f"all keys together, with consecutive tokens: token {token} implies {reason.needed} grants that no "
@@ -136,14 +136,14 @@ class _Step(msgspec.Struct, frozen=True):
     operation: Operation
     says: str
     gap: int
-    words: str
+    description: str
     moments: tuple[int, ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         return {"index": self.operation.index, "says": self.says, "gap": self.gap}
 
 
-def finding(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Finding:
+def finding(key: str, reason: Duplicate | Refusal, narrator: FindingBuilder) -> Finding:
     if isinstance(reason, Duplicate):
         done = "granted" if reason.first.f == "acquire" else "released"
         headline = f"key {key!r}: token {reason.token} was {done} twice"
@@ -153,14 +153,14 @@ def finding(key: str, reason: Duplicate | Refusal, narrator: Narrator) -> Findin
     headline = f"key {key!r}: {_headline(reason)}{_describe_unknown(reason, steps)}"
     data = {"kind": "no-moment-left", **_moment(reason), "steps": [step.to_dict() for step in steps]}
     data["cycle"] = _cycle(reason)
-    operations = [(step.operation, step.words) for step in steps]
+    operations = [(step.operation, step.description) for step in steps]
     return narrator.finding(CLAIM, Verdict.INVALID, headline, operations, key=key, data=data)
 
 
 def joint_cycle(joint: together.Refused, decided: Keys) -> list[Edge]:
     """Return the contradiction between several keys as a cycle; empty if it has no such form."""
     reason = joint.reason
-    if isinstance(reason, together.Shortage):
+    if isinstance(reason, together.AcquireShortage):
         return cross_key_cycles.missing(reason, decided)
     operations = [operation for operation, _ in cited(reason)]
     steps = _steps(reason) if isinstance(reason, Refusal) else []
@@ -174,7 +174,7 @@ def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
     if isinstance(reason, Duplicate):
         done = "granted" if reason.first.f == "acquire" else "released"
         return [(reason.first, f"{done} token {reason.token}"), (reason.second, f"{done} it as well")]
-    return [(step.operation, step.words) for step in _steps(reason)]
+    return [(step.operation, step.description) for step in _steps(reason)]
 
 
 def _cycle(reason: Duplicate | Refusal) -> list[dict[str, Any]]:
@@ -218,7 +218,7 @@ def _describe_unknown(refusal: Refusal, steps: list[_Step]) -> str:
     )
 
 
-def _candidate(refusal: Refusal) -> Reach | None:
+def _candidate(refusal: Refusal) -> PartialLinearization | None:
     """Choose the failed linearization to explain: of those that end too early, the one with fewest unknown acquires."""
     early = (reach for reach in refusal.candidates if reach.latest < refusal.not_before.gap)
     return next(early, refusal.candidates[0] if refusal.candidates else None)
@@ -253,7 +253,7 @@ def _steps(refusal: Refusal) -> list[_Step]:
     return steps
 
 
-def _upper(refusal: Refusal, reach: Reach, before: int) -> list[_Step]:
+def _upper(refusal: Refusal, reach: PartialLinearization, before: int) -> list[_Step]:
     """Return the chain of operations, latest first, that forces `reach` to lie before history position `before`."""
     steps: list[_Step] = []
     token_evidence, limits = refusal.token_evidence, refusal.limits
@@ -265,7 +265,7 @@ def _upper(refusal: Refusal, reach: Reach, before: int) -> list[_Step]:
         if limit.gap < before:
             if limit.by is None:
                 return steps
-            if isinstance(limit.by, Later):
+            if isinstance(limit.by, LaterBound):
                 # The bound comes from a later moment, which follows this one directly or by at least a lease.
                 sweep, reach, lease = limit.by
                 token_evidence, limits = sweep.token_evidence, sweep.limits

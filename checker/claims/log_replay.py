@@ -25,12 +25,12 @@ MS = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
-class Broken:
+class RuleViolation:
     """A rule that `entry` violates, and the earlier entry that it conflicts with, if any."""
 
     kind: str
     entry: Applied
-    words: str
+    description: str
     before: Applied | None = None
 
 
@@ -62,7 +62,7 @@ class Replay:
         self._keys: dict[str, _Key] = {}
         self._whole = True
 
-    def broken(self) -> Iterator[Broken]:
+    def broken(self) -> Iterator[RuleViolation]:
         before = 0
         for index, entry in self._log.entries.items():
             if index != before + 1:
@@ -72,7 +72,7 @@ class Replay:
             if entry.key is not None and (rule := self._rules().get(_result_of(entry))) is not None:
                 yield from rule(entry, self._known(entry.key))
 
-    def _rules(self) -> dict[str, Callable[[Applied, _Key | None], Iterator[Broken]]]:
+    def _rules(self) -> dict[str, Callable[[Applied, _Key | None], Iterator[RuleViolation]]]:
         return {
             GRANTED: self._granted,
             REJECTED: self._rejected,
@@ -86,37 +86,37 @@ class Replay:
         """Return the key's state; None if the log does not show it."""
         return self._keys.get(key) or (_Key(None) if self._whole else None)
 
-    def _granted(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
+    def _granted(self, entry: Applied, key: _Key | None) -> Iterator[RuleViolation]:
         if key is not None and key.holder is not None:
             message = f"token {entry.token} was granted while token {key.holder.token} held the key"
-            yield Broken("granted-while-held", entry, message, key.holder)
+            yield RuleViolation("granted-while-held", entry, message, key.holder)
         free_ns = 0 if key is None else key.not_before_ns
         self._set(entry, entry, max(free_ns, self._asked_ns.get(entry.index, 0)))
 
-    def _rejected(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
+    def _rejected(self, entry: Applied, key: _Key | None) -> Iterator[RuleViolation]:
         if key is not None and key.holder is None:
-            yield Broken("refused-while-free", entry, "a grant was refused while the key was free", key.since)
+            yield RuleViolation("refused-while-free", entry, "a grant was refused while the key was free", key.since)
 
-    def _released(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
+    def _released(self, entry: Applied, key: _Key | None) -> Iterator[RuleViolation]:
         if key is not None and key.holder is None:
-            yield Broken("released-while-free", entry, "a release succeeded while the key was free", key.since)
+            yield RuleViolation("released-while-free", entry, "a release succeeded while the key was free", key.since)
         granted_ns = 0 if key is None else key.not_before_ns
         self._set(entry, None, max(granted_ns, self._asked_ns.get(entry.index, 0)))
 
-    def _not_found(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
+    def _not_found(self, entry: Applied, key: _Key | None) -> Iterator[RuleViolation]:
         if key is not None and key.holder is not None:
             message = f"a release found no lock, while token {key.holder.token} held the key"
-            yield Broken("not-found-while-held", entry, message, key.holder)
+            yield RuleViolation("not-found-while-held", entry, message, key.holder)
 
-    def _expired(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
+    def _expired(self, entry: Applied, key: _Key | None) -> Iterator[RuleViolation]:
         free_ns = 0 if key is None else key.not_before_ns
         if key is not None:
             holder = key.holder
             if holder is None:
-                yield Broken("expired-while-free", entry, "a lock expired while the key was free", key.since)
+                yield RuleViolation("expired-while-free", entry, "a lock expired while the key was free", key.since)
             elif entry.expires is not None and entry.expires != holder.token:
                 message = f"the lease of token {entry.expires} expired, and token {holder.token} lost the key"
-                yield Broken("expired-another", entry, message, holder)
+                yield RuleViolation("expired-another", entry, message, holder)
             elif holder.lease_ms is not None:
                 known, granted = self._log.known_by.get(entry.index), self._log.known_by.get(holder.index)
                 faults = () if known is None or granted is None else self._timeline.during(granted, known)
@@ -131,24 +131,24 @@ class Replay:
 
     def _time(
         self, entry: Applied, grant: Applied, over_ns: int, granted: int, known: int, *, calm: bool
-    ) -> Iterator[Broken]:
+    ) -> Iterator[RuleViolation]:
         assert grant.lease_ms is not None
         if known < over_ns:
             early_s = (over_ns - known) / NANOSECONDS
             message = (
                 f"token {grant.token} expired {early_s:.3f} s earlier than its lease of {grant.lease_ms:,} ms allows"
             )
-            yield Broken("expired-early", entry, message, grant)
+            yield RuleViolation("expired-early", entry, message, grant)
         late_s = (known - granted - grant.lease_ms * MS * (1 + self._clock_error)) / NANOSECONDS
         if self._late_s_max is not None and late_s > self._late_s_max and calm:
             message = f"token {grant.token} expired {late_s:.3f} s past its lease; {self._late_s_max:g} s are allowed"
-            yield Broken("expired-late", entry, message, grant)
+            yield RuleViolation("expired-late", entry, message, grant)
 
-    def _expired_nothing(self, entry: Applied, key: _Key | None) -> Iterator[Broken]:
+    def _expired_nothing(self, entry: Applied, key: _Key | None) -> Iterator[RuleViolation]:
         holder = None if key is None else key.holder
         if holder is not None and entry.expires == holder.token:
             message = f"the lease of token {holder.token} expired, but it kept holding the key"
-            yield Broken("not-expired", entry, message, holder)
+            yield RuleViolation("not-expired", entry, message, holder)
 
     def _set(self, entry: Applied, holder: Applied | None, not_before_ns: int) -> None:
         assert entry.key is not None

@@ -11,7 +11,7 @@ final: the answer is false once any grant is known to have followed, whether or 
 from __future__ import annotations
 
 from checker.claims.known_holders import Holders
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import Terms
 from checker.operations import LOST
@@ -20,7 +20,7 @@ from checker.verdict import ClaimResult, Finding, Verdict
 CLAIM = "told"
 
 
-def check(history: History, narrator: Narrator, terms: Terms) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, terms: Terms) -> ClaimResult:
     findings: list[Finding] = []
     violations = asked = denied = 0
     for operations in history.by_key.values():
@@ -28,7 +28,7 @@ def check(history: History, narrator: Narrator, terms: Terms) -> ClaimResult:
         final = not terms.endless and all(one.f != "renew" for one in operations)
         for hold in holders.holds:
             for question in holders.uses(hold):
-                if not _yes(question):
+                if not _confirms_hold(question):
                     denied += question.f != "release" and (question.outcome == "ok" or question.error == "not-held")
                     continue
                 asked += 1
@@ -42,13 +42,13 @@ def check(history: History, narrator: Narrator, terms: Terms) -> ClaimResult:
     )
 
 
-def _yes(question: Operation) -> bool:
+def _confirms_hold(question: Operation) -> bool:
     if question.f == LOST:
         return question.outcome == "fail" and question.error == "held"
     return question.f == "renew" and question.outcome == "ok"
 
 
-def _finding(question: Operation, grant: Operation, other: Operation, narrator: Narrator) -> Finding:
+def _finding(question: Operation, grant: Operation, other: Operation, narrator: FindingBuilder) -> Finding:
     headline = (
         f"key {grant.key!r}: {narrator.who(grant)} had lost the lock to {narrator.who(other)}, and was told that it"
         " still held it"

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import Terms, by_time, uses
 from checker.lock.ordered_exclusion import Hold
@@ -20,7 +20,7 @@ from checker.verdict import ClaimResult, Finding, Verdict
 CLAIM = "protects"
 
 
-def check(history: History, narrator: Narrator, terms: Terms, *, outlive: bool) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, terms: Terms, *, outlive: bool) -> ClaimResult:
     findings: list[Finding] = []
     writes = lost = exempt = 0
     for operations in history.by_key.values():
@@ -71,7 +71,9 @@ def _overwritten(writes: Sequence[Write]) -> Iterator[tuple[Write, Write]]:
             yield latest, write
 
 
-def _finding(kept: Operation, stale: Operation, first: Operation, second: Operation, narrator: Narrator) -> Finding:
+def _finding(
+    kept: Operation, stale: Operation, first: Operation, second: Operation, narrator: FindingBuilder
+) -> Finding:
     headline = f"key {stale.key!r}: an update of {narrator.who(second)} was lost: {narrator.who(first)} overwrote it"
     roles = [
         (first, "acquired the lock"),

@@ -18,12 +18,12 @@ from typing import Any, NamedTuple
 
 from checker.claims.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.explain import two_op_cycles
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock import precedence
 from checker.lock.grant_intervals import PROOFS, Terms
-from checker.lock.ordered_exclusion import NEVER, Clash, Undecided
-from checker.lock.overlaps import clashes
+from checker.lock.ordered_exclusion import NEVER, Overlap, Undecided
+from checker.lock.overlaps import find_overlaps
 from checker.operations import is_shared
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Fault, Finding, Verdict
@@ -35,7 +35,7 @@ CLAIM = "mutual-exclusion"
 
 def check(
     history: History,
-    narrator: Narrator,
+    narrator: FindingBuilder,
     timeline: Timeline,
     terms: Terms,
     *,
@@ -45,7 +45,7 @@ def check(
     """Judge the claim. `ordered`: the lock promises increasing tokens."""
     tally = Tally(narrator, timeline, terms)
     for key, operations in history.by_key.items():
-        tally.add(key, operations, clashes(operations, terms, ordered=ordered, prefilter=prefilter))
+        tally.add(key, operations, find_overlaps(operations, terms, ordered=ordered, prefilter=prefilter))
     return tally.result(*measured(history, terms))
 
 
@@ -53,7 +53,7 @@ def with_exemptions(
     history: History,
     exemptions: Exemptions,
     decide: Callable[[Terms], ClaimResult],
-    overlaps: Callable[[Sequence[Operation], Terms], list[Clash] | Undecided],
+    overlaps: Callable[[Sequence[Operation], Terms], list[Overlap] | Undecided],
 ) -> ClaimResult:
     """Return the result of `decide`, plus a count, by reason, of the `overlaps` that are exempt because of a fault."""
     result = exemptions.judge(decide)
@@ -84,7 +84,7 @@ class Tally:
     """Collects the overlaps of each key into findings and counts. Other claims about concurrent holders pass
     `claim`."""
 
-    def __init__(self, narrator: Narrator, timeline: Timeline, terms: Terms, claim: str = CLAIM) -> None:
+    def __init__(self, narrator: FindingBuilder, timeline: Timeline, terms: Terms, claim: str = CLAIM) -> None:
         self._claim = claim
         self._narrator = narrator
         self._timeline = timeline
@@ -96,7 +96,7 @@ class Tally:
         self,
         key: str,
         operations: Sequence[Operation],
-        found: list[Clash] | Undecided,
+        found: list[Overlap] | Undecided,
         whole: Callable[[int], Operation] | None = None,
     ) -> None:
         """Record the overlaps `found` on a key. If `operations` lack details, `whole(index)` returns a full one."""
@@ -141,7 +141,7 @@ class _Cited(NamedTuple):
 
 
 def finding(
-    operations: _Cited, clash: Clash, broken: Fault | None, narrator: Narrator, terms: Terms, claim: str = CLAIM
+    operations: _Cited, clash: Overlap, broken: Fault | None, narrator: FindingBuilder, terms: Terms, claim: str = CLAIM
 ) -> Finding:
     first, second = operations.at(clash.first.grant), operations.at(clash.second.proof)
     tokens = first.token is not None and second.token is not None and first.token != second.token
@@ -158,7 +158,7 @@ def finding(
     if clash.beside:
         headline += f"; {', '.join(_who(operations.at(hold.grant), narrator) for hold in clash.beside)} also held it"
     if broken is not None:
-        headline += f"; the assumed clock error of {terms.clock_error:g} was broken by {broken.words()}"
+        headline += f"; the assumed clock error of {terms.clock_error:g} was broken by {broken.describe()}"
     until = f"in force until {clash.until[0] / NANOSECONDS:.3f} s at least" if known else "in force"
     if clash.waited_for:
         until = f"had to wait until {clash.begun[0] / NANOSECONDS:.3f} s, so it was {until}"
@@ -190,11 +190,11 @@ def finding(
     return narrator.finding(claim, verdict, headline, roles, key=first.key, data=data)
 
 
-def _who(grant: Operation, narrator: Narrator) -> str:
+def _who(grant: Operation, narrator: FindingBuilder) -> str:
     return narrator.who(grant) + (" (to read)" if is_shared(grant) else "")
 
 
-def _last_lease(clash: Clash, operations: _Cited) -> Operation | None:
+def _last_lease(clash: Overlap, operations: _Cited) -> Operation | None:
     """Return the renewal that determines the end of the grant; None if its own lease or its release does."""
     if clash.until == clash.first.given_up:
         return None
@@ -202,7 +202,7 @@ def _last_lease(clash: Clash, operations: _Cited) -> Operation | None:
     return next((operations.at(place) for place, one in enumerate(operations.outlines) if one.index in ends), None)
 
 
-def _why(clash: Clash, last: Operation, terms: Terms) -> str:
+def _why(clash: Overlap, last: Operation, terms: Terms) -> str:
     lease = "" if last.lease_ns is None or terms.endless else f"lease {last.lease_ns / NANOSECONDS:g} s, "
     if clash.until == clash.first.given_up:
         return f"{lease}given up at {clash.until[0] / NANOSECONDS:.3f} s"

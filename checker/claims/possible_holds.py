@@ -73,7 +73,7 @@ def possible(operations: Sequence[Operation], exemptions: Exemptions, late_s_max
 def _interrupted(acquire: Operation, exemptions: Exemptions) -> Iterator[Span]:
     assert acquire.completion is not None
     start, end = acquire.invoke.time, acquire.completion.time
-    own = (one for one in exemptions.impacts.felt_by(acquire) if one.clients is not None and one.kind not in CLOCKS)
+    own = (one for one in exemptions.impacts.affecting(acquire) if one.clients is not None and one.kind not in CLOCKS)
     if healed := [one.end for one in own if start <= one.start <= end]:
         settled = max(healed) + SETTLE_NS
         yield Span(start, settled if max(healed) > end else min(end, settled), acquire)

@@ -17,7 +17,7 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import combinations, islice, pairwise
 from typing import NamedTuple
 
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import NEMESIS, History, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Fault, Finding, Verdict
@@ -67,7 +67,7 @@ class _Span(NamedTuple):
         return next((frozenset(group) for group in groups if len(group) >= self.majority), frozenset())
 
 
-def check(history: History, narrator: Narrator, timeline: Timeline, *, seconds_max: float) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, timeline: Timeline, *, seconds_max: float) -> ClaimResult:
     asked = [one for one in history.operations if one.f in ("acquire", "release", "inspect", "renew") and one.node]
     findings: list[Finding] = []
     invoked = [one.invoke.time for one in asked]
@@ -166,7 +166,11 @@ def _ended_ns(operation: Operation) -> int:
 
 
 def _finding(
-    majority: frozenset[str], unanswered: Sequence[Operation], silent_ns: int, seconds_max: float, narrator: Narrator
+    majority: frozenset[str],
+    unanswered: Sequence[Operation],
+    silent_ns: int,
+    seconds_max: float,
+    narrator: FindingBuilder,
 ) -> Finding:
     silent_s = silent_ns / NANOSECONDS
     headline = (

@@ -19,10 +19,10 @@ from itertools import groupby
 
 from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
 from checker.claims.fault_impact import FOREVER, nanoseconds
-from checker.claims.fault_windows import Calm
+from checker.claims.fault_windows import FaultWindows
 from checker.claims.known_holders import Holders
 from checker.claims.possible_holds import GRACE_NS, Span, possible, refused, wait_end
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.operations import CANCELLED, STEPPED_DOWN
 from checker.options import Options
@@ -53,7 +53,7 @@ def add(
     result: ClaimResult,
     claim: str,
     history: History,
-    narrator: Narrator,
+    narrator: FindingBuilder,
     exemptions: Exemptions,
     options: Options,
     keys: Iterable[str],
@@ -94,13 +94,18 @@ def unserved_keys(history: History, final: int | None, *, only_granted: bool) ->
 
 class _Key:
     def __init__(
-        self, claim: str, operations: Sequence[Operation], narrator: Narrator, exemptions: Exemptions, options: Options
+        self,
+        claim: str,
+        operations: Sequence[Operation],
+        narrator: FindingBuilder,
+        exemptions: Exemptions,
+        options: Options,
     ) -> None:
         self._claim = claim
         self._operations = operations
         self._narrator = narrator
         self._exemptions = exemptions
-        self._calm = Calm(exemptions.impacts)
+        self._calm = FaultWindows(exemptions.impacts)
         self._bound_ns = nanoseconds(options.recovery_s_max)
         self._spans = list(possible(operations, exemptions, options.late_s_max))
         self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]

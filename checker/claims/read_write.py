@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from checker.claims.exemptions import Exemptions
 from checker.claims.semaphore_permits import judge
-from checker.explain.finding_messages import Narrator
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import History
 from checker.lock.sharing_policies import ReadersAndWriters
 from checker.verdict import ClaimResult
@@ -12,5 +12,5 @@ from checker.verdict import ClaimResult
 CLAIM = "read-write"
 
 
-def check(history: History, narrator: Narrator, exemptions: Exemptions) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, exemptions: Exemptions) -> ClaimResult:
     return judge(CLAIM, history, narrator, exemptions, ReadersAndWriters())

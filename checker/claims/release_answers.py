@@ -16,10 +16,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.claims.exemptions import Exemptions
-from checker.claims.fault_impact import CLOCKS, DROPS, HOLD_UPS
-from checker.claims.fault_windows import Calm
+from checker.claims.fault_impact import CLOCKS, DELAYING_FAULTS, DROPS
+from checker.claims.fault_windows import FaultWindows
 from checker.claims.known_holders import Holders
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import Terms
 from checker.lock.ordered_exclusion import NEVER, Hold
@@ -33,7 +33,7 @@ CLAIM = "answers"
 EARLY_NS = NANOSECONDS // 10
 
 
-def check(history: History, narrator: Narrator, exemptions: Exemptions, terms: Terms) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, terms: Terms) -> ClaimResult:
     alone, session = not exemptions.promises.several, exemptions.promises.lease == "session"
     findings: list[Finding] = []
     violations = judged = disturbed = 0
@@ -52,7 +52,7 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions, terms: T
             if any(_may_have_worked(one, answer) for one in holders.uses(hold)):
                 continue
             judged += 1
-            found = _untrue(hold, answer, holders, terms, narrator)
+            found = _wrong_answer(hold, answer, holders, terms, narrator)
             violations += found is not None
             if found is not None and len(findings) < FINDINGS_MAX:
                 headline, roles = found
@@ -65,10 +65,12 @@ def check(history: History, narrator: Narrator, exemptions: Exemptions, terms: T
 
 def _disturbed(grant: Operation, answer: Operation, exemptions: Exemptions) -> bool:
     impacts = exemptions.impacts
-    since_grant = Calm(impacts).during(answer, grant.invoke.time)
+    since_grant = FaultWindows(impacts).during(answer, grant.invoke.time)
     if answer.f != "release" or not since_grant or any(one.kind in CLOCKS for one in since_grant):
         return bool(since_grant)
-    return bool(Calm(impacts, DROPS | HOLD_UPS).during(answer)) or Calm(impacts, DROPS).away(answer)
+    return bool(FaultWindows(impacts, DROPS | DELAYING_FAULTS).during(answer)) or FaultWindows(
+        impacts, DROPS
+    ).ends_during_fault(answer)
 
 
 def _first_answer(own: Sequence[Operation]) -> Operation | None:
@@ -87,8 +89,8 @@ def _may_have_worked(release: Operation, answer: Operation) -> bool:
     return other and (release.outcome != "fail" or release.error == "not-held")
 
 
-def _untrue(
-    hold: Hold, answer: Operation, holders: Holders, terms: Terms, narrator: Narrator
+def _wrong_answer(
+    hold: Hold, answer: Operation, holders: Holders, terms: Terms, narrator: FindingBuilder
 ) -> tuple[str, list[tuple[Operation, str]]] | None:
     """Return a headline and the operations to cite if `answer` misreports whether `hold` was in force, else None."""
     assert answer.completion is not None

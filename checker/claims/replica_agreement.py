@@ -19,9 +19,9 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator
 
-from checker.claims.log_replay import Broken, Replay
+from checker.claims.log_replay import Replay, RuleViolation
 from checker.committed_log import Applied, CommittedLog, Evidence
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -35,7 +35,7 @@ _Log = dict[int, tuple[str, Applied]]
 
 def check(
     history: History,
-    narrator: Narrator,
+    narrator: FindingBuilder,
     timeline: Timeline,
     evidence: Evidence | None,
     *,
@@ -52,7 +52,7 @@ def check(
     ]
     findings += _disagreements(evidence, log, narrator)
     findings += _tokens(log, narrator)
-    findings += _untrue(history, narrator, evidence)
+    findings += _wrong_replies(history, narrator, evidence)
     if evidence.log.agreed:
         replay = Replay(evidence.log, history.events, timeline, clock_error, late_s_max)
         findings += (_broken(broken, log, narrator) for broken in replay.broken())
@@ -61,7 +61,7 @@ def check(
     return ClaimResult(verdict, tuple(findings[:FINDINGS_MAX]), numbers, judged=len(log))
 
 
-def _disagreements(evidence: Evidence, log: _Log, narrator: Narrator) -> Iterator[Finding]:
+def _disagreements(evidence: Evidence, log: _Log, narrator: FindingBuilder) -> Iterator[Finding]:
     """Yield a finding for each log entry that differs between nodes or was applied out of order. Fill in `log`."""
     for node, applied in evidence.applied.items():
         last: Applied | None = None
@@ -86,7 +86,7 @@ def _disagreements(evidence: Evidence, log: _Log, narrator: Narrator) -> Iterato
                 yield narrator.inside(CLAIM, message, [(first_node, first), (node, one)], key=one.key, data=data)
 
 
-def _tokens(log: _Log, narrator: Narrator) -> Iterator[Finding]:
+def _tokens(log: _Log, narrator: FindingBuilder) -> Iterator[Finding]:
     last, last_index = 0, 0
     for index in sorted(log):
         token = log[index][1].token
@@ -99,15 +99,15 @@ def _tokens(log: _Log, narrator: Narrator) -> Iterator[Finding]:
         last, last_index = max(last, token), index
 
 
-def _broken(broken: Broken, log: _Log, narrator: Narrator) -> Finding:
+def _broken(broken: RuleViolation, log: _Log, narrator: FindingBuilder) -> Finding:
     """Return the finding for a log entry whose result contradicts the lock model."""
     entries = [log[one.index] for one in (broken.before, broken.entry) if one is not None]
-    headline = f"key {broken.entry.key!r}, entry {broken.entry.index}: {broken.words}"
+    headline = f"key {broken.entry.key!r}, entry {broken.entry.index}: {broken.description}"
     data = {"kind": broken.kind, "index": broken.entry.index}
     return narrator.inside(CLAIM, headline, entries, key=broken.entry.key, data=data)
 
 
-def _untrue(history: History, narrator: Narrator, evidence: Evidence) -> Iterator[Finding]:
+def _wrong_replies(history: History, narrator: FindingBuilder, evidence: Evidence) -> Iterator[Finding]:
     """Yield a finding for each acquire or release whose reply to the client contradicts the committed log."""
     log = evidence.log
     granted = {(one.key, one.token) for one in log.entries.values() if one.token is not None}
@@ -155,7 +155,7 @@ def _hidden(log: CommittedLog) -> Callable[[int], bool]:
     return hidden
 
 
-def _missing(operation: Operation, done: str, narrator: Narrator) -> Finding:
+def _missing(operation: Operation, done: str, narrator: FindingBuilder) -> Finding:
     what = "grant" if done == "granted" else "release"
     headline = f"key {operation.key!r}: token {operation.token} was {done}, and no node has applied that {what}"
     roles = [
@@ -165,7 +165,7 @@ def _missing(operation: Operation, done: str, narrator: Narrator) -> Finding:
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=operation.key, data=data)
 
 
-def _denied(operation: Operation, entry: Applied, narrator: Narrator) -> Finding:
+def _denied(operation: Operation, entry: Applied, narrator: FindingBuilder) -> Finding:
     headline = (
         f"key {operation.key!r}: entry {entry.index} is {entry.command} -> {entry.result}, and its client was told that"
         " it had no effect"
@@ -176,7 +176,7 @@ def _denied(operation: Operation, entry: Applied, narrator: Narrator) -> Finding
     )
 
 
-def _other(operation: Operation, entry: Applied, narrator: Narrator) -> Finding:
+def _other(operation: Operation, entry: Applied, narrator: FindingBuilder) -> Finding:
     headline = (
         f"key {operation.key!r}: entry {entry.index} is {entry.command} -> {entry.result}, and its client was told of"
         f" token {operation.token}"

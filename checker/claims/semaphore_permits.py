@@ -10,10 +10,10 @@ from collections.abc import Sequence
 
 from checker.claims.exemptions import Exemptions
 from checker.claims.mutual_exclusion import Tally, measured, with_exemptions
-from checker.explain.finding_messages import Narrator
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import Terms, by_time
-from checker.lock.ordered_exclusion import Clash, Undecided
+from checker.lock.ordered_exclusion import Overlap, Undecided
 from checker.lock.sharing_policies import Permits, SharingPolicy
 from checker.lock.tokenless_exclusion import in_any_order
 from checker.verdict import ClaimResult
@@ -21,16 +21,16 @@ from checker.verdict import ClaimResult
 CLAIM = "permits"
 
 
-def check(history: History, narrator: Narrator, exemptions: Exemptions) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, exemptions: Exemptions) -> ClaimResult:
     return judge(CLAIM, history, narrator, exemptions, Permits(exemptions.promises.permits))
 
 
 def judge(
-    claim: str, history: History, narrator: Narrator, exemptions: Exemptions, policy: SharingPolicy
+    claim: str, history: History, narrator: FindingBuilder, exemptions: Exemptions, policy: SharingPolicy
 ) -> ClaimResult:
     """Return the result of `claim`: whether no key had more simultaneous holders than `policy` allows."""
 
-    def overlaps(operations: Sequence[Operation], terms: Terms) -> list[Clash] | Undecided:
+    def overlaps(operations: Sequence[Operation], terms: Terms) -> list[Overlap] | Undecided:
         return in_any_order(by_time(operations, terms), policy)
 
     def decide(terms: Terms) -> ClaimResult:

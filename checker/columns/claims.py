@@ -34,7 +34,7 @@ from checker.columns.table import (
     Mask,
     UnsupportedHistoryError,
 )
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.lock import cross_grant_constraints as together
 from checker.lock import overlaps, sweep
 from checker.lock.grant_intervals import Terms
@@ -55,7 +55,7 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
         unserved = (columns.index > timeline.final) & (columns.f == ACQUIRE) & (columns.outcome != OK)
         if unserved.any():
             raise UnsupportedHistoryError("an acquire of the final phase did not succeed")
-    narrator = Narrator(timeline)
+    narrator = FindingBuilder(timeline)
     found = coverage.measured(
         operations=int((columns.outcome != INFO).sum()),
         nodes=len(np.setdiff1d(columns.node[columns.outcome != INFO], [0])),
@@ -93,18 +93,18 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
 
 
 def check_linearizable(
-    columns: Columns, narrator: Narrator, *, tokens_span_keys: bool = False, jobs: int = 1
+    columns: Columns, narrator: FindingBuilder, *, tokens_span_keys: bool = False, jobs: int = 1
 ) -> ClaimResult:
     observed = (columns.outcome == OK) | ((columns.outcome == FAIL) & (columns.error != 0) & (columns.error != STALE))
     result = _decide_linearizable(columns, narrator, tokens_span_keys, jobs)
     return replace(result, judged=int((observed & (columns.f < WRITE)).sum()))
 
 
-def _decide_linearizable(columns: Columns, narrator: Narrator, tokens_span_keys: bool, jobs: int) -> ClaimResult:
+def _decide_linearizable(columns: Columns, narrator: FindingBuilder, tokens_span_keys: bool, jobs: int) -> ClaimResult:
     findings: list[Finding] = []
     refused = 0
     spans = tokens_span_keys and len(columns.keys) > 1
-    of_keys = columns.by_key.items() if spans else suspects(columns, column_sweep.fits_at_once)
+    of_keys = columns.by_key.items() if spans else suspects(columns, column_sweep.fits_at_upper_bounds)
     locks = {
         key: column_sweep.Lock(columns, rows)
         for key, rows in of_keys
@@ -131,7 +131,7 @@ def _decide_linearizable(columns: Columns, narrator: Narrator, tokens_span_keys:
 
 
 def _refused(
-    locks: Mapping[str, column_sweep.Lock], narrator: Narrator, keys: Sequence[str]
+    locks: Mapping[str, column_sweep.Lock], narrator: FindingBuilder, keys: Sequence[str]
 ) -> tuple[int, list[Finding]]:
     """Return how many of the keys are not linearizable, and up to `FINDINGS_MAX` findings about them."""
     refused = 0
@@ -154,7 +154,7 @@ def operations_by_key(operations: Sequence[Operation]) -> dict[str, list[Operati
     return dict(sorted(by_key.items()))
 
 
-def check_fencing(columns: Columns, narrator: Narrator, *, tokens_span_keys: bool) -> ClaimResult:
+def check_fencing(columns: Columns, narrator: FindingBuilder, *, tokens_span_keys: bool) -> ClaimResult:
     is_grant = (columns.f == ACQUIRE) & (columns.outcome == OK)
 
     def odd(columns: Columns, rows: Ints) -> tuple[Ints, Ints, Mask, Ints, Ints]:
@@ -217,7 +217,7 @@ def _pair(columns: Columns, first: int, second: int) -> tuple[Operation, Operati
     return by_index[int(columns.index[first])], by_index[int(columns.index[second])]
 
 
-def check_resource(columns: Columns, narrator: Narrator) -> ClaimResult:
+def check_resource(columns: Columns, narrator: FindingBuilder) -> ClaimResult:
     touches = (columns.f == WRITE) | (columns.f == READ)
     accepted = touches & (columns.outcome == OK) & (columns.has == NUMBER)
     writes = (columns.f == WRITE) & (columns.outcome == OK)
@@ -239,7 +239,7 @@ def check_resource(columns: Columns, narrator: Narrator) -> ClaimResult:
                     findings.append(guarded_resource.finding(*_pair(columns, first, late), narrator))
     guarded_writes, unguarded_writes = (int((writes & mask).sum()) for mask in (~columns.unguarded, columns.unguarded))
     judged = guarded_resource.result(findings, violations, guarded_writes, int(refused.sum()), unguarded_writes, lost)
-    return replace(judged, judged=int(touches.sum())) if touches.any() else guarded_resource.untouched(judged)
+    return replace(judged, judged=int(touches.sum())) if touches.any() else guarded_resource.unused_result(judged)
 
 
 def _nothing_stale_or_unissued(columns: Columns, rows: Ints, accepted: Mask) -> bool:
@@ -267,7 +267,7 @@ def _stale(columns: Columns, rows: Ints) -> Iterator[tuple[int, int]]:
 
 
 def check_mutual_exclusion(
-    columns: Columns, narrator: Narrator, timeline: Timeline, *, clock_error: float
+    columns: Columns, narrator: FindingBuilder, timeline: Timeline, *, clock_error: float
 ) -> ClaimResult:
     terms = Terms(clock_error)
     tally = mutual_exclusion.Tally(narrator, timeline, terms)
@@ -275,7 +275,7 @@ def check_mutual_exclusion(
         if len(rows) <= SHORT or not _one_after_the_other(columns, rows, clock_error):
             of_lock = rows[columns.f[rows] < WRITE]
             operations = columns.outlines(of_lock)
-            found = overlaps.clashes(operations, terms, prefilter=True)
+            found = overlaps.find_overlaps(operations, terms, prefilter=True)
             tally.add(key, operations, found, partial(_whole, columns, of_lock))
     grants = (columns.f == ACQUIRE) & (columns.outcome == OK)
     return tally.result(int(grants.sum()), int((columns.lease[grants] == NO_LEASE).sum()))

@@ -10,13 +10,13 @@ from pathlib import Path
 from checker.columns.table import (
     ANY,
     TOO_LARGE,
+    Chunk,
     Columns,
-    Piece,
     Sink,
     Source,
     UnsupportedHistoryError,
-    demand,
     paired,
+    require,
     take,
 )
 from checker.events import Event
@@ -39,11 +39,11 @@ def read_columns(path: str | os.PathLike[str], jobs: int = 1) -> Columns:
         raise UnsupportedHistoryError(str(problem)) from None
     whole, *more = parts
     for part in more:
-        demand(part.first == whole.first + whole.count or not part.count, "positions are not dense")
+        require(part.first == whole.first + whole.count or not part.count, "positions are not dense")
         whole.append(part)
     if not whole.count:
         raise UnsupportedHistoryError("empty")
-    demand(whole.first == 0, "positions are not dense")
+    require(whole.first == 0, "positions are not dense")
     return paired(whole.sink, whole.others, whole.count, whole.warnings, Source(Path(path), tuple(whole.pieces)))
 
 
@@ -55,7 +55,7 @@ class _Part:
     count: int = 0
     sink: Sink = field(default_factory=Sink)
     others: list[Event] = field(default_factory=list)
-    pieces: list[Piece] = field(default_factory=list)
+    pieces: list[Chunk] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
 
     def append(self, part: _Part) -> None:
@@ -81,7 +81,7 @@ def _read_part(path: Path, start: int, end: int) -> _Part:
             if not part.pieces and start:
                 part.first = ANY.decode(data[: data.find(b"\n")]).index
             first = part.first + part.count
-            part.pieces.append(Piece(offset, len(data), first))
+            part.pieces.append(Chunk(offset, len(data), first))
             part.count += take(data, first, part.sink, part.others)
     except OverflowError:
         raise UnsupportedHistoryError(TOO_LARGE) from None

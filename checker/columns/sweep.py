@@ -38,7 +38,7 @@ from checker.columns.table import (
     Ints,
 )
 from checker.lock.operation_index import Duplicate, TokenEvidence
-from checker.lock.sweep import Bound, Reach, Refusal, UnknownAcquires
+from checker.lock.sweep import Bound, PartialLinearization, Refusal, UnknownAcquires
 from checker.operations import OPEN, Operation
 
 START = -1
@@ -48,8 +48,8 @@ NO_ROW = -1
 class Step(NamedTuple):
     """The latest position at which a grant or its end can lie, on one path of the sweep.
 
-    The fields are those of `checker.lock.sweep.Reach`, but `forced_by` is a row, or NO_ROW if the upper bound was the
-    limit. If `before` is more than one moment back, all moments in between lie at their upper bounds.
+    The fields are those of `checker.lock.sweep.PartialLinearization`, but `forced_by` is a row, or NO_ROW if the upper
+    bound was the limit. If `before` is more than one moment back, all moments in between lie at their upper bounds.
     """
 
     used: int
@@ -260,7 +260,7 @@ def decide(lock: Lock) -> Fits | Refused:
     return _Walk(lock).run()
 
 
-def fits_at_once(columns: Columns, rows: Ints) -> bool:
+def fits_at_upper_bounds(columns: Columns, rows: Ints) -> bool:
     """Return True if the rows are linearizable with each grant starting and ending at its upper bound.
 
     False is inconclusive.
@@ -457,16 +457,18 @@ def explained(refused: Refused) -> Duplicate | Refusal:
     ordered = sorted(rows)
     operations = dict(zip(ordered, lock.operations(ordered), strict=True))
 
-    def reach(step: Step) -> Reach:
+    def reach(step: Step) -> PartialLinearization:
         # A path may be long, so it is rebuilt from its start without recursion.
         way = [step]
         while way[-1].before is not None and id(way[-1].before) in steps:
             way.append(way[-1].before)
         # Only the start of the history has no predecessor. How a path reached an upper bound is irrelevant.
-        before = None if way[-1].before is None else Reach(0, START, -1, False, None, None)
+        before = None if way[-1].before is None else PartialLinearization(0, START, -1, False, None, None)
         for one in reversed(way):
             by = operations.get(one.forced_by)
-            before = Reach(one.used, one.latest, max(one.moment - 2 * first, -1), one.unobserved, by, before)
+            before = PartialLinearization(
+                one.used, one.latest, max(one.moment - 2 * first, -1), one.unobserved, by, before
+            )
         assert before is not None
         return before
 

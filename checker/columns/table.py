@@ -129,7 +129,7 @@ ANY = msgspec.json.Decoder(Event)
 
 
 @dataclass(frozen=True, slots=True)
-class Piece:
+class Chunk:
     """The byte range of a chunk of complete lines, and the position of its first event."""
 
     offset: int
@@ -249,7 +249,7 @@ class Source:
     """The history file, from which single events can be decoded again."""
 
     path: Path
-    pieces: tuple[Piece, ...]
+    pieces: tuple[Chunk, ...]
 
     def events(self, indices: Sequence[int]) -> dict[int, Event]:
         """Return the events at these positions."""
@@ -288,7 +288,7 @@ def take(data: bytes, first: int, sink: Sink, others: list[Event]) -> int:
         if not lines:
             return count
     index = _append(lines, sink)
-    demand(np.array_equal(np.frombuffer(index, np.int64), due), "positions are not dense")
+    require(np.array_equal(np.frombuffer(index, np.int64), due), "positions are not dense")
     return count
 
 
@@ -302,7 +302,7 @@ def _client_line(line: bytes, others: list[Event]) -> Any:
 
 
 def _take_other(event: Event, others: list[Event]) -> None:
-    demand(not is_unnumbered(event), "a client that is text")
+    require(not is_unnumbered(event), "a client that is text")
     others.append(event)
 
 
@@ -329,7 +329,7 @@ def _append(lines: list[_ClientLine], sink: Sink) -> array[int]:
 
 def paired(sink: Sink, others: list[Event], count: int, warnings: list[str], source: Source) -> Columns:
     """Pair and validate the events like `checker.operations.pair`, on columns."""
-    demand(len(sink.index) > 0, "no operations")
+    require(len(sink.index) > 0, "no operations")
     index, time, process = (_ints(column) for column in (sink.index, sink.time, sink.process))
     kind, f, error, unguarded = (
         np.frombuffer(column, np.int8) for column in (sink.type, sink.f, sink.error, sink.unguarded)
@@ -346,10 +346,10 @@ def paired(sink: Sink, others: list[Event], count: int, warnings: list[str], sou
     # Within a process every invoke is followed by its completion or by nothing, and every completion follows one.
     follows = np.concatenate(([False], same[:-1] & invokes[:-1]))
     completed = invokes & same
-    demand(not np.any(completed & (kind[after] == INVOKE)), "an invoke while another is open")
-    demand(bool(np.all(invokes | follows)), "a completion without its invoke")
+    require(not np.any(completed & (kind[after] == INVOKE)), "an invoke while another is open")
+    require(bool(np.all(invokes | follows)), "a completion without its invoke")
     first, second = order[completed], after[completed]
-    demand(np.array_equal(f[first], f[second]) and np.array_equal(key[first], key[second]), "another's completion")
+    require(np.array_equal(f[first], f[second]) and np.array_equal(key[first], key[second]), "another's completion")
     _check_invokes(kind, f, has)
     _check_oks(kind, f, has)
     reused = np.unique(grouped[(kind[order] == INFO) & same])
@@ -407,7 +407,7 @@ def _ints(column: array[int]) -> Ints:
     return np.frombuffer(column, np.int64) if len(column) else np.empty(0, np.int64)
 
 
-def demand(holds: bool, problem: str) -> None:
+def require(holds: bool, problem: str) -> None:
     if not holds:
         raise UnsupportedHistoryError(problem)
 
@@ -418,18 +418,18 @@ def _check_order(index: Ints, time: Ints, others: list[Event]) -> None:
         index = np.concatenate((index, np.array([event.index for event in others], np.int64)))
         time = np.concatenate((time, np.array([event.time for event in others], np.int64)))
         order = np.argsort(index)
-        demand(np.array_equal(index[order], np.arange(len(index))), "positions are not dense")
+        require(np.array_equal(index[order], np.arange(len(index))), "positions are not dense")
         time = time[order]
-    demand(bool(np.all(time[1:] >= time[:-1])) and (not len(time) or time[0] >= 0), "time goes back")
-    demand(not len(time) or time[-1] <= TIME_NS_MAX, "a time that is too late")
+    require(bool(np.all(time[1:] >= time[:-1])) and (not len(time) or time[0] >= 0), "time goes back")
+    require(not len(time) or time[-1] <= TIME_NS_MAX, "a time that is too late")
 
 
 def _check_invokes(kind: Codes, f: Codes, has: Codes) -> None:
     needs = (kind == INVOKE) & ((f == RELEASE) | (f == RENEW) | (f == WRITE))
-    demand(bool(np.all(has[needs] == NUMBER)), "a token is missing")
+    require(bool(np.all(has[needs] == NUMBER)), "a token is missing")
 
 
 def _check_oks(kind: Codes, f: Codes, has: Codes) -> None:
     oks = kind == OK
-    demand(bool(np.all(has[oks & (f == ACQUIRE)] == NUMBER)), "a grant without a token")
-    demand(bool(np.all(has[oks & (f == INSPECT)] != ABSENT)), "an inspect without a token")
+    require(bool(np.all(has[oks & (f == ACQUIRE)] == NUMBER)), "a grant without a token")
+    require(bool(np.all(has[oks & (f == INSPECT)] != ABSENT)), "an inspect without a token")

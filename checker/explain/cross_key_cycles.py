@@ -12,8 +12,8 @@ from collections.abc import Mapping, Sequence
 
 from checker.explain import linearizability_cycles
 from checker.explain.linearizability_cycles import NEVER, Edge, Node, Window
-from checker.lock.cross_grant_constraints import Refused, Shortage
-from checker.lock.operation_index import Facts
+from checker.lock.cross_grant_constraints import AcquireShortage, Refused
+from checker.lock.operation_index import OperationIndex
 from checker.lock.sweep import Refusal
 from checker.operations import Operation
 
@@ -35,7 +35,7 @@ def cycle_of(
     `by_bounds`: there are just two operations, an upper and then a lower bound on one moment.
     """
     reason = joint.reason
-    assert not isinstance(reason, Shortage)
+    assert not isinstance(reason, AcquireShortage)
     if not isinstance(reason, Refusal):
         return _shared(reason.first, reason.second)
     paths = _Paths(joint.key, keys)
@@ -46,7 +46,7 @@ def cycle_of(
     return cycle or (paths.counted(reason) if joint.cases == 1 else [])
 
 
-def missing(reason: Shortage, keys: Mapping[str, Sequence[Operation]]) -> list[Edge]:
+def missing(reason: AcquireShortage, keys: Mapping[str, Sequence[Operation]]) -> list[Edge]:
     """Return the cycle for consecutive tokens, when too few acquires can have received those that no client saw."""
     shown = reason.shown_by
     token = shown.token or 0
@@ -83,7 +83,7 @@ def _windows(
 ) -> list[Window]:
     """Return the cited operations of each key involved, with their context; empty if they span too many tokens."""
     named = {*tokens, *(operation.token for operation in cited if operation.token is not None)}
-    facts = {key: Facts.of(operations) for key, operations in keys.items()}
+    facts = {key: OperationIndex.of(operations) for key, operations in keys.items()}
     shown = {key: [evidence.token for evidence in of_key.token_evidence] for key, of_key in facts.items()}
     concerned = {joint.key, *(operation.key for operation in cited)}
     concerned |= {key for key, of_key in shown.items() if not named.isdisjoint(of_key)}
@@ -126,7 +126,9 @@ class _Paths:
     def counted(self, refusal: Refusal) -> list[Edge]:
         """Return the cycle for a contradiction that holds however the acquires of unknown outcome are assigned."""
         moment = _moment(refusal)
-        whichever = linearizability_cycles.in_whichever_way(len(refusal.unknown.invokes), f" of key {self._key!r}")
+        whichever = linearizability_cycles.unknown_outcomes_clause(
+            len(refusal.unknown.invokes), f" of key {self._key!r}"
+        )
         if moment == NEVER:
             forced_by = refusal.candidates[-1].forced_by
             assert forced_by is not None

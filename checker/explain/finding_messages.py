@@ -17,7 +17,7 @@ FINDINGS_MAX = 10
 CIRCUMSTANCES_MAX = 5
 
 
-class Narrator:
+class FindingBuilder:
     """Builds the findings of one history."""
 
     def __init__(self, timeline: Timeline) -> None:
@@ -39,7 +39,10 @@ class Narrator:
     ) -> Finding:
         """Build a finding. Each operation comes with its role, a phrase that ends the line about it."""
         cited = tuple(cite(operation, role) for operation, role in operations)
-        lines = [headline, *(f"- {words(operation, self.who(operation))}: {role}" for operation, role in operations)]
+        lines = [
+            headline,
+            *(f"- {describe_operation(operation, self.who(operation))}: {role}" for operation, role in operations),
+        ]
         faults: tuple[Fault, ...] = ()
         if operations:
             start, end = _span([operation for operation, _ in operations])
@@ -60,7 +63,7 @@ class Narrator:
         times = [one.at for _, one in entries if one.at is not None]
         faults = self._timeline.during(min(times), max(times)) if times else ()
         lines = [headline, *(f"- {applied(node, one)}" for node, one in entries)]
-        lines += ["faults active: " + _few([fault.words() for fault in faults])] if faults else []
+        lines += ["faults active: " + _few([fault.describe() for fault in faults])] if faults else []
         lives = [{"node": node, "life": one.life, "index": one.index, "at_ns": one.at} for node, one in entries]
         return Finding(claim, Verdict.INVALID, "\n".join(lines), key, (), faults, {**(data or {}), "entries": lives})
 
@@ -74,7 +77,7 @@ class Narrator:
         if changes:
             lines.append("leader changed " + _few(changes))
         if faults:
-            lines.append("faults active: " + _few([fault.words() for fault in faults]))
+            lines.append("faults active: " + _few([fault.describe() for fault in faults]))
         return lines
 
 
@@ -96,7 +99,7 @@ def cite(operation: Operation, role: str) -> CitedOperation:
     )
 
 
-def words(operation: Operation, who: str) -> str:
+def describe_operation(operation: Operation, who: str) -> str:
     """Describe one operation: `client 3 (n1) acquire, 12.301-12.402 s [45-48] ok, token 17`."""
     who += f" ({operation.node})" if operation.node else ""
     token = operation.token

@@ -57,7 +57,7 @@ class Node(NamedTuple):
     what: str
     of: int
 
-    def words(self) -> str:
+    def describe(self) -> str:
         if self.of == OPEN:
             return "a grant after all that were shown"
         if self.what == "time":
@@ -89,8 +89,8 @@ class Edge(msgspec.Struct, frozen=True):
 
     def to_dict(self) -> dict[str, Any]:
         return {
-            "before": self.before.words(),
-            "after": self.after.words(),
+            "before": self.before.describe(),
+            "after": self.after.describe(),
             "because": self.because,
             "operations": list(self.operations),
             "step": self.step(),
@@ -286,11 +286,11 @@ def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
         if any(other.what == "time" and other.of <= time.of for other in graph.adj.get(enter, ())):
             continue
         since = _edges(graph, paths[end])
-        because = f"{token} had ended before {end.words()}, and its lease must have expired"
+        because = f"{token} had ended before {end.describe()}, and its lease must have expired"
         add(enter, time, because, lease.grant.invoke.index, *_operations(since), rule="lease", since=since)
         for node, other in numbers.items():
             if timed.clock.start(time.of) < other:
-                add(time, node, f"{node.words()} came after {time.words()}", node.of, rule="order")
+                add(time, node, f"{node.describe()} came after {time.describe()}", node.of, rule="order")
         found = True
     return found
 
@@ -350,7 +350,7 @@ def _size(cycle: Sequence[Edge]) -> tuple[int, int]:
 def cycle_of(reason: Duplicate | Refusal, operations: Sequence[Operation], timed: Timed | None = None) -> list[Edge]:
     """Return a cycle that shows why these operations of one key contradict each other, or the leases in `timed`."""
     if isinstance(reason, Duplicate):
-        return _twins(reason.first, reason.second)
+        return _duplicate_token_cycle(reason.first, reason.second)
     window = window_of(reason, operations, timed)
     cycle = shortest_cycle(build([window])) if len(window.tokens) <= TOKENS_MAX else []
     return cycle if cycle and len(_operations(cycle)) <= OPERATIONS_MAX else _counted(reason)
@@ -359,7 +359,7 @@ def cycle_of(reason: Duplicate | Refusal, operations: Sequence[Operation], timed
 def _counted(refusal: Refusal) -> list[Edge]:
     """Return the cycle for a grant start or end that fits nowhere, however the unknown acquires are assigned."""
     token_evidence, number = refusal.token_evidence, refusal.moment // 2
-    whichever = in_whichever_way(len(refusal.unknown.invokes))
+    whichever = unknown_outcomes_clause(len(refusal.unknown.invokes))
     if number == len(token_evidence):
         forced_by = refusal.candidates[-1].forced_by
         assert forced_by is not None
@@ -392,14 +392,14 @@ def _counted(refusal: Refusal) -> list[Edge]:
     ]
 
 
-def in_whichever_way(count: int, of_key: str = "") -> str:
+def unknown_outcomes_clause(count: int, of_key: str = "") -> str:
     """Return a phrase saying that an edge holds whatever became of `count` acquires of unknown outcome."""
     if count > 1:
         return f"however the {count} acquires of unknown outcome{of_key} are assigned"
     return f"whatever became of the acquire of unknown outcome{of_key}" if count else "given the earlier operations"
 
 
-def _twins(one: Operation, other: Operation) -> list[Edge]:
+def _duplicate_token_cycle(one: Operation, other: Operation) -> list[Edge]:
     """Return the cycle for a token that was granted or released twice: each operation would have to precede the
     other."""
     first, second = Node("end", one.invoke.index), Node("end", other.invoke.index)

@@ -8,7 +8,7 @@ from checker.explain.linearizability_cycles import Edge, Node
 from checker.operations import Operation
 
 
-def twins(one: Operation, other: Operation) -> list[dict[str, Any]]:
+def duplicate_token(one: Operation, other: Operation) -> list[dict[str, Any]]:
     """Return the cycle for two grants of one token: each would have to precede the other."""
     first, second = Node("end", one.index), Node("end", other.index)
     because = f"both acquired token {one.token}, which can happen only once"
@@ -59,7 +59,7 @@ def too_early(grant: Operation, observation: Operation, shown_before: Operation 
             Edge(Node("invoke", first.index), before, f"[{first.index}] shows {earlier}", (first.index,), "effect"),
             Edge(before, enter, f"{earlier} is smaller than {token}", (), "tokens"),
         ]
-    because = f"{token} had ended before {end.words()}, and its lease must have expired"
+    because = f"{token} had ended before {end.describe()}, and its lease must have expired"
     cited = tuple(sorted({grant.index, observation.index, first.index}))
     return _plain(Edge(enter, Node("invoke", first.index), because, cited, "lease", tuple(ended)), *shown)
 

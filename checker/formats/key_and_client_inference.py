@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from checker.formats.mapping import Names
-from checker.formats.records import Record, whole
+from checker.formats.records import Record, coerce_int
 
 #: Fields in or beside `value` that name the lock.
 _LOCK_FIELDS = ("key", "lock", "lock-name", "lock_name")
@@ -68,7 +68,7 @@ def _field(record: Record, name: str) -> Any:
     """Return a field from within a record's value or from beside it."""
     found = record.value.get(name) if isinstance(record.value, dict) else None
     found = record.fields.get(name) if found is None else found
-    return whole(found) if isinstance(found, float) else found
+    return coerce_int(found) if isinstance(found, float) else found
 
 
 def _keyed(records: Sequence[Record], key_of: Callable[[Record], Any]) -> list[Record]:

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from checker.events import NEMESIS, Event, HistoryError
-from checker.formats.records import Record, is_client, whole
+from checker.formats.records import Record, coerce_int, is_client
 from checker.operations import OPERATIONS
 from checker.search.models import advice
 
@@ -81,7 +81,7 @@ class Names:
 
     def token_beside(self, record: Record) -> int | None:
         """Return the token in a field of the record itself, rather than of its value."""
-        return self.token_of({name: whole(value) for name, value in record.fields.items()})
+        return self.token_of({name: coerce_int(value) for name, value in record.fields.items()})
 
 
 def numbered(records: Sequence[Record]) -> tuple[list[Record], list[str]]:
@@ -111,7 +111,7 @@ def own_events(records: Sequence[Record]) -> list[Event] | None:
         {
             **one.fields,
             "index": index,
-            "process": whole(one.fields.get("process")),
+            "process": coerce_int(one.fields.get("process")),
             "time": one.time,
             "value": one.value,
         }
@@ -129,7 +129,7 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
         if ours not in OPERATIONS:
             raise HistoryError(f"{theirs!r} can't stand for {ours!r}; known are {', '.join(OPERATIONS)}")
     records = list(records)
-    _demand_lock(records, names)
+    _require_lock_history(records, names)
     events: list[Event] = []
     granted: dict[tuple[Any, str], int] = {}
     timed = False
@@ -153,7 +153,7 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
     return events
 
 
-def _demand_lock(records: Sequence[Record], names: Names) -> None:
+def _require_lock_history(records: Sequence[Record], names: Names) -> None:
     """Raise HistoryError for a history of another kind of object, and name the model that checks it."""
     clients = [record for record in records if record.process is not None]
     functions = {str(record.f) for record in clients}
@@ -228,12 +228,23 @@ class Suspicion:
     line: int
     problem: str
 
-    def words(self) -> str:
+    def describe(self) -> str:
         return f"line {self.line}: {self.problem}"
+
+    words = describe  # the released name
 
 
 #: Parts of errors that suggest an unknown outcome.
-_DOUBTS = ("timeout", "timed-out", "timed out", "connection", "unknown", "interrupted", "closed", "reset")
+_UNKNOWN_OUTCOME_HINTS = (
+    "timeout",
+    "timed-out",
+    "timed out",
+    "connection",
+    "unknown",
+    "interrupted",
+    "closed",
+    "reset",
+)
 
 #: Suspicions of one kind that are shown; a mistake in a recorder repeats itself.
 SUSPICIONS_MAX = 3
@@ -272,7 +283,7 @@ def lint(records: Sequence[Record]) -> list[Suspicion]:
             suspect("orphan", record, f"process {process} completes an operation that it has not invoked")
         if record.type == "info":
             retired[process] = record
-        if record.type == "fail" and any(doubt in (record.error or "").lower() for doubt in _DOUBTS):
+        if record.type == "fail" and any(doubt in (record.error or "").lower() for doubt in _UNKNOWN_OUTCOME_HINTS):
             suspect(
                 "doubt",
                 record,

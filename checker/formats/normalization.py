@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from checker.events import HistoryError
-from checker.formats.records import CLIENT, Record, record_of, time_of, whole
+from checker.formats.records import CLIENT, Record, coerce_int, record_of, time_of
 
 #: What a field can be mapped to. `call`, `return` and `result` belong to records that hold a whole operation.
 FIELDS = (
@@ -70,7 +70,7 @@ def records_of(objects: Objects, layout: Layout, warnings: list[str]) -> list[Re
         _rename(objects, layout.fields)
     if objects and is_operation(objects[0][1]):
         objects = _split(objects)
-    fractional = any(isinstance(whole(one.get("time")), float) for _, one in objects)
+    fractional = any(isinstance(coerce_int(one.get("time")), float) for _, one in objects)
     unit = layout.time_unit or ("s" if fractional else "ns")
     records = [record_of(one, line, UNITS_NS[unit]) for line, one in objects]
     # Only leases depend on the unit.
@@ -81,7 +81,7 @@ def records_of(objects: Objects, layout: Layout, warnings: list[str]) -> list[Re
 
 def _has_lease_and_number(record: Record) -> bool:
     leased = isinstance(record.value, dict) and "lease_ms" in record.value
-    return leased and isinstance(whole(record.fields.get("time")), int | float)
+    return leased and isinstance(coerce_int(record.fields.get("time")), int | float)
 
 
 def is_operation(one: Mapping[Any, Any]) -> bool:
@@ -123,7 +123,7 @@ def _split(objects: Objects) -> Objects:
                     f"the operation has no {name!r}; name its field with --map-field FIELD={name}", line=line
                 )
         # Each operation is a process of its own, since client ids are optional and may overlap.
-        shared = {"process": number, CLIENT: part["process"], "f": str(whole(part["f"])), "key": part["key"]}
+        shared = {"process": number, CLIENT: part["process"], "f": str(coerce_int(part["f"])), "key": part["key"]}
         start, end = (time_of(part[name], line, UNITS_NS["s"]) for name in ("call", "return"))
         assert start is not None
         events.append((start, False, line, shared | {"type": "invoke", "time": part["call"], "value": part["value"]}))

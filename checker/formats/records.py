@@ -64,11 +64,11 @@ def record_of(value: Mapping[Any, Any], line: int, unit_ns: int = 1) -> Record:
         type=str(type),
         f=f.strip().removeprefix(":"),
         value=_with_numbers(inner),
-        key=whole(key) if isinstance(key, float) else key,
+        key=coerce_int(key) if isinstance(key, float) else key,
         time=time_of(value.get("time"), line, unit_ns),
         error=None if error is None else error if isinstance(error, str) else edn.write(error),
         node=str(node) if isinstance(node := value.get("node"), str) else None,
-        client=client if client is None or isinstance(client, int | str) else edn.write(whole(client)),
+        client=client if client is None or isinstance(client, int | str) else edn.write(coerce_int(client)),
         fields=value,
     )
 
@@ -76,13 +76,13 @@ def record_of(value: Mapping[Any, Any], line: int, unit_ns: int = 1) -> Record:
 def _with_numbers(value: Any) -> Any:
     """Convert "2000" and 2000.0 in numeric fields: an overlooked lease would never end."""
     if type(value) in (list, tuple):  # the first part may be a key
-        return type(value)(whole(part) if isinstance(part, float) else part for part in value)
+        return type(value)(coerce_int(part) if isinstance(part, float) else part for part in value)
     if not isinstance(value, dict):
-        return whole(value) if isinstance(value, float) else value
-    return {name: whole(part) if name in NUMBERS else part for name, part in value.items()}
+        return coerce_int(value) if isinstance(value, float) else value
+    return {name: coerce_int(part) if name in NUMBERS else part for name, part in value.items()}
 
 
-def whole(value: Any) -> Any:
+def coerce_int(value: Any) -> Any:
     """Return a whole number that was saved as text or as a float as an int, and anything else unchanged."""
     if isinstance(value, str) and re.fullmatch(r"\s*[0-9]{1,19}(\.0)?\s*", value, re.ASCII):
         return int(value.partition(".")[0])
@@ -91,7 +91,7 @@ def whole(value: Any) -> Any:
 
 def time_of(value: Any, line: int, unit_ns: int) -> int | None:
     """Return nanoseconds, from a date or from a number of `unit_ns`. Raises HistoryError."""
-    if (value := whole(value)) is None:
+    if (value := coerce_int(value)) is None:
         return None
     if type(value) is int:
         return value * unit_ns

@@ -15,7 +15,7 @@ from checker.events import Event
 from checker.operations import Operation, operation_of
 
 
-class Growing:
+class RunningMaximum:
     """The running maximum of completed operations' tokens, to detect a token that is smaller than an earlier one."""
 
     __slots__ = ("_ends", "_largest", "seen")
@@ -59,7 +59,7 @@ class Leases:
         self._in_force: list[tuple[int, int, int]] = []
         self._changes: dict[int, dict[int, _LeaseChange]] = {}
         self._granted: dict[int, int] = {}
-        self._shown = Growing()
+        self._shown = RunningMaximum()
         self._in_order = True
 
     def began(self, invoke: Event) -> None:

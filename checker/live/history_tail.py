@@ -21,7 +21,7 @@ from checker.events import Event
 from checker.live.safety_monitor import Alarm, Monitor
 
 #: The polling interval while the file does not grow.
-LOOK_EVERY_S = 0.05
+POLL_S = 0.05
 READ_BYTES = 1 << 20
 #: The run being checked has priority.
 NICENESS = 5
@@ -36,7 +36,7 @@ def lines(path: Path, ends: Callable[[float], bool]) -> Iterator[bytes]:
     while not path.exists():
         if over:
             return
-        over = ends(LOOK_EVERY_S)
+        over = ends(POLL_S)
     rest = b""
     with path.open("rb", buffering=0) as file:
         while True:
@@ -48,7 +48,7 @@ def lines(path: Path, ends: Callable[[float], bool]) -> Iterator[bytes]:
             elif over:
                 return
             else:
-                over = ends(LOOK_EVERY_S)
+                over = ends(POLL_S)
 
 
 def follow(pieces: Iterator[bytes], monitor: Monitor) -> Alarm | None:

@@ -23,13 +23,13 @@ from dataclasses import dataclass, field
 
 from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS
 from checker.events import Event
-from checker.live.double_holders import Growing, Leases
-from checker.lock.operation_index import Facts
-from checker.lock.sweep import Front, Reach, Sweep
+from checker.live.double_holders import Leases, RunningMaximum
+from checker.lock.operation_index import OperationIndex
+from checker.lock.sweep import Frontier, PartialLinearization, Sweep
 from checker.operations import OPEN, Operation, operation_of
 
 #: A key is swept after this many new completions, or a quarter of its retained operations if that is more.
-NEWS_MIN = 50
+NEW_COMPLETIONS_MIN = 50
 
 _PROOFS = frozenset(PROOFS)
 _MOVES = frozenset(("acquire", "release", "renew"))
@@ -43,7 +43,7 @@ class Alarm:
     index: int
     key: str
 
-    def words(self) -> str:
+    def describe(self) -> str:
         return f"{self.claim} of key {self.key!r} is violated, as of event {self.index}"
 
 
@@ -55,11 +55,11 @@ class Monitor:
         self._spans = tokens_span_keys
         self._open: dict[int, Event] = {}
         self._locks: dict[str, Lock] = {}
-        self._fencing: dict[str, Growing] = {}
+        self._fencing: dict[str, RunningMaximum] = {}
         # Across all keys: the tokens shown so far, and the key of each.
-        self._shown = Growing()
+        self._shown = RunningMaximum()
         self._key_of: dict[int, str] = {}
-        self._resources: dict[str, Growing] = {}
+        self._resources: dict[str, RunningMaximum] = {}
         self._leases: dict[str, Leases] = {}
         # False after the first fault that breaks the clock assumption: leases can no longer be judged.
         self._clocks_hold = True
@@ -94,14 +94,14 @@ class Monitor:
         f, ok = operation.f, operation.outcome == "ok"
         if f in ("write", "read"):
             if ok and operation.token is not None and operation.value.get("guarded") is not False:
-                accepted = self._resources.setdefault(operation.key, Growing())
+                accepted = self._resources.setdefault(operation.key, RunningMaximum())
                 if accepted.behind(operation):
                     return "resource"
                 accepted.add(operation)
             self._locks[operation.key].closed(operation)
             return None
         if ok and f == "acquire" and operation.token is not None:
-            grants = self._fencing.setdefault("" if self._spans else operation.key, Growing())
+            grants = self._fencing.setdefault("" if self._spans else operation.key, RunningMaximum())
             if operation.token in grants.seen or grants.behind(operation):
                 return "fencing"
             grants.add(operation)
@@ -140,7 +140,7 @@ class Lock:
     `floor` is the last token that no future operation can affect, and `front` has the linearizations up to its end.
     """
 
-    front: Front | None = None
+    front: Frontier | None = None
     floor: int | None = None
     kept: list[Operation] = field(default_factory=list)
     unknown: list[int] = field(default_factory=list)
@@ -167,7 +167,7 @@ class Lock:
             return True
         self.kept.append(operation)
         self.news += 1
-        return self.news < max(NEWS_MIN, len(self.kept) // 4) or self.sweep()
+        return self.news < max(NEW_COMPLETIONS_MIN, len(self.kept) // 4) or self.sweep()
 
     def sweep(self) -> bool:
         """Return whether the key is still linearizable, and forget the operations that can no longer matter."""
@@ -178,7 +178,7 @@ class Lock:
         ):
             # It shows a settled token, but began after that token had ended.
             return False
-        facts = Facts.of(kept)
+        facts = OperationIndex.of(kept)
         if facts.duplicate is not None:
             return False
         open_acquires = [index for index, invoke in self.open.items() if invoke.f == "acquire"]
@@ -194,7 +194,7 @@ class Lock:
         observed = {"acquire": "held", "release": "not-held", "renew": "not-held"}.get(operation.f)
         return operation.error != observed or observed is None
 
-    def _settle(self, sweep: Sweep, facts: Facts, kept: list[Operation]) -> None:
+    def _settle(self, sweep: Sweep, facts: OperationIndex, kept: list[Operation]) -> None:
         open_since = min(self.open, default=OPEN)
         settled = 0
         while settled < len(sweep.fronts) and _latest(sweep.fronts[settled]) < open_since:
@@ -206,8 +206,10 @@ class Lock:
         self.floor = facts.token_evidence[settled - 1].token
         earliest = min(reach.latest for reach in front.reaches)
         used = min(reach.used for reach in front.reaches)
-        self.front = Front(
-            tuple(Reach(reach.used - used, reach.latest, -1, False, None, None) for reach in front.reaches),
+        self.front = Frontier(
+            tuple(
+                PartialLinearization(reach.used - used, reach.latest, -1, False, None, None) for reach in front.reaches
+            ),
             front.not_before._replace(by=None),
         )
         # Every path has used the first unknown acquires. The open ones are not among them, because they began later.
@@ -219,7 +221,7 @@ class Lock:
         ]
 
 
-def _latest(front: Front) -> int:
+def _latest(front: Frontier) -> int:
     return max(reach.latest for reach in front.reaches)
 
 

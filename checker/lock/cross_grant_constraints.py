@@ -42,8 +42,17 @@ from typing import Any, NamedTuple
 import msgspec
 
 from checker.lock.lease_constraints import Timed
-from checker.lock.operation_index import Duplicate, Facts, TokenEvidence
-from checker.lock.sweep import NO_LIMIT, NOT_BEFORE_START, START, Bound, Later, Reach, Refusal, Sweep
+from checker.lock.operation_index import Duplicate, OperationIndex, TokenEvidence
+from checker.lock.sweep import (
+    NO_LIMIT,
+    NOT_BEFORE_START,
+    START,
+    Bound,
+    LaterBound,
+    PartialLinearization,
+    Refusal,
+    Sweep,
+)
 from checker.operations import Operation
 
 #: The number of cases to try before the result is `Undecided`.
@@ -56,7 +65,7 @@ class Undecided(NamedTuple):
     cases: int
 
 
-class Shortage(msgspec.Struct, frozen=True):
+class AcquireShortage(msgspec.Struct, frozen=True):
     """Too few acquires for dense tokens.
 
     From the first shown token to that of `shown_by`, which was granted by gap `latest`, `needed` tokens have no
@@ -104,7 +113,7 @@ class Refused(msgspec.Struct, frozen=True):
     """
 
     key: str
-    reason: Duplicate | Refusal | Shortage
+    reason: Duplicate | Refusal | AcquireShortage
     cases: int = 1
     split: Split | None = None
 
@@ -117,7 +126,7 @@ class Fits(msgspec.Struct, frozen=True):
     """
 
     moments: Mapping[str, Sequence[int]]
-    ways: Mapping[str, Reach]
+    ways: Mapping[str, PartialLinearization]
     cases: int
 
 
@@ -126,7 +135,7 @@ def decide(keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = Fals
 
     `tokens_dense`: every number between two tokens was granted too, on some key. That check is sound but not complete.
     """
-    facts = {key: Facts.of(operations) for key, operations in keys.items()}
+    facts = {key: OperationIndex.of(operations) for key, operations in keys.items()}
     owner: dict[int, tuple[str, TokenEvidence]] = {}
     for key, of_key in facts.items():
         if of_key.duplicate is not None:
@@ -144,7 +153,7 @@ def decide(keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = Fals
 
 def decide_timed(key: str, timed: Timed) -> Refused | Fits | Undecided:
     """Decide whether one key is linearizable with its leases honoured. A refusal's operations are numbered by time."""
-    facts = Facts.of(timed.operations)
+    facts = OperationIndex.of(timed.operations)
     if facts.duplicate is not None:
         return Refused(key, facts.duplicate)
     return _Search([_Key(key, facts, timed)]).run()
@@ -153,7 +162,7 @@ def decide_timed(key: str, timed: Timed) -> Refused | Fits | Undecided:
 class _Key:
     """One key's indexed operations and leases, and its most recent linearizability check."""
 
-    def __init__(self, name: str, facts: Facts, timed: Timed | None = None) -> None:
+    def __init__(self, name: str, facts: OperationIndex, timed: Timed | None = None) -> None:
         self.name = name
         self.facts = facts
         self.timed = timed
@@ -243,7 +252,7 @@ class _Search:
             available = bisect_right(invokes, latest)
             if needed > available:
                 assert evidence.first_shown is not None
-                return Refused(key.name, Shortage(evidence.first_shown, latest, needed, available))
+                return Refused(key.name, AcquireShortage(evidence.first_shown, latest, needed, available))
         return None
 
     def _cut(
@@ -272,7 +281,7 @@ class _Search:
         """Return the positions at which each grant starts and ends in the linearization of the key at `place`."""
         key = self._keys[place]
         moments = [0] * (2 * len(key.facts.token_evidence) + 1)
-        reach: Reach | None = key.sweep.ended
+        reach: PartialLinearization | None = key.sweep.ended
         while reach is not None and reach.moment >= 0:
             if not reach.unobserved:
                 moments[reach.moment] = reach.latest
@@ -324,8 +333,8 @@ class _Search:
             limit, floor = limits[place][2 * number], floors[place][2 * number]
             if limit.gap < floor.gap:
                 key = self._keys[place]
-                start = Reach(0, START, -1, False, None, None)
-                too_early = Reach(0, limit.gap, 2 * number, False, None, start)
+                start = PartialLinearization(0, START, -1, False, None, None)
+                too_early = PartialLinearization(0, limit.gap, 2 * number, False, None, start)
                 sweep = Sweep(key.facts, limits=limits[place])
                 return Refused(key.name, sweep.refusal(2 * number, [too_early], floor))
         return None
@@ -336,7 +345,7 @@ class _Search:
         sweep = key.sweep
         for moment, (top, limit) in enumerate(zip(sweep.tops, sweep.limits, strict=False)):
             if moment % 2 == 0 and top.latest < limit.gap:
-                found[place, moment] = Bound(top.latest, Later(sweep, top, None))
+                found[place, moment] = Bound(top.latest, LaterBound(sweep, top, None))
         if key.timed is None:
             return
         for number, evidence in enumerate(key.facts.token_evidence):
@@ -344,7 +353,7 @@ class _Search:
             gap = key.timed.latest_enter(evidence.token, top.latest)
             known = found.get((place, 2 * number), NO_LIMIT)
             if gap < known.gap:
-                found[place, 2 * number] = Bound(gap, Later(sweep, top, key.timed.leases[evidence.token].grant))
+                found[place, 2 * number] = Bound(gap, LaterBound(sweep, top, key.timed.leases[evidence.token].grant))
 
     def _limits(self, found: Mapping[tuple[int, int], Bound]) -> list[list[Bound]]:
         """Return the tightest upper bound on each grant's start and end, including those of all that must follow."""
@@ -395,7 +404,7 @@ def _first_lower(limits: Sequence[Bound], sweep: Sweep) -> int | None:
     return len(sweep.tops) if sweep.ended is None else None
 
 
-def _ended(key: _Key) -> Reach:
+def _ended(key: _Key) -> PartialLinearization:
     assert key.sweep.ended is not None
     return key.sweep.ended
 

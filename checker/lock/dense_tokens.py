@@ -23,25 +23,25 @@ from itertools import pairwise
 
 from msgspec.structs import replace
 
-from checker.lock.operation_index import Duplicate, Facts, Observations, TokenEvidence
-from checker.lock.sweep import Reach, Refusal, Sweep, advance, keep
+from checker.lock.operation_index import Duplicate, Observations, OperationIndex, TokenEvidence
+from checker.lock.sweep import PartialLinearization, Refusal, Sweep, advance, keep
 from checker.operations import OPEN, Operation
 
 
 def decide(operations: Sequence[Operation]) -> Duplicate | Refusal | None:
     """Return why one key's operations, given in invocation order, are not linearizable; None if they are."""
-    facts = Facts.of(operations)
+    facts = OperationIndex.of(operations)
     return facts.duplicate or sweep_of(facts).run()
 
 
-def sweep_of(facts: Facts) -> Sweep:
+def sweep_of(facts: OperationIndex) -> Sweep:
     if not facts.token_evidence:
         # No token is known, so none can be missing.
         return Sweep(facts)
     return _Dense(replace(facts, token_evidence=list(_filled(facts))))
 
 
-def _filled(facts: Facts) -> Iterator[TokenEvidence]:
+def _filled(facts: OperationIndex) -> Iterator[TokenEvidence]:
     """Yield every token from the first shown one to the last.
 
     Gaps are filled with at most one token more than there are unknown acquires, which is enough to refuse the history.
@@ -56,8 +56,8 @@ def _filled(facts: Facts) -> Iterator[TokenEvidence]:
 
 
 class _Dense(Sweep):
-    def _stay_free(self, reaches: list[Reach], moment: int) -> list[Reach]:
-        candidates: list[Reach] = []
+    def _stay_free(self, reaches: list[PartialLinearization], moment: int) -> list[PartialLinearization]:
+        candidates: list[PartialLinearization] = []
         if moment == 0:
             for count in range(len(self._unknown)):
                 for reach in reaches:
@@ -74,7 +74,7 @@ class _Dense(Sweep):
             keep(candidates, end)
         return candidates
 
-    def _before_all(self, reach: Reach, count: int, candidates: list[Reach]) -> None:
+    def _before_all(self, reach: PartialLinearization, count: int, candidates: list[PartialLinearization]) -> None:
         """Add to `candidates` the start of the first observed grant, if `count` unobserved grants precede it."""
         limit = self.limits[0].gap
         for token in range(self.token_evidence[0].token - count, self.token_evidence[0].token):
@@ -84,10 +84,10 @@ class _Dense(Sweep):
             reach = unobserved
         keep(candidates, advance(reach, 0, self._saw_held.leave(reach.latest), limit))
 
-    def _after_all(self, reach: Reach, moment: int) -> Iterator[Reach]:
+    def _after_all(self, reach: PartialLinearization, moment: int) -> Iterator[PartialLinearization]:
         """Yield the ends of the last free interval after 0, 1, 2, ... unobserved grants."""
         token = self.token_evidence[-1].token
-        entry: Reach | None = reach
+        entry: PartialLinearization | None = reach
         while entry is not None:
             end = advance(entry, moment, self._saw_held.leave(entry.latest), OPEN)
             yield end
@@ -96,7 +96,9 @@ class _Dense(Sweep):
             token += 1
             entry = self._numbered(entry, token, moment, OPEN)
 
-    def _numbered(self, reach: Reach, token: int, moment: int, limit: int) -> Reach | None:
+    def _numbered(
+        self, reach: PartialLinearization, token: int, moment: int, limit: int
+    ) -> PartialLinearization | None:
         """Extend `reach` by the latest possible grant of `token` that no client observed.
 
         Return None if no acquire of unknown outcome can have received that token.
@@ -110,5 +112,5 @@ class _Dense(Sweep):
         refusals = self._facts.refused.get(token)
         if refusals is not None:
             leave = min(leave, Observations(refusals).leave(taken.latest), key=lambda found: found.gap)
-        held = Reach(reach.used + 1, taken.latest, moment, True, taken.forced_by, reach)
+        held = PartialLinearization(reach.used + 1, taken.latest, moment, True, taken.forced_by, reach)
         return advance(held, moment, leave, limit, unobserved=True)

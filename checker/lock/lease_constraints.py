@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from checker.lock.operation_index import Facts
+from checker.lock.operation_index import OperationIndex
 from checker.operations import OPEN, Operation
 
 #: A bound that no moment satisfies.
@@ -144,7 +144,7 @@ def _leases(
             moves.setdefault(operation.token, []).append(operation)
     leases: dict[int, Lease] = {}
     over = OPEN
-    for evidence in reversed(Facts.of(operations).token_evidence):
+    for evidence in reversed(OperationIndex.of(operations).token_evidence):
         until = over
         shown = None if evidence.first_shown is None else evidence.first_shown.completion
         over = over if shown is None else shown.index

@@ -85,7 +85,7 @@ class Duplicate(msgspec.Struct, frozen=True):
     second: Operation
 
 
-class Facts(msgspec.Struct, frozen=True):
+class OperationIndex(msgspec.Struct, frozen=True):
     """The operations of one key, by what they show.
 
     `token_evidence` covers the shown tokens, in token order. `saw_held` are the acquires refused because the lock was
@@ -101,7 +101,7 @@ class Facts(msgspec.Struct, frozen=True):
     refused: dict[int, list[Operation]]
 
     @classmethod
-    def of(cls, operations: Sequence[Operation]) -> Facts:
+    def of(cls, operations: Sequence[Operation]) -> OperationIndex:
         """Index one key's operations, given in invocation order. Operations on the guarded resource are ignored."""
         token_evidence: dict[int, TokenEvidence] = {}
         saw_held: list[Operation] = []

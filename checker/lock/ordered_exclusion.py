@@ -52,7 +52,7 @@ class Hold(NamedTuple):
         return max(end, begun)
 
 
-class Clash(NamedTuple):
+class Overlap(NamedTuple):
     """An overlap of two grants: `second` was observed while `first` was in force.
 
     `first` began no earlier than `begun` and lasted at least `until`. `waited_for` are the predecessors that delayed
@@ -73,13 +73,13 @@ class Undecided(NamedTuple):
     sets: int
 
 
-def in_order(holds: Sequence[Hold]) -> Iterator[Clash]:
+def in_order(holds: Sequence[Hold]) -> Iterator[Overlap]:
     """Yield the overlaps among grants that were made in this order. Each grant is `first` in at most one overlap."""
     free = since = START
     holders: list[Hold] = []  # the latest holder, preceded by those that it waited for
     for hold in holds:
         if free >= hold.shown:
-            yield Clash(holders[-1], hold, since, free, tuple(holders[-2::-1]))
+            yield Overlap(holders[-1], hold, since, free, tuple(holders[-2::-1]))
             free = START
         begun = max(hold.asked, free)
         over = hold.over(begun)

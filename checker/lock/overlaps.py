@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from checker.lock import precedence
 from checker.lock.grant_intervals import Terms, by_time, by_token
-from checker.lock.ordered_exclusion import Clash, Hold, Undecided, in_order
+from checker.lock.ordered_exclusion import Hold, Overlap, Undecided, in_order
 from checker.lock.tokenless_exclusion import in_any_order
 from checker.operations import Operation
 
@@ -14,9 +14,9 @@ from checker.operations import Operation
 GRAPH_GRANTS_MAX = 10_000
 
 
-def clashes(
+def find_overlaps(
     operations: Sequence[Operation], terms: Terms, *, ordered: bool = True, prefilter: bool = False
-) -> list[Clash] | Undecided:
+) -> list[Overlap] | Undecided:
     """Return the overlaps among the grants of one key.
 
     `ordered`: the lock promises increasing tokens. `prefilter`: skip the graph if the sweep finds nothing; the result
@@ -54,5 +54,5 @@ def _holds(operations: Sequence[Operation], terms: Terms, ordered: bool) -> tupl
     return by_time(operations, terms), False
 
 
-def _sweep(holds: Sequence[Hold], by_tokens: bool) -> list[Clash] | Undecided:
+def _sweep(holds: Sequence[Hold], by_tokens: bool) -> list[Overlap] | Undecided:
     return list(in_order(holds)) if by_tokens else in_any_order(holds)

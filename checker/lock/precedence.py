@@ -28,7 +28,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import TYPE_CHECKING
 
-from checker.lock.ordered_exclusion import NEVER, START, Clash, Hold, Moment
+from checker.lock.ordered_exclusion import NEVER, START, Hold, Moment, Overlap
 from checker.operations import Operation
 
 if TYPE_CHECKING:
@@ -83,7 +83,7 @@ def token_violations(grants: Sequence[Operation]) -> Iterator[tuple[Operation, O
             yield largest_before[node], grant
 
 
-def overlaps(operations: Sequence[Operation], holds: Sequence[Hold]) -> list[Clash]:
+def overlaps(operations: Sequence[Operation], holds: Sequence[Hold]) -> list[Overlap]:
     """Return the definite overlaps among ordered `holds`: each with the nearest later grant that closes a cycle."""
     import networkx as nx
 
@@ -91,7 +91,7 @@ def overlaps(operations: Sequence[Operation], holds: Sequence[Hold]) -> list[Cla
     cyclic = _cyclic_nodes(graph)
     suspects = {_grant_node(_source(operations, hold)): hold for hold in holds} if cyclic else {}
     handovers = _restricted(graph, cyclic, HELD, HANDOVER)
-    found: dict[int, Clash] = {}
+    found: dict[int, Overlap] = {}
     for hold in suspects.values():
         release, until = _release_node(_source(operations, hold)), _held_until(hold)
         if release not in cyclic:
@@ -99,7 +99,7 @@ def overlaps(operations: Sequence[Operation], holds: Sequence[Hold]) -> list[Cla
         for later in (suspects[node] for node in nx.dfs_preorder_nodes(handovers, release) if node in suspects):
             closes_cycle = later.shown <= until
             if closes_cycle and (later.proof not in found or found[later.proof].until < until):
-                found[later.proof] = Clash(hold, later, hold.asked, until)
+                found[later.proof] = Overlap(hold, later, hold.asked, until)
             if closes_cycle or later.asked > until:
                 break
     return list(found.values())

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple, Protocol
 
-from checker.lock.ordered_exclusion import START, Clash, Hold, Moment
+from checker.lock.ordered_exclusion import START, Hold, Moment, Overlap
 
 
 class Slot(NamedTuple):
@@ -40,7 +40,7 @@ class SharingPolicy(Protocol):
         Ways that free no slot earlier than another way are left out.
         """
 
-    def force(self, places: Places, hold: Hold) -> tuple[Clash, Places]:
+    def force(self, places: Places, hold: Hold) -> tuple[Overlap, Places]:
         """Return the overlap for a grant that no slot has room for, and the slots as if it had been admitted."""
 
 
@@ -64,12 +64,12 @@ class Permits:
             if places[number].free <= hold.asked:
                 return
 
-    def force(self, places: Places, hold: Hold) -> tuple[Clash, Places]:
+    def force(self, places: Places, hold: Hold) -> tuple[Overlap, Places]:
         first, *others = places
         beside = tuple(place.holder for place in others if place.holder is not None)
         assert first.holder is not None
         forced = tuple(sorted((*others, Slot().then(hold)), key=_free))
-        return Clash(first.holder, hold, first.since, first.free, beside=beside), forced
+        return Overlap(first.holder, hold, first.since, first.free, beside=beside), forced
 
 
 class ReadersAndWriters:
@@ -83,10 +83,10 @@ class ReadersAndWriters:
             taken = before.then(hold)
             yield taken.free, self._with(places, taken, hold)
 
-    def force(self, places: Places, hold: Hold) -> tuple[Clash, Places]:
+    def force(self, places: Places, hold: Hold) -> tuple[Overlap, Places]:
         before = places[0] if hold.shared else places[1]
         assert before.holder is not None
-        return Clash(before.holder, hold, before.since, before.free), self._with(self.empty, Slot().then(hold), hold)
+        return Overlap(before.holder, hold, before.since, before.free), self._with(self.empty, Slot().then(hold), hold)
 
     @staticmethod
     def _with(places: Places, taken: Slot, hold: Hold) -> Places:

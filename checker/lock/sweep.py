@@ -87,7 +87,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from checker.lock.operation_index import Duplicate, Exit, Facts, Observations, TokenEvidence
+from checker.lock.operation_index import Duplicate, Exit, Observations, OperationIndex, TokenEvidence
 from checker.operations import OPEN, Operation
 
 #: Before the first event: every key starts free.
@@ -95,28 +95,28 @@ START = -1
 
 
 class Bound(NamedTuple):
-    """A limit on the position of a grant's start or end, and its source: an operation, or a `Later` start or end."""
+    """A limit on the position of a grant's start or end, and its source: an operation, or a `LaterBound`."""
 
     gap: int
-    by: Operation | Later | None
+    by: Operation | LaterBound | None
 
 
 NOT_BEFORE_START = Bound(START, None)
 NO_LIMIT = Bound(OPEN, None)
 
 
-class Later(NamedTuple):
+class LaterBound(NamedTuple):
     """A grant start or end that bounds an earlier one from above. `reach` is its latest position in `sweep`.
 
     `lease` is the grant whose lease separates the two moments; None if they are grants of different keys.
     """
 
     sweep: Sweep
-    reach: Reach
+    reach: PartialLinearization
     lease: Operation | None
 
 
-class Reach(NamedTuple):
+class PartialLinearization(NamedTuple):
     """A partial linearization up to a grant's start or end: its `latest` position, and the step `before` it.
 
     `used` counts the unknown acquires on the path. `moment` is the index in enter t1, exit t1, enter t2, ...; the two
@@ -129,13 +129,13 @@ class Reach(NamedTuple):
     moment: int
     unobserved: bool
     forced_by: Operation | None
-    before: Reach | None
+    before: PartialLinearization | None
 
 
-class Front(NamedTuple):
+class Frontier(NamedTuple):
     """The partial linearizations up to one start or end of a grant, and the lower bound on all later ones."""
 
-    reaches: tuple[Reach, ...]
+    reaches: tuple[PartialLinearization, ...]
     not_before: Bound
 
 
@@ -149,16 +149,16 @@ class UnknownAcquires(msgspec.Struct, frozen=True):
 class Refusal(msgspec.Struct, frozen=True):
     """Why a key is not linearizable: a grant's start or end fits at no position of the history.
 
-    `moment` is an index as in `Reach`. It is past the last token if the final free interval must be exited although no
-    grant follows. `not_before` is its lower bound, and `candidates` are the paths to it, all too early.
-    `token_evidence` may be a slice of the key's tokens; `starts` and `ends` say whether it includes the first and the
-    last. `owned` are the tokens of successful acquires.
+    `moment` is an index as in `PartialLinearization`. It is past the last token if the final free interval must be
+    exited although no grant follows. `not_before` is its lower bound, and `candidates` are the paths to it, all too
+    early. `token_evidence` may be a slice of the key's tokens; `starts` and `ends` say whether it includes the first
+    and the last. `owned` are the tokens of successful acquires.
     """
 
     token_evidence: Sequence[TokenEvidence]
     moment: int
     not_before: Bound
-    candidates: tuple[Reach, ...]
+    candidates: tuple[PartialLinearization, ...]
     limits: Sequence[Bound]
     unknown: UnknownAcquires
     owned: frozenset[int]
@@ -168,7 +168,7 @@ class Refusal(msgspec.Struct, frozen=True):
 
 def decide(operations: Sequence[Operation]) -> Duplicate | Refusal | None:
     """Return why one key's operations, given in invocation order, are not linearizable; None if they are."""
-    facts = Facts.of(operations)
+    facts = OperationIndex.of(operations)
     return facts.duplicate or Sweep(facts).run()
 
 
@@ -181,8 +181,8 @@ class Sweep:
 
     def __init__(
         self,
-        facts: Facts,
-        start: Front | None = None,
+        facts: OperationIndex,
+        start: Frontier | None = None,
         unknown: Sequence[int] | None = None,
         *,
         limits: Sequence[Bound] | None = None,
@@ -195,8 +195,8 @@ class Sweep:
         operations.
         """
         self._facts = facts
-        self._start = start or Front((Reach(0, START, -1, False, None, None),), NOT_BEFORE_START)
-        self.fronts: list[Front] = []
+        self._start = start or Frontier((PartialLinearization(0, START, -1, False, None, None),), NOT_BEFORE_START)
+        self.fronts: list[Frontier] = []
         self._saw_held = Observations(facts.saw_held)
         self._saw_free = Observations(facts.saw_free)
         # The g-th unknown acquire cannot be used before the g-th invoke. Index 0 means that none is used.
@@ -205,8 +205,8 @@ class Sweep:
         self._floors = floors
         self._not_before = self._start.not_before
         self.token_evidence = facts.token_evidence
-        self.tops: list[Reach] = []
-        self.ended: Reach | None = None
+        self.tops: list[PartialLinearization] = []
+        self.ended: PartialLinearization | None = None
 
     def again(self, limits: Sequence[Bound], first: int) -> Sweep:
         """Return a copy with tighter `limits`, which keeps the results for the tokens before index `first`."""
@@ -229,7 +229,7 @@ class Sweep:
                 if not reaches:
                     return self.refusal(moment, candidates, self._not_before)
                 self.tops.append(reaches[-1])
-            self.fronts.append(Front(tuple(reaches), self._not_before))
+            self.fronts.append(Frontier(tuple(reaches), self._not_before))
         moment = 2 * len(self._facts.token_evidence)
         candidates = self._stay_free(reaches, moment)
         if candidates[-1].latest == OPEN:
@@ -237,28 +237,32 @@ class Sweep:
             return None
         return self.refusal(moment, candidates, self._not_before)
 
-    def _possible(self, candidates: list[Reach]) -> list[Reach]:
+    def _possible(self, candidates: list[PartialLinearization]) -> list[PartialLinearization]:
         """Return the candidates whose latest position is not before their earliest possible one."""
         lowest, unknown = self._not_before.gap, self._unknown
         return [reach for reach in candidates if lowest <= reach.latest and unknown[reach.used] <= reach.latest]
 
-    def _enter(self, reaches: list[Reach], evidence: TokenEvidence, moment: int) -> list[Reach]:
+    def _enter(
+        self, reaches: list[PartialLinearization], evidence: TokenEvidence, moment: int
+    ) -> list[PartialLinearization]:
         candidates = self._stay_free(reaches, moment)
         if evidence.grant is not None:
             self._raise(evidence.grant)
             return candidates
         return [
-            Reach(reach.used + 1, reach.latest, moment, False, reach.forced_by, reach.before)
+            PartialLinearization(reach.used + 1, reach.latest, moment, False, reach.forced_by, reach.before)
             for reach in candidates
             if reach.used + 1 < len(self._unknown)
         ]
 
-    def _exit(self, reaches: list[Reach], evidence: TokenEvidence, moment: int) -> list[Reach]:
+    def _exit(
+        self, reaches: list[PartialLinearization], evidence: TokenEvidence, moment: int
+    ) -> list[PartialLinearization]:
         if evidence.last_held is not None:
             self._raise(evidence.last_held)
         limit = self.limits[moment].gap
         refusals = Observations(evidence.refusals) if evidence.refusals else None
-        candidates: list[Reach] = []
+        candidates: list[PartialLinearization] = []
         for reach in reaches:
             leave = self._saw_free.leave(reach.latest)
             if refusals is not None:
@@ -266,14 +270,14 @@ class Sweep:
             keep(candidates, advance(reach, moment, leave, limit))
         return candidates
 
-    def _stay_free(self, reaches: list[Reach], moment: int) -> list[Reach]:
+    def _stay_free(self, reaches: list[PartialLinearization], moment: int) -> list[PartialLinearization]:
         """Extend the partial linearizations `reaches` through a period in which the lock is free, up to `moment`.
 
         Grants that no client observed are inserted where they let that period end later.
         """
         limit = self.limits[moment].gap
-        candidates: list[Reach] = []
-        next_entry: Reach | None = None
+        candidates: list[PartialLinearization] = []
+        next_entry: PartialLinearization | None = None
         queue = deque(reaches)
         while queue or next_entry is not None:
             if next_entry is None or (
@@ -290,14 +294,16 @@ class Sweep:
                 next_entry = self._unobserved(entry, end, moment, limit)
         return candidates
 
-    def _unobserved(self, entry: Reach, end: Reach, moment: int, limit: int) -> Reach | None:
+    def _unobserved(
+        self, entry: PartialLinearization, end: PartialLinearization, moment: int, limit: int
+    ) -> PartialLinearization | None:
         """Insert a grant that no client observed, from the `end` of a free period until as late as possible.
 
         Return None if no acquire of unknown outcome can have received it.
         """
         if self._unknown[entry.used + 1] > end.latest:
             return None
-        taken = Reach(entry.used + 1, end.latest, moment, True, end.forced_by, entry)
+        taken = PartialLinearization(entry.used + 1, end.latest, moment, True, end.forced_by, entry)
         return advance(taken, moment, self._saw_free.leave(taken.latest), limit, unobserved=True)
 
     def _raise(self, operation: Operation) -> None:
@@ -305,7 +311,7 @@ class Sweep:
         if operation.index > self._not_before.gap:
             self._not_before = Bound(operation.index, operation)
 
-    def refusal(self, moment: int, candidates: Sequence[Reach], not_before: Bound) -> Refusal:
+    def refusal(self, moment: int, candidates: Sequence[PartialLinearization], not_before: Bound) -> Refusal:
         unknown = UnknownAcquires(self._unknown[1:], self._facts.unknown.__getitem__)
         token_evidence = self._facts.token_evidence
         owned = frozenset(evidence.token for evidence in token_evidence if evidence.grant is not None)
@@ -325,13 +331,15 @@ def _limits(token_evidence: Sequence[TokenEvidence]) -> list[Bound]:
     return limits
 
 
-def advance(reach: Reach, moment: int, leave: Exit, limit: int, *, unobserved: bool = False) -> Reach:
+def advance(
+    reach: PartialLinearization, moment: int, leave: Exit, limit: int, *, unobserved: bool = False
+) -> PartialLinearization:
     if leave.gap < limit:
-        return Reach(reach.used, leave.gap, moment, unobserved, leave.by, reach)
-    return Reach(reach.used, limit, moment, unobserved, None, reach)
+        return PartialLinearization(reach.used, leave.gap, moment, unobserved, leave.by, reach)
+    return PartialLinearization(reach.used, limit, moment, unobserved, None, reach)
 
 
-def keep(candidates: list[Reach], reach: Reach) -> bool:
+def keep(candidates: list[PartialLinearization], reach: PartialLinearization) -> bool:
     """Append `reach` unless a candidate with fewer unknown acquires is at least as late; return whether it was."""
     if candidates and candidates[-1].latest >= reach.latest:
         return False

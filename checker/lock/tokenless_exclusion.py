@@ -15,17 +15,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker.lock.ordered_exclusion import Clash, Hold, Moment, Undecided
+from checker.lock.ordered_exclusion import Hold, Moment, Overlap, Undecided
 from checker.lock.sharing_policies import ALONE, Places, SharingPolicy, no_later
 
 #: The number of ways to try before the result is `Undecided`.
-WAYS_MAX = 200_000
+STATES_MAX = 200_000
 
 #: The ways for each set of early grants, which are identified by their index in reply order.
-Ways = dict[frozenset[int], list[Places]]
+States = dict[frozenset[int], list[Places]]
 
 
-def in_any_order(holds: Sequence[Hold], policy: SharingPolicy = ALONE) -> list[Clash] | Undecided:
+def in_any_order(holds: Sequence[Hold], policy: SharingPolicy = ALONE) -> list[Overlap] | Undecided:
     """Return the overlaps among grants whose order is unknown."""
     holds = sorted(holds, key=lambda hold: hold.shown)
     early = [place for place, hold in enumerate(holds) if hold.over(hold.asked) < hold.shown]
@@ -42,9 +42,9 @@ class _Search:
         self._early = sorted(early, key=lambda place: holds[place].asked)
         self._tried = 0
 
-    def run(self) -> list[Clash] | Undecided:
-        clashes: list[Clash] = []
-        ways: Ways = {frozenset(): [self._policy.empty]}
+    def run(self) -> list[Overlap] | Undecided:
+        clashes: list[Overlap] = []
+        ways: States = {frozenset(): [self._policy.empty]}
         waiting: list[int] = []
         following = 0
         for place, hold in enumerate(self._holds):
@@ -54,7 +54,7 @@ class _Search:
             waiting = [other for other in waiting if other > place]
             self._tried -= 1  # one way per grant does not count as searching
             before = self._with_early(ways, waiting, hold.shown)
-            if self._tried > WAYS_MAX:
+            if self._tried > STATES_MAX:
                 return Undecided(self._tried)
             ways = self._then(place, before)
             if not ways:
@@ -64,16 +64,16 @@ class _Search:
                 ways = {frozenset[int]().union(*before) - {place}: [forced]}
         return clashes
 
-    def _with_early(self, ways: Ways, waiting: Sequence[int], shown: Moment) -> Ways:
+    def _with_early(self, ways: States, waiting: Sequence[int], shown: Moment) -> States:
         """Extend the schedules `ways` with every subset of the `waiting` grants that can end before `shown`."""
-        reached: Ways = {}
+        reached: States = {}
         left = [(came, way) for came, several in ways.items() for way in several]
         while left:
             came, way = left.pop()
             if not _add(reached, came, way):
                 continue
             self._tried += 1
-            if self._tried > WAYS_MAX:
+            if self._tried > STATES_MAX:
                 break
             for place in waiting:
                 if place not in came:
@@ -81,9 +81,9 @@ class _Search:
                     left += [(came | {place}, after) for over, after in entered if over < shown]
         return reached
 
-    def _then(self, place: int, before: Ways) -> Ways:
+    def _then(self, place: int, before: States) -> States:
         """Extend the schedules `before` with the grant at index `place`, unless they already include it."""
-        ways: Ways = {}
+        ways: States = {}
         for came, several in before.items():
             for way in several:
                 if place in came:
@@ -94,7 +94,7 @@ class _Search:
         return ways
 
 
-def _add(ways: Ways, came: frozenset[int], way: Places) -> bool:
+def _add(ways: States, came: frozenset[int], way: Places) -> bool:
     """Add the schedule `way` unless a known one frees every slot no later. Return whether it was added.
 
     Known schedules that it dominates in the same sense are dropped.

@@ -38,7 +38,7 @@ class Call(msgspec.Struct, gc=False):
 class Writer:
     """A process: its description, its clock, the time of its last call, and the time of its exit if recorded."""
 
-    words: str
+    description: str
     clock: str
     last: int
     exited: int | None = None

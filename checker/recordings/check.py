@@ -8,13 +8,13 @@ from dataclasses import dataclass, replace
 
 from checker.check import check as check_history
 from checker.claims import availability, mutual_exclusion, release_answers
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import Event, History, Operation
 from checker.lock.grant_intervals import Terms
 from checker.options import Options, OptionsError
 from checker.recordings import clock_offsets, overlapping_work
 from checker.recordings.calls import Recording
-from checker.recordings.merge import Joined, join
+from checker.recordings.merge import MergedRecording, join
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Results, Verdict
 
@@ -69,14 +69,14 @@ def _nothing_followed(recording: Recording, claims: Sequence[str]) -> Results:
     return Results({claim: result(claim) for claim in claims}, outcomes, {}, 0.0, recording.warnings)
 
 
-def _alone(joined: Joined, recording: Recording, assumptions: Assumptions) -> ClaimResult:
-    narrator = Narrator(Timeline.of(()))
+def _alone(joined: MergedRecording, recording: Recording, assumptions: Assumptions) -> ClaimResult:
+    narrator = FindingBuilder(Timeline.of(()))
     result = overlapping_work.check(joined, recording, narrator, assumptions.apart_ns, assumptions.clock_error)
-    doubt = clock_offsets.doubt(joined.work, recording) if assumptions.apart_ns is None else None
+    doubt = clock_offsets.offset_finding(joined.work, recording) if assumptions.apart_ns is None else None
     return result if doubt is None else replace(result, findings=(*result.findings, doubt))
 
 
-def _exclusion(joined: Joined, recording: Recording, assumptions: Assumptions) -> ClaimResult:
+def _exclusion(joined: MergedRecording, recording: Recording, assumptions: Assumptions) -> ClaimResult:
     """Judge `mutual-exclusion` per host, for the grants with a known lease. The claim `alone` compares hosts."""
     if assumptions.complete:
         joined = join(recording, abandoned=False)
@@ -93,7 +93,7 @@ def _exclusion(joined: Joined, recording: Recording, assumptions: Assumptions) -
     parts = [
         mutual_exclusion.check(
             _part(joined.history, operations),
-            Narrator(timeline),
+            FindingBuilder(timeline),
             timeline,
             terms,
             ordered=False,
@@ -113,7 +113,7 @@ def _granted(one: Operation) -> bool:
     return one.f == "acquire" and one.outcome == "ok"
 
 
-def _clock(one: Operation, joined: Joined, recording: Recording) -> str:
+def _clock(one: Operation, joined: MergedRecording, recording: Recording) -> str:
     return recording.writers[joined.writers[one.process]].clock
 
 

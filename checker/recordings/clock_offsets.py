@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from checker.recordings.calls import Recording
-from checker.recordings.merge import Work
+from checker.recordings.merge import WorkInterval
 from checker.recordings.overlapping_work import CLAIM, Pair, pairs
 from checker.timeline import NANOSECONDS
 from checker.verdict import Finding, Verdict
@@ -20,7 +20,7 @@ STEPS_MAX = 3_000_000
 SHIFT_NS_MAX = 86_400 * NANOSECONDS
 
 
-def doubt(done: Mapping[str, Sequence[Work]], recording: Recording) -> Finding | None:
+def offset_finding(done: Mapping[str, Sequence[WorkInterval]], recording: Recording) -> Finding | None:
     """Return the finding for overlaps between hosts when no clock error was given, or None if there are none."""
     met = [pair for of_key in done.values() for pair in pairs(of_key, recording, None) if pair.apart_ns is None]
     if not met:
@@ -57,7 +57,7 @@ def _names(recording: Recording, one: str, other: str) -> tuple[str, str]:
     return names if names[0] != names[1] else (f"{names[0]} ({one[:8]})", f"{names[1]} ({other[:8]})")
 
 
-def _smallest(done: Mapping[str, Sequence[Work]], one: str, other: str) -> int | None:
+def _smallest(done: Mapping[str, Sequence[WorkInterval]], one: str, other: str) -> int | None:
     """Return the smallest offset of clock `one`, in nanoseconds, that leaves no overlap; None if none was found."""
     keys = [
         ([work for work in of_key if work.clock == one], [work for work in of_key if work.clock == other])
@@ -68,7 +68,7 @@ def _smallest(done: Mapping[str, Sequence[Work]], one: str, other: str) -> int |
     return min(found, key=abs, default=None)
 
 
-def _first_free(keys: Sequence[tuple[Sequence[Work], Sequence[Work]]], direction: int) -> int | None:
+def _first_free(keys: Sequence[tuple[Sequence[WorkInterval], Sequence[WorkInterval]]], direction: int) -> int | None:
     shift = steps = 0
     while abs(shift) <= SHIFT_NS_MAX:
         beyond = None
@@ -85,7 +85,9 @@ def _first_free(keys: Sequence[tuple[Sequence[Work], Sequence[Work]]], direction
     return None
 
 
-def _meeting(own: Sequence[Work], others: Sequence[Work], shift: int, direction: int) -> tuple[int | None, int]:
+def _meeting(
+    own: Sequence[WorkInterval], others: Sequence[WorkInterval], shift: int, direction: int
+) -> tuple[int | None, int]:
     """Find the first overlap between `own`, moved earlier by `shift` ns, and `others`.
 
     Return the nearest shift in `direction` that separates that pair (None if nothing overlaps), and the number of holds

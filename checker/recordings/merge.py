@@ -25,7 +25,7 @@ from checker.timeline import NANOSECONDS
 HELD = "held"
 
 
-class Work(NamedTuple):
+class WorkInterval(NamedTuple):
     """One client's work under one grant, in nanoseconds of the history.
 
     It had begun by `start` and lasted at least until `end`. With coarse timestamps, `end` can precede `start`.
@@ -40,7 +40,7 @@ class Work(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Joined:
+class MergedRecording:
     """A merged recording. `history` starts at time 0, which is `origin` nanoseconds after 1970.
 
     `writers` maps its processes to the recorded programs. `work` has the periods of work by key, in order of start.
@@ -49,7 +49,7 @@ class Joined:
     history: History
     origin: int
     writers: Sequence[int]
-    work: Mapping[str, Sequence[Work]]
+    work: Mapping[str, Sequence[WorkInterval]]
 
 
 class _Draft(NamedTuple):
@@ -63,7 +63,7 @@ class _Draft(NamedTuple):
     value: dict[str, Any] | None
 
 
-def join(recording: Recording, *, abandoned: bool = True) -> Joined:
+def join(recording: Recording, *, abandoned: bool = True) -> MergedRecording:
     """Merge a recording. With `abandoned` False, unreleased grants last for their whole lease. Raises HistoryError."""
     calls = recording.calls
     if not calls:
@@ -89,16 +89,16 @@ def join(recording: Recording, *, abandoned: bool = True) -> Joined:
     if drafts[-1].time - origin > TIME_NS_MAX:
         raise HistoryError("the recorded times are decades apart")
     history = _history(drafts, origin, recording)
-    work: dict[str, list[Work]] = {}
+    work: dict[str, list[WorkInterval]] = {}
     for operation in history.operations:
         if _is_grant(call := drafts[operation.index].call):
             end, possible = ends[call.grant]
             start, clock = drafts[operation.end].time - origin, recording.writers[call.writer].clock
             possible = None if possible is None else possible - origin
-            work.setdefault(call.key, []).append(Work(start, end - origin, operation, clock, possible))
+            work.setdefault(call.key, []).append(WorkInterval(start, end - origin, operation, clock, possible))
     for of_key in work.values():
         of_key.sort(key=lambda one: one.start)
-    return Joined(history, origin, writers, work)
+    return MergedRecording(history, origin, writers, work)
 
 
 def _is_grant(call: Call) -> bool:
@@ -164,7 +164,7 @@ def _history(drafts: Iterable[_Draft], origin: int, recording: Recording) -> His
     events = []
     for index, (time, ends, process, outcome, call, value) in enumerate(drafts):
         error = HELD if outcome == "fail" else call.error if ends else None
-        who = recording.writers[call.writer].words
+        who = recording.writers[call.writer].description
         events.append(Event(index, time - origin, process, outcome, call.f, call.key, value, error, who))
     # This drops the warning about processes that continue after an exception, which is normal in a program.
     return replace(History.of(events), warnings=recording.warnings)

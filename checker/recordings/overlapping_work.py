@@ -15,9 +15,9 @@ from datetime import UTC, datetime, timedelta
 from itertools import islice, pairwise
 from typing import NamedTuple
 
-from checker.explain.finding_messages import FINDINGS_MAX, Narrator
+from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.recordings.calls import Recording
-from checker.recordings.merge import Joined, Work
+from checker.recordings.merge import MergedRecording, WorkInterval
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -28,8 +28,8 @@ MARGIN_NS = 1_000_000
 
 
 class Pair(NamedTuple):
-    first: Work
-    second: Work
+    first: WorkInterval
+    second: WorkInterval
     #: The largest difference between their clocks, if known.
     apart_ns: int | None
 
@@ -43,9 +43,9 @@ class Pair(NamedTuple):
         return self.apart_ns is not None and self.overlap_ns > self.apart_ns
 
 
-def pairs(done: Sequence[Work], recording: Recording, apart_ns: int | None) -> Iterator[Pair]:
+def pairs(done: Sequence[WorkInterval], recording: Recording, apart_ns: int | None) -> Iterator[Pair]:
     """For each grant made while other clients worked under the lock, yield the overlap that is most certain."""
-    active: list[Work] = []
+    active: list[WorkInterval] = []
     for one in done:
         active = [other for other in active if other.end > one.start]
         met = [
@@ -58,7 +58,9 @@ def pairs(done: Sequence[Work], recording: Recording, apart_ns: int | None) -> I
         active.append(one)
 
 
-def _unreleased(done: Sequence[Work], recording: Recording, apart_ns: int | None, error: float) -> Iterator[Pair]:
+def _unreleased(
+    done: Sequence[WorkInterval], recording: Recording, apart_ns: int | None, error: float
+) -> Iterator[Pair]:
     """Yield each unreleased grant with an adjacent one that it would overlap if it lasted as long as it may have."""
     for earlier, later in pairwise(done):
         for first, second in ((earlier, later), (later, earlier)):
@@ -70,7 +72,7 @@ def _unreleased(done: Sequence[Work], recording: Recording, apart_ns: int | None
                 yield Pair(first, second, apart)
 
 
-def _apart(first: Work, second: Work, recording: Recording, apart_ns: int | None) -> int | None:
+def _apart(first: WorkInterval, second: WorkInterval, recording: Recording, apart_ns: int | None) -> int | None:
     if first.clock == second.clock:
         return 0
     if apart_ns is None:
@@ -79,7 +81,11 @@ def _apart(first: Work, second: Work, recording: Recording, apart_ns: int | None
 
 
 def check(
-    joined: Joined, recording: Recording, narrator: Narrator, apart_ns: int | None, clock_error: float = 0.0
+    joined: MergedRecording,
+    recording: Recording,
+    narrator: FindingBuilder,
+    apart_ns: int | None,
+    clock_error: float = 0.0,
 ) -> ClaimResult:
     findings: list[Finding] = []
     unreleased: list[Pair] = []
@@ -96,14 +102,14 @@ def check(
                 findings.append(_finding(key, pair, joined, narrator, clock_error))
     grants = sum(map(len, joined.work.values()))
     if not violations:
-        findings += islice(_doubts(joined, recording, unreleased), FINDINGS_MAX)
+        findings += islice(_uncertain_findings(joined, recording, unreleased), FINDINGS_MAX)
     numbers = {"grants": grants, "violations": violations, "between_hosts": between_hosts, "within_clock_error": within}
     verdict = Verdict.INVALID if violations else Verdict.UNKNOWN if findings or between_hosts else Verdict.VALID
     exempted = {"within the clock error": within} if within else {}
     return ClaimResult(verdict, tuple(findings), numbers, judged=grants, exempted=exempted)
 
 
-def _doubts(joined: Joined, recording: Recording, unreleased: Sequence[Pair]) -> Iterator[Finding]:
+def _uncertain_findings(joined: MergedRecording, recording: Recording, unreleased: Sequence[Pair]) -> Iterator[Finding]:
     if not joined.work:
         yield Finding(CLAIM, Verdict.UNKNOWN, "no grant was recorded", data={"kind": "no-grants"})
     if recording.incomplete is not None:
@@ -119,7 +125,7 @@ def _doubts(joined: Joined, recording: Recording, unreleased: Sequence[Pair]) ->
         yield Finding(CLAIM, Verdict.UNKNOWN, message, first.grant.key, data={"kind": "never-released"})
 
 
-def _finding(key: str, pair: Pair, joined: Joined, narrator: Narrator, clock_error: float) -> Finding:
+def _finding(key: str, pair: Pair, joined: MergedRecording, narrator: FindingBuilder, clock_error: float) -> Finding:
     first, second = pair.first, pair.second
     both_s = max(0, min(first.end, second.end) - second.start) / NANOSECONDS
     lasted = f" for {both_s:.{3 if both_s >= 0.001 else 6}f} s" if both_s >= 1e-6 else ""
@@ -152,17 +158,17 @@ def _cause(pair: Pair, clock_error: float) -> str:
     return f"acquired the lock with a lease of {length}"
 
 
-def _who(one: Work) -> str:
+def _who(one: WorkInterval) -> str:
     return one.grant.node or f"process {one.grant.process}"
 
 
-def _moment(time: int, joined: Joined) -> datetime:
+def _moment(time: int, joined: MergedRecording) -> datetime:
     return datetime(1970, 1, 1, tzinfo=UTC) + timedelta(microseconds=(time + joined.origin) // 1000)
 
 
-def _bounds(one: Work, joined: Joined) -> tuple[datetime, datetime]:
+def _bounds(one: WorkInterval, joined: MergedRecording) -> tuple[datetime, datetime]:
     return _moment(min(one.start, one.end), joined), _moment(one.end, joined)
 
 
-def _span(one: Work, joined: Joined) -> str:
+def _span(one: WorkInterval, joined: MergedRecording) -> str:
     return " to ".join(f"{moment:%H:%M:%S.%f}"[:-3] for moment in _bounds(one, joined))

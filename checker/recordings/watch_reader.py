@@ -92,7 +92,7 @@ def read(paths: Sequence[Path]) -> Recording:
         raise HistoryError("nothing was recorded: all files are empty", path=str(paths[0].parent) if paths else None)
     clocks = {boot: _clock(", ".join(sorted(hosts[boot])), seen) for boot, seen in samples.items()}
     if len(set().union(*hosts.values())) > 1:
-        writers = [replace(one, words=f"{one.words} on {clocks[one.clock].host}") for one in writers]
+        writers = [replace(one, description=f"{one.description} on {clocks[one.clock].host}") for one in writers]
     recording = Recording(writers, (), clocks, (*warnings, *stopped), "; ".join(stopped) or None)
     calls, doubts = paired(uses, recording.to_wall)
     return replace(recording, calls=calls, doubts=doubts)

@@ -23,17 +23,17 @@ from checker.search import rules
 from checker.search.calls import Call, by_key
 from checker.search.findings import of_contradiction, of_search, undecided
 from checker.search.models import MODELS, Model, ModelError, create
-from checker.search.round_robin import Report, in_turns
-from checker.search.wgl import Found
+from checker.search.round_robin import Report, search_all
+from checker.search.wgl import SearchResult
 from checker.verdict import ClaimResult, Finding, Verdict
 
 #: How long all keys are searched in this process first. Starting a subprocess takes longer.
-AT_ONCE_S = 0.2
+IN_PROCESS_S = 0.2
 
 #: The most findings that are reported. `numbers` counts them all.
 FINDINGS_MAX = 10
 
-NOTHING = Found(None, (), None, None, 0)
+NOTHING = SearchResult(None, (), None, None, 0)
 
 #: Keys with at most this many calls are searched in this process even with a user's model.
 SMALL = 12
@@ -65,7 +65,7 @@ def check(
     state.decide_by_rule(known)
     # A user's model may never return from a step. But one defined in `__main__` can run only in this process.
     if model in MODELS or all(len(state.keys[number]) <= SMALL for number in state.open):
-        state.try_at_once(known)
+        state.try_in_process(known)
     if not state.violations and state.open:
         numbers = list(state.open)
         task = [state.keys[number] for number in numbers], model, settings
@@ -88,7 +88,7 @@ class _State:
     keys: list[Sequence[Call]] = field(init=False)
     names: list[Any] = field(init=False)
     #: The progress of each undecided key.
-    open: dict[int, Found] = field(init=False)
+    open: dict[int, SearchResult] = field(init=False)
     findings: list[Finding] = field(default_factory=list)
     by_rule: int = 0
     violations: int = 0
@@ -110,11 +110,11 @@ class _State:
                 self.violations += 1
                 self.findings.append(of_contradiction(self.names[number], calls, fits))
 
-    def try_at_once(self, model: Model) -> None:
-        """Decide the easy keys by searching round-robin in this process for up to `AT_ONCE_S` seconds."""
-        end = time.monotonic() + AT_ONCE_S
+    def try_in_process(self, model: Model) -> None:
+        """Decide the easy keys by searching round-robin in this process for up to `IN_PROCESS_S` seconds."""
+        end = time.monotonic() + IN_PROCESS_S
         numbers = list(self.open)
-        for report in in_turns([self.keys[number] for number in numbers], model):
+        for report in search_all([self.keys[number] for number in numbers], model):
             if report.found is not None and report.found.fits is not None:
                 self.take(Report(numbers[report.number], report.found), "")
             if self.violations or time.monotonic() > end:

@@ -23,7 +23,7 @@ ANY = Any.ANY
 
 
 @dataclass(frozen=True, slots=True)
-class Demands:
+class Preconditions:
     """The state that each call `needs` and `makes`, by call index. `needed` is the set of all needed states."""
 
     needs: Sequence[Hashable]
@@ -36,7 +36,7 @@ class Demands:
         return [one for one in gone if one in self.needed and one != after]
 
 
-def demands(calls: Sequence[Call], model: Model) -> Demands | None:
+def preconditions(calls: Sequence[Call], model: Model) -> Preconditions | None:
     """Return the calls' demands; None if the model's state is not a single value."""
     of_call = _OF.get(type(model))
     if of_call is None:
@@ -45,7 +45,7 @@ def demands(calls: Sequence[Call], model: Model) -> Demands | None:
     needs = [needed for needed, _ in found]
     # A call that leaves the state unchanged produces nothing.
     makes = [ANY if made == needed else made for needed, made in found]
-    return Demands(needs, makes, frozenset(needs) - {ANY})
+    return Preconditions(needs, makes, frozenset(needs) - {ANY})
 
 
 def _of_register(call: Call, model: Model) -> tuple[Hashable, Hashable]:

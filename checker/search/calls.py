@@ -42,7 +42,7 @@ class Call:
         shown = f" -> {_shown(self.result)}" if self.result is not None and self.result != self.value else ""
         return f"{self.f}{named}{shown} of process {self.process}"
 
-    def words(self) -> str:
+    def describe(self) -> str:
         """Describe the call in one line: `process 3 acquire, [12-15] ok`."""
         named = "" if self.value is None else f"({_shown(self.value)})"
         until = "?] unknown outcome" if self.end == OPEN else f"{self.end}] {self.outcome}"
@@ -51,6 +51,8 @@ class Call:
         shown += f" {self.error}" if self.error else ""
         where = f" (line {self.line})" if self.line else ""
         return f"process {self.process} {self.f}{named}, [{self.start}-{until}{shown}{where}"
+
+    words = describe  # the released name
 
 
 #: The most characters of a value to show. A longer one is cut in the middle.

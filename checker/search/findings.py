@@ -7,7 +7,7 @@ from typing import Any
 
 from checker.search.calls import Call
 from checker.search.rules import Contradiction
-from checker.search.wgl import Found
+from checker.search.wgl import SearchResult
 from checker.verdict import Finding, Verdict
 
 CLAIM = "linearizable"
@@ -19,7 +19,7 @@ CITED_MAX = 8
 def of_contradiction(key: Any, calls: Sequence[Call], contradiction: Contradiction) -> Finding:
     """Return the finding for a key that a rule refuted."""
     lines = [f"{_of(key)}no order of the {len(calls)} operations fits the model: {contradiction.reason}"]
-    lines += [f"- {call.words()}" for call in contradiction.calls[:CITED_MAX]]
+    lines += [f"- {call.describe()}" for call in contradiction.calls[:CITED_MAX]]
     if more := contradiction.calls[CITED_MAX:]:
         lines.append(f"- and {len(more)} more")
     data = {
@@ -30,20 +30,20 @@ def of_contradiction(key: Any, calls: Sequence[Call], contradiction: Contradicti
     return _finding(key, Verdict.INVALID, "\n".join(lines), data)
 
 
-class Shown(str):
+class StateRepr(str):
     """The repr of a state from the search subprocess. It prints like the state itself."""
 
     def __repr__(self) -> str:
         return str(self)
 
 
-def of_search(key: Any, calls: Sequence[Call], found: Found) -> Finding:
+def of_search(key: Any, calls: Sequence[Call], found: SearchResult) -> Finding:
     """Return the finding for a key whose search found no valid order."""
     lines = [f"{_of(key)}no order of the {len(calls)} operations fits the model"]
     if found.stuck is not None:
         lines[0] += f"; the longest that was found has {len(found.order)}"
-        lines += [f"- {calls[number].words()}: then" for number in found.order[1 - CITED_MAX :]]
-        lines.append(f"- {calls[found.stuck].words()}: cannot come next; the state was {found.state!r}")
+        lines += [f"- {calls[number].describe()}: then" for number in found.order[1 - CITED_MAX :]]
+        lines.append(f"- {calls[found.stuck].describe()}: cannot come next; the state was {found.state!r}")
     data = {
         "kind": "no-order",
         "stuck": None if found.stuck is None else calls[found.stuck].start,
@@ -52,7 +52,7 @@ def of_search(key: Any, calls: Sequence[Call], found: Found) -> Finding:
     return _finding(key, Verdict.INVALID, "\n".join(lines), data)
 
 
-def undecided(key: Any, calls: Sequence[Call], found: Found, reason: str) -> Finding:
+def undecided(key: Any, calls: Sequence[Call], found: SearchResult, reason: str) -> Finding:
     """Return the finding for a key whose search ran out of budget."""
     message = (
         f"{_of(key)}not decided: {reason}. {found.configurations} configurations were tried;"

@@ -34,7 +34,7 @@ def refuse(calls: Sequence[Call], model: Model, stuck: int) -> bool:
     within = [call.start for call in calls[: stuck + 1] if call.end <= end]
     for size in SIZES:
         start = within[max(0, len(within) - size)]
-        found = Search(_window(calls, start, end), model.from_anywhere()).go_on(STEPS)
+        found = Search(_window(calls, start, end), model.from_anywhere()).resume(STEPS)
         if found.fits is not True or size >= len(within):
             return found.fits is False
     return False

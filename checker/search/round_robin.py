@@ -11,10 +11,10 @@ from typing import NamedTuple
 from checker.search.calls import Call
 from checker.search.models import Model
 from checker.search.register_windows import refuse
-from checker.search.wgl import Found, Search
+from checker.search.wgl import Search, SearchResult
 
 #: The length of a turn in the first round. It doubles with each round.
-TURN_S = 0.05
+TIME_SLICE_S = 0.05
 
 #: Search steps between two readings of the clock.
 STEPS_PER_CHECK = 1 << 6
@@ -24,20 +24,20 @@ class Report(NamedTuple):
     """The progress of the search of key `number`. `found` is None if the search ran out of memory and was aborted."""
 
     number: int
-    found: Found | None
+    found: SearchResult | None
 
 
-def in_turns(keys: Sequence[Sequence[Call]], model: Model) -> Iterator[Report]:
+def search_all(keys: Sequence[Sequence[Call]], model: Model) -> Iterator[Report]:
     """Search all keys, and report after each turn."""
     waiting: deque[tuple[int, Search | None]] = deque((number, None) for number in range(len(keys)))
-    turn_s = TURN_S
+    turn_s = TIME_SLICE_S
     while waiting:
         for _ in range(len(waiting)):
             number, search = waiting.popleft()
             search = search or Search(keys[number], model)
             end = time.monotonic() + turn_s
             try:
-                while (found := search.go_on(STEPS_PER_CHECK)).fits is None and time.monotonic() < end:
+                while (found := search.resume(STEPS_PER_CHECK)).fits is None and time.monotonic() < end:
                     pass
                 if found.fits is None and found.stuck is not None and refuse(keys[number], model, found.stuck):
                     found = replace(found, fits=False)

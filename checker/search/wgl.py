@@ -25,7 +25,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from checker.search.call_preconditions import demands
+from checker.search.call_preconditions import preconditions
 from checker.search.calls import OPEN, Call
 from checker.search.models import Model
 
@@ -37,7 +37,7 @@ AHEAD_MAX = 256
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class SearchResult:
     """The result or progress of a search.
 
     `fits` is None while it is undecided. `order` has the call indexes of a valid order, or else of the longest valid
@@ -52,10 +52,10 @@ class Found:
     configurations: int
 
 
-def search(calls: Sequence[Call], model: Model) -> Found:
+def search(calls: Sequence[Call], model: Model) -> SearchResult:
     """Search for an order of one key's calls, given sorted by start, that fits the model."""
     running = Search(calls, model)
-    while (found := running.go_on(STEPS)).fits is None:
+    while (found := running.resume(STEPS)).fits is None:
         pass
     return found
 
@@ -90,7 +90,7 @@ class _Choice(NamedTuple):
 
 
 class Search:
-    """A resumable search. Call `go_on` until it has decided."""
+    """A resumable search. Call `resume` until it has decided."""
 
     def __init__(self, calls: Sequence[Call], model: Model) -> None:
         self._calls = calls
@@ -114,12 +114,12 @@ class Search:
             self._bits.append(ended if call.end < OPEN else unended)
             ended, unended = ended + (call.end < OPEN), unended + (call.end == OPEN)
         self._kinds = _kinds(calls, model)
-        self._demands = demands(calls, model)
+        self._demands = preconditions(calls, model)
         self._order: list[int] = []
         self._seen: set[tuple[_Taken, Hashable]] = set()
         self._choices: list[_Choice] = []
         self._known = 0
-        self._best = Found(None, (), None, model.initial, 0)
+        self._best = SearchResult(None, (), None, model.initial, 0)
         self._best_known = -1
         self._now: _Arrival | None = _Arrival(model.initial, _Taken(0, 0, 0), 0)
 
@@ -129,11 +129,11 @@ class Search:
         return len(self._seen)
 
     @property
-    def progress(self) -> Found:
+    def progress(self) -> SearchResult:
         """The longest valid order so far."""
         return replace(self._best, configurations=len(self._seen))
 
-    def go_on(self, steps: int) -> Found:
+    def resume(self, steps: int) -> SearchResult:
         """Continue the search for at most `steps` steps, and return its progress."""
         while steps and self._best.fits is None:
             steps -= 1
@@ -161,7 +161,7 @@ class Search:
                     candidates[kinds[entry]] = entry
             entry = following
         if entry == head:
-            self._best = Found(True, tuple(self._order), None, state, 0)
+            self._best = SearchResult(True, tuple(self._order), None, state, 0)
         elif (taken, state) in self._seen:
             self._drop_to(before)
         else:
@@ -183,7 +183,7 @@ class Search:
             self._now = _Arrival(state, self._lift(number, at.taken), before)
             return
         if self._known > self._best_known:
-            self._best = Found(None, tuple(self._order), first, at.state, 0)
+            self._best = SearchResult(None, tuple(self._order), first, at.state, 0)
             self._best_known = self._known
         self._choices.pop()
         self._drop_to(at.before)
@@ -198,7 +198,7 @@ class Search:
                 elif (stranded := self._stranded(number, state, after)) is None:
                     yield number, after
                 elif self._known + (call.end < OPEN) > self._best_known:
-                    self._best = Found(None, (*self._order, number), stranded, after, 0)
+                    self._best = SearchResult(None, (*self._order, number), stranded, after, 0)
                     self._best_known = self._known + (call.end < OPEN)
 
     def _stranded(self, number: int, state: Hashable, after: Hashable) -> int | None:

@@ -8,9 +8,9 @@ import sys
 from dataclasses import replace
 from multiprocessing.connection import Connection
 
-from checker.search.findings import Shown
+from checker.search.findings import StateRepr
 from checker.search.models import ModelError, create
-from checker.search.round_robin import Report, in_turns
+from checker.search.round_robin import Report, search_all
 
 
 def main() -> None:
@@ -22,9 +22,9 @@ def main() -> None:
 
         resource.setrlimit(resource.RLIMIT_AS, (megabytes << 20, megabytes << 20))
     try:
-        for number, found in in_turns(keys, create(name, settings)):
+        for number, found in search_all(keys, create(name, settings)):
             # The parent may be unable to import the state's class, and only needs its repr.
-            reports.send(Report(number, None if found is None else replace(found, state=Shown(repr(found.state)))))
+            reports.send(Report(number, None if found is None else replace(found, state=StateRepr(repr(found.state)))))
     except ModelError as problem:
         reports.send(problem)
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 from checker.history import OPEN
 from checker.verifier.certificate_format import Split
-from checker.verifier.cycles import NEVER, InvalidEdgeError, Reach, words
+from checker.verifier.cycles import NEVER, InvalidEdgeError, PositionBounds, describe_point
 from checker.verifier.reference_sweep import BEFORE_ALL, Bounds, Lock, count
 
 #: The most cases that a proof may have.
@@ -43,12 +43,12 @@ class Cases:
             return
         moment = split.key, split.moment
         if split.key not in self._locks or split.moment not in self._locks[split.key].latest:
-            raise InvalidEdgeError(f"key {split.key!r} has no {words(split.moment)}")
+            raise InvalidEdgeError(f"key {split.key!r} has no {describe_point(split.moment)}")
         gap = split.gap if split.ns is None else split.gap + split.ns
         self._refute(split.until, {**latest, moment: min(latest.get(moment, OPEN), gap)}, earliest)
         self._refute(split.later, latest, {**earliest, moment: max(earliest.get(moment, BEFORE_ALL), gap + 1)})
 
-    def _short(self, found: Mapping[str, list[Reach]]) -> bool:
+    def _short(self, found: Mapping[str, list[PositionBounds]]) -> bool:
         """Return whether consecutive tokens need more unobserved grants than the unknown acquires can explain."""
         asked = sorted(invoke for lock in self._locks.values() for invoke in lock.unknown)
         granted = sorted(

@@ -17,28 +17,43 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from checker.history import Operation
-from checker.verifier.cycles import InvalidEdgeError, Key, Point, Reach, Step, closed, shows, words
+from checker.verifier.cycles import (
+    InvalidEdgeError,
+    Key,
+    Point,
+    PositionBounds,
+    Step,
+    describe_point,
+    require_closed,
+    shows,
+)
 
 Keys = Mapping[str, Sequence[Operation]]
 
 
 def verify(
-    keys: Keys, cycle: Sequence[Step], count: Callable[[], Mapping[str, Sequence[Reach]]], *, dense: bool = False
+    keys: Keys,
+    cycle: Sequence[Step],
+    count: Callable[[], Mapping[str, Sequence[PositionBounds]]],
+    *,
+    dense: bool = False,
 ) -> None:
     """Raise InvalidEdgeError unless the cycle is closed and every edge holds."""
-    closed(cycle)
+    require_closed(cycle)
     joint = Joint(keys, count, dense=dense)
     for step in cycle:
         joint.check(step)
 
 
 class Joint:
-    def __init__(self, keys: Keys, count: Callable[[], Mapping[str, Sequence[Reach]]], *, dense: bool = False) -> None:
+    def __init__(
+        self, keys: Keys, count: Callable[[], Mapping[str, Sequence[PositionBounds]]], *, dense: bool = False
+    ) -> None:
         self._operations = [operation for operations in keys.values() for operation in operations]
         self._by_index = {operation.index: operation for operation in self._operations}
         self._dense = dense
         self._count = count
-        self._counted: Mapping[str, Sequence[Reach]] | None = None
+        self._counted: Mapping[str, Sequence[PositionBounds]] | None = None
         self._key_of: dict[int, str | None] = {}
         for operation in self._operations:
             if shows(operation) and operation.token is not None:
@@ -51,7 +66,7 @@ class Joint:
         tokens = sorted({one.token for one in operations if shows(one) and one.token is not None})
         return Key(operations, tokens, lambda: self._reaches(name), known=self._by_index, check=self.check)
 
-    def _reaches(self, name: str) -> Sequence[Reach]:
+    def _reaches(self, name: str) -> Sequence[PositionBounds]:
         if self._counted is None:
             self._counted = self._count()
         return self._counted.get(name, ())
@@ -61,7 +76,8 @@ class Joint:
         if own is not None:
             if step.since or not own(step.before, step.after):
                 raise InvalidEdgeError(
-                    f"{words(step.before)} need not come before {words(step.after)} by the rule {step.rule!r}"
+                    f"{describe_point(step.before)} need not come before {describe_point(step.after)} "
+                    f"by the rule {step.rule!r}"
                 )
         elif not (step.rule == "once" and self._shared(step.before, step.after) and not step.since):
             self._keys[self._concerned(step)].check(step)
@@ -104,4 +120,4 @@ class Joint:
         for name in (*events, *moments) if step.rule in ("leave", "effect") else (*moments, *events):
             if name is not None:
                 return name
-        raise InvalidEdgeError(f"no key has {words(step.before)} and {words(step.after)}")
+        raise InvalidEdgeError(f"no key has {describe_point(step.before)} and {describe_point(step.after)}")

@@ -51,7 +51,7 @@ class Step(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, froze
     since: tuple[Step, ...] = ()
 
 
-class Reach(NamedTuple):
+class PositionBounds(NamedTuple):
     """The history positions (gaps between events) at which a grant can start or end.
 
     `latest` maps each number of unknown acquires used to the latest gap; it is empty if the moment cannot be placed.
@@ -75,7 +75,7 @@ class Time(NamedTuple):
     unreliable: Sequence[tuple[int, int]] = ()
 
 
-Count = Callable[[], Iterable[Reach]]
+Count = Callable[[], Iterable[PositionBounds]]
 
 
 def verify(
@@ -90,13 +90,13 @@ def verify(
     `operations` are all of the key's, and `tokens` those that were certainly granted. Without `time`, leases may end at
     any moment.
     """
-    closed(cycle)
+    require_closed(cycle)
     key = Key(operations, tokens, count, time=time)
     for step in cycle:
         key.check(step)
 
 
-def closed(cycle: Sequence[Step]) -> None:
+def require_closed(cycle: Sequence[Step]) -> None:
     """Raise InvalidEdgeError unless each edge starts where the previous one ends, and the first where the last ends."""
     if not cycle or len(cycle) > EDGES_MAX:
         raise InvalidEdgeError(f"a cycle has 1 to {EDGES_MAX} edges, this one has {len(cycle)}")
@@ -106,12 +106,14 @@ def closed(cycle: Sequence[Step]) -> None:
 def _follow(path: Sequence[Step], end: Point) -> None:
     for one, other in pairwise(path):
         if one.after != other.before:
-            raise InvalidEdgeError(f"an edge ends at {words(one.after)}, but the next starts at {words(other.before)}")
+            raise InvalidEdgeError(
+                f"an edge ends at {describe_point(one.after)}, but the next starts at {describe_point(other.before)}"
+            )
     if path[-1].after != end:
-        raise InvalidEdgeError(f"it ends at {words(path[-1].after)}, not at {words(end)}")
+        raise InvalidEdgeError(f"it ends at {describe_point(path[-1].after)}, not at {describe_point(end)}")
 
 
-def words(point: Point) -> str:
+def describe_point(point: Point) -> str:
     return f"{point[0]} {point[1]}"
 
 
@@ -136,7 +138,7 @@ class Key:
         self._check = check or self.check
         self._by_index = known or {operation.invoke.index: operation for operation in operations}
         self._count = count
-        self._reaches: dict[Point, Reach] = {}
+        self._reaches: dict[Point, PositionBounds] = {}
         self._owner: dict[int | None, Operation] = {}
         unknown: list[int] = []
         for operation in operations:
@@ -173,13 +175,14 @@ class Key:
             raise InvalidEdgeError(f"an edge by the rule {step.rule!r} cannot have supporting edges")
         if not holds(step):
             raise InvalidEdgeError(
-                f"{words(step.before)} need not come before {words(step.after)} by the rule {step.rule!r}"
+                f"{describe_point(step.before)} need not come before {describe_point(step.after)} "
+                f"by the rule {step.rule!r}"
             )
 
     def _operation(self, point: Point, what: str) -> Operation:
         operation = self._by_index.get(point[1])
         if operation is None or point[0] != what:
-            raise InvalidEdgeError(f"{words(point)} is not the {what} of an operation of the key")
+            raise InvalidEdgeError(f"{describe_point(point)} is not the {what} of an operation of the key")
         if what == "end" and operation.end == OPEN:
             raise InvalidEdgeError(f"the operation that begins at {point[1]} has no known end")
         return operation
@@ -275,7 +278,7 @@ class Key:
             return True
         reach = self._reaches.get(moment)
         if reach is None:
-            raise InvalidEdgeError(f"the history has no evidence about {words(moment)}")
+            raise InvalidEdgeError(f"the history has no evidence about {describe_point(moment)}")
         at = self._number(event)
         for used, latest in reach.latest.items():
             earliest = max(reach.earliest, self._unknown[used - 1] if used else -1)

@@ -13,7 +13,7 @@ from checker.verifier import fault_intervals
 from checker.verifier.certificate_format import Promises, Proof, Rejected
 
 #: Faults that may make a node forget its clients, and the fault-free time (ns) that it needs to clean up after one.
-FORGETFUL = (
+STATE_LOSING_FAULTS = (
     "kill", "stop", "crash-loop", "membership", "starve", "disk-full", "disk-error", "disk-lose-unsynced", "disk-flip",
     "disk-truncate", "disk-restore", "disk-wipe",
 )  # fmt: skip
@@ -26,7 +26,7 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
     final = [index for index in phases if (history.events[index].value or {}).get("name") == "final"]
     if not final:
         raise Rejected("the history has no final phase")
-    calm = _calm_from(history)
+    calm = _stable_from(history)
     last: dict[str, Operation] = {}
     had: set[str] = set()
     for one in history.operations:
@@ -46,7 +46,7 @@ def verify(history: History, _: Promises, proof: Proof) -> None:
             raise Rejected(f"key {key!r} could not be acquired")
 
 
-def _calm_from(history: History) -> int:
+def _stable_from(history: History) -> int:
     """Return the position after the last fault and the last leader change; OPEN if a fault was never healed."""
     return max(
         [0, *_changes(history), *(fault.ends for fault in fault_intervals.active(history.events, attempts=True))]
@@ -67,7 +67,7 @@ def _cleaned_up(history: History, acquire: Operation, ended_ns: int) -> bool:
     for fault in fault_intervals.active(events, attempts=True):
         first = events[fault.begins]
         targets = (first.value or {}).get("targets")
-        hit = first.f in FORGETFUL and isinstance(targets, list) and acquire.node in targets
+        hit = first.f in STATE_LOSING_FAULTS and isinstance(targets, list) and acquire.node in targets
         spans.append((first.time, math.inf if fault.ends == OPEN else events[fault.ends].time, hit))
     for event in events:
         result = event.value or {}

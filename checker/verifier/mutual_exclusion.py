@@ -22,7 +22,7 @@ from checker.verifier.lease_timing import Clock, Lease, unreliable
 
 #: The most grants whose permutations are tried.
 UNORDERED_MAX = 7
-WAYS_MAX = 100_000
+STATES_MAX = 100_000
 
 UNPROVABLE = "it cannot be proved for histories with nested acquires or client threads"
 
@@ -161,7 +161,7 @@ def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict
         if found.get(put_off, -1) >= left:
             continue
         found[put_off] = left
-        if len(found) > WAYS_MAX:
+        if len(found) > STATES_MAX:
             raise Rejected("the grants have too many possible orders")
         for place in put_off:
             begun = ordered[place].granted_by(left)

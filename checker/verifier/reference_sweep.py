@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from checker.history import OPEN, Operation
-from checker.verifier.cycles import NEVER, Point, Reach, observes, shows
+from checker.verifier.cycles import NEVER, Point, PositionBounds, observes, shows
 
 #: A gap for each moment of a key.
 Gaps = dict[Point, int]
@@ -63,7 +63,7 @@ class Lock:
             self.earliest["enter", token] = max((o.index for o in own if o.f == "acquire"), default=BEFORE_ALL)
             self.earliest["exit", token] = max((o.index for o in own if o.f != "acquire"), default=BEFORE_ALL)
 
-    def reaches(self, latest: Gaps, earliest: Gaps) -> Iterator[Reach]:
+    def reaches(self, latest: Gaps, earliest: Gaps) -> Iterator[PositionBounds]:
         """Yield the possible history positions of the start and the end of each grant in turn, within these bounds.
 
         The last item is the end of the final free interval, or the first start or end that cannot be placed.
@@ -80,17 +80,17 @@ class Lock:
             if token not in self.owned:
                 ways = {used + 1: gap for used, gap in ways.items()}
             ways = self._possible(ways, earliest[enter])
-            yield Reach(enter, earliest[enter], ways)
+            yield PositionBounds(enter, earliest[enter], ways)
             if not ways:
                 return
             ways = {used: min(self._leave(gap, token), latest[left]) for used, gap in ways.items()}
             ways = self._possible(ways, earliest[left])
-            yield Reach(left, earliest[left], ways)
+            yield PositionBounds(left, earliest[left], ways)
             if not ways:
                 return
         ways = self._numbered_after(ways) if self._dense else self._free(ways, OPEN)
         ends = {used: gap for used, gap in ways.items() if gap == OPEN}
-        yield Reach(NEVER, BEFORE_ALL, ends)
+        yield PositionBounds(NEVER, BEFORE_ALL, ends)
 
     def _possible(self, ways: Mapping[int, int], earliest: int) -> dict[int, int]:
         """Keep the feasible entries of `ways` (unknown acquires used -> latest gap), and drop the dominated ones."""
@@ -192,7 +192,7 @@ def count(
     one_order: bool = False,
     latest: Bounds = NO_BOUNDS,
     earliest: Bounds = NO_BOUNDS,
-) -> dict[str, list[Reach]]:
+) -> dict[str, list[PositionBounds]]:
     """Return the latest positions of each key's grant starts and ends, stopping at the first key that has none.
 
     `one_order`: tokens increase across all keys. `latest` and `earliest` are additional bounds.
@@ -205,7 +205,7 @@ def count(
         floors[name][moment] = max(floors[name][moment], gap)
     order = sorted((token, name) for name, lock in locks.items() for token in lock.tokens)
     _raise(order, floors, one_order=one_order)
-    found: dict[str, list[Reach]] = {}
+    found: dict[str, list[PositionBounds]] = {}
     while True:
         before = {name: dict(gaps) for name, gaps in tops.items()}
         _lower(order, tops, locks, one_order=one_order)

@@ -60,7 +60,7 @@ class Held(NamedTuple):
     direct: bool
 
 
-class Look(NamedTuple):
+class NodeSummary(NamedTuple):
     """The summary of a node state that the explorer needs."""
 
     up: bool
@@ -97,7 +97,7 @@ class Nodes:
         self._core_type, self._slow_disks, self._snapshot_every = core_type, slow_disks, snapshot_every
         self._numbers: dict[Hashable, int] = {}
         self._packed: list[bytes] = []
-        self.looks: list[Look] = []
+        self.looks: list[NodeSummary] = []
         self._steps: dict[tuple[int, Hashable], Step] = {}
         self._logs: dict[tuple[tuple[int, int], tuple[Entry, ...]], int] = {}
         self.logs: list[tuple[int, tuple[Entry, ...]]] = []  # the index before, and the entries
@@ -158,11 +158,11 @@ class Nodes:
         """Fire the leader's heartbeat timer."""
         return self._input(state, "beat", _beat)
 
-    def lease_over(self, state: int, token: int) -> Step:
+    def expire_lease(self, state: int, token: int) -> Step:
         """Expire this node's countdown for `token`."""
         return self._input(state, ("lease over", token), lambda core: _lease_over(core, token))
 
-    def patience_over(self, state: int) -> Step:
+    def expire_waits(self, state: int) -> Step:
         """Time out all waiters and unacknowledged grants."""
         return self._input(state, "patience over", _patience_over)
 
@@ -246,13 +246,13 @@ class Nodes:
             self.messages.append(message)
         return number
 
-    def _look(self, node: Node) -> Look:
+    def _look(self, node: Node) -> NodeSummary:
         core = node.core
         if core is None:
-            return Look(False, False, 0, False, False, (), False, 0, self._log_number(0, 0, ()), 0, 0, False, ())
+            return NodeSummary(False, False, 0, False, False, (), False, 0, self._log_number(0, 0, ()), 0, 0, False, ())
         raft, handler = core.raft, core.handler
         log = raft.log
-        return Look(
+        return NodeSummary(
             up=True,
             leads=raft.role is Role.LEADER,
             term=raft.term,

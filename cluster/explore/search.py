@@ -17,7 +17,7 @@ class InitialStateError(Exception):
 
 
 #: The number of states expanded between checks of the time and state limits.
-LOOK_EVERY = 256
+LIMIT_CHECK_INTERVAL = 256
 
 
 @dataclass(slots=True)
@@ -34,7 +34,7 @@ class Explored:
     violation: InvariantError | None = None
     trace: Sequence[Event] = field(default_factory=tuple)
 
-    def words(self) -> str:
+    def describe(self) -> str:
         return f"depth {self.depth:>3}   {self.states:>9,} states {self.steps:>10,} steps {self.seconds:>7.1f} s"
 
     def verdict(self) -> str:
@@ -89,7 +89,7 @@ def explore(
         while level and (depth is None or explored.depth < depth):
             following: list[tuple[State, int]] = []
             for count, (state, number) in enumerate(level):
-                if count % LOOK_EVERY == 0:
+                if count % LIMIT_CHECK_INTERVAL == 0:
                     explored.seconds = clock() - started
                     late = for_s is not None and explored.seconds >= for_s
                     if late or (states_max is not None and len(seen) >= states_max):

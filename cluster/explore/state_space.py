@@ -43,7 +43,7 @@ WAIT_MS = 1_000
 #: A session's number is client * SESSIONS_MAX + the client's number of earlier sessions.
 SESSIONS_MAX = 100
 
-Thing = TypeVar("Thing", bound=Hashable)
+Value = TypeVar("Value", bound=Hashable)
 
 #: Ids of interned values; see the module docstring.
 State = tuple[int, ...]
@@ -80,7 +80,7 @@ class Bounds:
     def to_dict(self) -> dict[str, int]:
         return asdict(self)
 
-    def words(self) -> str:
+    def describe(self) -> str:
         return ", ".join(f"{name} {int(value)}" for name, value in self.to_dict().items())
 
     @staticmethod
@@ -116,14 +116,14 @@ class Client(NamedTuple):
     since: int = 0
 
 
-class Table(Generic[Thing]):
+class Table(Generic[Value]):
     """Interns values as consecutive numbers."""
 
     def __init__(self) -> None:
-        self._numbers: dict[Thing, int] = {}
-        self.values: list[Thing] = []
+        self._numbers: dict[Value, int] = {}
+        self.values: list[Value] = []
 
-    def number(self, value: Thing) -> int:
+    def number(self, value: Value) -> int:
         number = self._numbers.get(value)
         if number is None:
             number = self._numbers[value] = len(self.values)
@@ -164,8 +164,8 @@ class Space:
             "timeout": self._timeout,
             "beat": self._beat,
             "sync": self._sync,
-            "lease-over": self._lease_over,
-            "patience-over": self._patience_over,
+            "lease-over": self._expire_lease,
+            "patience-over": self._expire_waits,
             "acquire": self._acquire,
             "acknowledge": self._acknowledge,
             "release": self._release,
@@ -368,7 +368,7 @@ class Space:
     def _sync(self, state: list[int], node: int, _: int) -> None:
         self._take(state, node, self.nodes.sync(state[node]))
 
-    def _lease_over(self, state: list[int], node: int, token: int) -> None:
+    def _expire_lease(self, state: list[int], node: int, token: int) -> None:
         """Expire a lease. Its holder has stopped relying on it by now, but may still send a late release."""
         self._use(state, LEASES)
         state[self._ledger_at] = self.ledger.over(state[self._ledger_at], token)
@@ -376,11 +376,11 @@ class Space:
             client = self._client(state, number)
             if client.token == token and client.phase == "holds":
                 self._put(state, number, client._replace(phase="retrying"))
-        self._take(state, node, self.nodes.lease_over(state[node], token))
+        self._take(state, node, self.nodes.expire_lease(state[node], token))
 
-    def _patience_over(self, state: list[int], node: int, _: int) -> None:
+    def _expire_waits(self, state: list[int], node: int, _: int) -> None:
         self._use(state, PATIENCE)
-        self._take(state, node, self.nodes.patience_over(state[node]))
+        self._take(state, node, self.nodes.expire_waits(state[node]))
 
     # ---- clients
 

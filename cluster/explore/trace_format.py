@@ -55,7 +55,7 @@ def lines(space: Space, trace: Sequence[Event]) -> Iterator[Line]:
 def _line(space: Space, state: State, event: Event) -> Line:
     name, a, b = event
     if name in ("deliver", "lose"):
-        message = words(space.nodes.messages[space.waiting(state, a, b)[0]])
+        message = describe_message(space.nodes.messages[space.waiting(state, a, b)[0]])
         return Line(space.names[a], space.names[b], message if name == "deliver" else f"lost: {message}")
     if name == "crash":
         kept = f", with {b} of its writes on disk" if space.bounds.slow_disks else ""
@@ -67,7 +67,7 @@ def _line(space: Space, state: State, event: Event) -> Line:
     return Line(f"client_{a}", space.names[space.home(a)], _CLIENT_EVENTS[name])
 
 
-def words(message: PeerMessage) -> str:
+def describe_message(message: PeerMessage) -> str:
     match message:
         case VoteRequest(term=term, pre=pre, last_index=index, last_term=last):
             return f"{'would you vote' if pre else 'vote'} for me in term {term}? (log ends at {index} of term {last})"

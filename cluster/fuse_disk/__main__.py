@@ -19,7 +19,7 @@ import mfusepy  # type: ignore[import-untyped, unused-ignore]
 from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile
 from cluster.fuse_disk.fuse_file_system import FaultyFolder
-from cluster.fuse_disk.unsynced_writes import Unsynced
+from cluster.fuse_disk.unsynced_writes import UndoLog
 from cluster.places.fuse_mount import FUSE_TYPE, restore, unmount
 
 USAGE = "usage: python -m cluster.fuse_disk CONTROL FOLDER MOUNTPOINT NAME"
@@ -43,7 +43,7 @@ def main() -> None:
         os.stat(point)
         print("ready", flush=True)
 
-    files = Mounted(Path(folder), ControlFile(Path(control)), Unsynced(), lambda: mfusepy.fuse_get_context()[2])
+    files = Mounted(Path(folder), ControlFile(Path(control)), UndoLog(), lambda: mfusepy.fuse_get_context()[2])
 
     def listen() -> None:
         for line in sys.stdin:

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.faulty.control import FORGETFUL, ControlFile, DiskMode, Order, Report
-from cluster.fuse_disk.unsynced_writes import Unsynced
+from cluster.fuse_disk.unsynced_writes import UndoLog
 
 #: How often a blocked call checks whether it may continue.
 WAIT_POLL_S = 0.01
@@ -38,7 +38,7 @@ class FaultyFolder:
 
     use_ns = True
 
-    def __init__(self, folder: Path, control: ControlFile, unsynced: Unsynced, caller: Callable[[], int]) -> None:
+    def __init__(self, folder: Path, control: ControlFile, unsynced: UndoLog, caller: Callable[[], int]) -> None:
         self._folder = str(folder)
         self._node = folder.parent.name
         self._control = control

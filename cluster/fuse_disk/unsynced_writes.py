@@ -31,7 +31,7 @@ class _File:
     notes: list[_UndoRecord] = field(default_factory=list)
 
 
-class Unsynced:
+class UndoLog:
     """The thread-safe undo log. File errors propagate as OSError."""
 
     def __init__(self) -> None:

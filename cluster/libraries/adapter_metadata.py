@@ -15,7 +15,7 @@ from typing import Any
 
 from cluster.libraries.program_adapter import Program
 from cluster.libraries.runtime.calls import METHODS
-from cluster.pip_requirements import INSTALLED, bare, located, project
+from cluster.pip_requirements import INSTALLED, normalized_name, project, with_absolute_path
 from cluster.registry import UnknownNameError
 from cluster.venvs.interpreters import A_PYTHON, specifier
 
@@ -107,8 +107,11 @@ def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:
         return adapter.packages
     if version[0].isdigit():
         return f"{project(adapter.packages[0])}=={version}", *adapter.packages[1:]
-    wanted = {bare(package): located(package, adapter.file.parent) for package in version.replace(",", " ").split()}
-    kept = [package for package in adapter.packages if bare(package) not in wanted]
+    wanted = {
+        normalized_name(package): with_absolute_path(package, adapter.file.parent)
+        for package in version.replace(",", " ").split()
+    }
+    kept = [package for package in adapter.packages if normalized_name(package) not in wanted]
     return *kept, *wanted.values()
 
 
@@ -242,7 +245,7 @@ def _packages(said: Any, file: Path) -> tuple[str, ...]:
         raise UnknownNameError(f"packages in {file} is {said!r}: a list such as ['redis==8.2.1'] is needed")
     if options := [package for package in said if package.strip().startswith("-")]:
         raise UnknownNameError(f"packages in {file} has {options[0]!r}: packages are needed, not options")
-    return tuple(located(package.strip(), file.parent) for package in said)
+    return tuple(with_absolute_path(package.strip(), file.parent) for package in said)
 
 
 def _python(said: Any, file: Path) -> str | None:

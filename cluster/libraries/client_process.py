@@ -295,18 +295,18 @@ class ClientProcess:
             return ProcessState.DEAD
         return ProcessState.PAUSED if self._paused and not process_tree.running(pid) else ProcessState.RUNNING
 
-    async def turn_clock(self, setting: ClockSetting) -> int:
+    async def shift_clock(self, setting: ClockSetting) -> int:
         """Shift the tree's wall clock and return the offset in ns, read back from its memory. Raises PlaceError."""
         if self._process is None:
             raise PlaceError(f"{self.name} has no process")
-        await self._process.turn_wall_clock(setting)
+        await self._process.skew_wall_clock(setting)
         offset = await self._process.wall_clock_offset()
         assert offset is not None
         return offset.offset_ns
 
     async def reset_clock(self) -> None:
         if self._process is not None:
-            await self._process.true_wall_clock()
+            await self._process.restore_wall_clock()
 
     async def kill(self) -> None:
         """Kill the process tree. It is stopped first, so that no member can react to the death of another."""

@@ -98,7 +98,7 @@ class LibraryClients:
             return prepare(self.adapter.program, logger.info).version
         if not self.adapter.packages or pip_requirements.is_folder(self.adapter.packages[0]):
             return None
-        return venvs.installed(self._python).get(pip_requirements.bare(self.adapter.packages[0]))
+        return venvs.installed(self._python).get(pip_requirements.normalized_name(self.adapter.packages[0]))
 
     async def start(self, servers: Mapping[str, Server], place: Place | None = None) -> None:
         """Start a process for each named client, on its own host if the place offers hosts. Raises PlaceError."""
@@ -316,12 +316,12 @@ class LibraryClient:
         """Whether the client's process has ended, or will be killed when this client is closed."""
         return not self._process.usable
 
-    def doom(self) -> None:
+    def kill_on_close(self) -> None:
         """Make `close` kill the process."""
         self._process.doomed = True
 
     async def close(self) -> None:
-        """Kill the process if it was marked for that (`doom`), or is in the middle of this client's call."""
+        """Kill the process if it was marked for that (`kill_on_close`), or is in the middle of this client's call."""
         if self._busy or self._process.doomed:
             await self._process.kill()
 

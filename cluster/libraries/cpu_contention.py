@@ -13,7 +13,7 @@ import os
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 
-LOOK_S = 0.25
+SAMPLE_INTERVAL_S = 0.25
 #: A thread is starved if it waits WAITED_S within WITHIN_S. The least patient library known, portalocker, considers a
 #: holder dead after one second.
 WAITED_S, WITHIN_S = 0.5, 1.0
@@ -22,7 +22,7 @@ WAITED_S, WITHIN_S = 0.5, 1.0
 TESTBED = 0
 
 
-class Waits:
+class RunQueueSamples:
     """Recent samples of each thread's total run-queue time."""
 
     def __init__(self) -> None:
@@ -37,7 +37,7 @@ class Waits:
         longest_s, busy_s = max(grown, default=0.0), 0.0
         if longest_s >= WAITED_S:
             # A wait is counted when it is over, so it may have begun before the first of these samples.
-            busy_s = max(now_s - looks[0][0], longest_s + LOOK_S)
+            busy_s = max(now_s - looks[0][0], longest_s + SAMPLE_INTERVAL_S)
             looks.clear()
         looks.append((now_s, waited_s))
         return busy_s
@@ -46,16 +46,16 @@ class Waits:
 async def watch(pids: Callable[[], Iterable[int]], tell: Callable[[float], object]) -> None:
     """Sample until cancelled, and call `tell` with the length in seconds of each period of starvation."""
     time = asyncio.get_running_loop().time
-    waits, late_s = Waits(), 0.0
+    waits, late_s = RunQueueSamples(), 0.0
     while True:
         now_s = time()
-        if busy_s := waits.busy_s(now_s, {TESTBED: late_s, **waited(pids())}):
+        if busy_s := waits.busy_s(now_s, {TESTBED: late_s, **run_queue_seconds(pids())}):
             tell(busy_s)
-        await asyncio.sleep(LOOK_S)
-        late_s += time() - now_s - LOOK_S
+        await asyncio.sleep(SAMPLE_INTERVAL_S)
+        late_s += time() - now_s - SAMPLE_INTERVAL_S
 
 
-def waited(pids: Iterable[int]) -> dict[int, float]:
+def run_queue_seconds(pids: Iterable[int]) -> dict[int, float]:
     """Return the seconds that each thread of these processes has waited for a CPU."""
     found = {}
     for pid in pids:

@@ -133,7 +133,7 @@ def _address(node: Mapping[str, Any]) -> str:
 def prepare(program: Program, say: Callable[[str], object]) -> Subject:
     """Build the program if its sources changed, and return its identity. Raises venvs.InstallError."""
     # Clients' hosts have a private /tmp, of which only directories on the search path remain visible.
-    registry.look_in(program.file.parent, program.build_folder, (program.artefact or program.file).parent)
+    registry.extend_import_path(program.file.parent, program.build_folder, (program.artefact or program.file).parent)
     try:
         _require_tool(program)
         if program.build is not None:

@@ -22,7 +22,7 @@ class AnswersBeforeFsync(Core):
 
 class KeepsTornTail(Storage):
     @staticmethod
-    def goes_on_at(data: bytes, end: int) -> int:
+    def append_offset(data: bytes, end: int) -> int:
         """Continue after the torn records instead of overwriting them."""
         return max(end, len(data.rstrip(b"\0")))
 

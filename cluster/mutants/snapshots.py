@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.node.core import Core
 from cluster.node.messages import SnapshotChunk
 from cluster.node.raft import Raft
-from cluster.node.snapshots import Assembly
+from cluster.node.snapshots import SnapshotAssembly
 
 #: Locks on the first page of a snapshot.
 PAGE = 1_000
@@ -32,7 +32,7 @@ class OwnersNotInSnapshot(Core):
             self.owners.by_token.clear()
 
 
-class AnySnapshot(Assembly):
+class AnySnapshot(SnapshotAssembly):
     """Appends a chunk to a partial snapshot without checking that it belongs to that snapshot."""
 
     def continues(self, leader: str, chunk: SnapshotChunk) -> bool:

@@ -104,7 +104,7 @@ class Channel:
         return self._in is not None
 
     @property
-    def holds_back(self) -> bool:
+    def is_buffering(self) -> bool:
         """Whether the initiator is still buffering all frames because the responder has not authenticated."""
         return self._opens and self._secret is not None and self._out is None
 

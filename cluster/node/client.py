@@ -207,7 +207,7 @@ class Client(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._lost = self._lost or "connection-lost"
-        self._rejected |= self._channel.holds_back
+        self._rejected |= self._channel.is_buffering
         for call in self._calls.values():
             call.answer(Reply("fail" if self._rejected else "info", error=self._lost))
         waiting: list[asyncio.Future[Any]] = [*self._statuses.values(), *self._pongs]

@@ -18,7 +18,7 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from cluster.node.follower_progress import USUAL_SIZES, Sizes
+from cluster.node.follower_progress import DEFAULT_SIZES, Sizes
 from cluster.node.leases import Leases
 from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Command, Expire, Expired, Grant, Granted, Release, Released, Result
@@ -42,7 +42,7 @@ from cluster.node.protocol import (
     Unknown,
     problem,
 )
-from cluster.node.raft import LEADER, Persistent, Raft, Timing
+from cluster.node.raft import LEADER, PersistentState, Raft, Timing
 from cluster.node.raftlog import Entry
 from cluster.node.request_handler import Proposed, RequestHandler
 from cluster.node.request_origins import Owners, Session
@@ -99,14 +99,14 @@ class Core:
         incarnation: int,
         draw: Callable[[int], int],
         now: int,
-        found: Persistent | None = None,
+        found: PersistentState | None = None,
         timing: Timing | None = None,
-        sizes: Sizes = USUAL_SIZES,
+        sizes: Sizes = DEFAULT_SIZES,
         snapshot_every: int = SNAPSHOT_EVERY,
     ) -> None:
         self.id = id
         self.incarnation = incarnation
-        self.raft = self.raft_type(id, members, draw, now, found or Persistent(), timing or Timing(), sizes)
+        self.raft = self.raft_type(id, members, draw, now, found or PersistentState(), timing or Timing(), sizes)
         self.table = self.table_type()
         self.leases = self.leases_type()
         self.owners = Owners()
@@ -171,18 +171,18 @@ class Core:
         client = sessions.open(number)
         trouble = problem(request)
         if trouble is not None:
-            sessions.tell(client, Refused(request.id, f"bad-request: {trouble}"))
+            sessions.reply(client, Refused(request.id, f"bad-request: {trouble}"))
         elif isinstance(request, Inspect) and request.local:
-            sessions.tell(client, Holder(request.id, self.table.holder(request.key), local=True))
+            sessions.reply(client, Holder(request.id, self.table.holder(request.key), local=True))
         elif isinstance(request, Ack | Cancel):
             self._on_ack_or_cancel(now, client, request)
         elif self.handler is not None:
             sessions.ask(client, request, self.raft.term)
             self.handler.request(now, client.session, request)
         elif not request.forward:
-            sessions.tell(client, Refused(request.id, "not-leader", self.raft.leader))
+            sessions.reply(client, Refused(request.id, "not-leader", self.raft.leader))
         elif self.raft.leader is None:
-            sessions.tell(client, Refused(request.id, "no-leader"))
+            sessions.reply(client, Refused(request.id, "no-leader"))
         else:
             sessions.ask(client, request, self.raft.term)
             self._forward(client, request)
@@ -192,7 +192,7 @@ class Core:
         asked = client.asked.get(word.id)
         if asked is None:
             if isinstance(word, Ack):
-                self.sessions.tell(client, Unknown(word.id, "the acquire has been answered otherwise"))
+                self.sessions.reply(client, Unknown(word.id, "the acquire has been answered otherwise"))
             # A Cancel needs no reply: the acquire's final answer is already in flight.
         elif isinstance(word, Ack) and self.sessions.acknowledge(client, word, self.table):
             self.sessions.plan(now)

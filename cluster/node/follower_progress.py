@@ -30,7 +30,7 @@ class Sizes:
     chunk_bytes: int = 256 * 1024
 
 
-USUAL_SIZES = Sizes()
+DEFAULT_SIZES = Sizes()
 
 
 @dataclass(slots=True)

@@ -18,23 +18,23 @@ from cluster.node.protocol import PeerMessage
 from cluster.node.storage import Storage
 
 
-class Written(NamedTuple):
+class WriteRequest(NamedTuple):
     """A batch of writes (None if only the order matters), and the messages to send once it is durable."""
 
     batch: Batch | None
     sends: list[tuple[str, PeerMessage]]
 
 
-class Disk:
+class DiskThread:
     """Writes batches in a thread and calls `done` in the event loop once they are durable. On a disk error it calls
     `failed` once; the disk's contents are then unknown, so the node must stop."""
 
     def __init__(
-        self, storage: Storage, done: Callable[[list[Written]], None], failed: Callable[[OSError], None]
+        self, storage: Storage, done: Callable[[list[WriteRequest]], None], failed: Callable[[OSError], None]
     ) -> None:
         self._storage, self._done, self._failed = storage, done, failed
         self._loop = asyncio.get_running_loop()
-        self._waiting: deque[Written] = deque()
+        self._waiting: deque[WriteRequest] = deque()
         self._wake = threading.Condition()
         self._closing = False
         self.fsyncs = 0
@@ -42,7 +42,7 @@ class Disk:
         self._thread = threading.Thread(target=self._run, name="disk", daemon=True)
         self._thread.start()
 
-    def put(self, item: Written) -> None:
+    def put(self, item: WriteRequest) -> None:
         with self._wake:
             self._waiting.append(item)
             self._wake.notify()

@@ -13,10 +13,10 @@ from collections import deque
 from collections.abc import Callable
 
 #: Handshakes served, and connections accepted, per event-loop iteration.
-AT_ONCE = 16
+BATCH_SIZE = 16
 
 
-class Newcomers:
+class HandshakeQueue:
     """Pending handshake steps. `soon(action)` schedules an action for the next event-loop iteration."""
 
     def __init__(self, soon: Callable[[Callable[[], None]], object]) -> None:
@@ -36,7 +36,7 @@ class Newcomers:
     def _serve_some(self) -> None:
         self._planned = False
         waiting = self._waiting
-        chosen = [waiting.pop() if turn % 2 else waiting.popleft() for turn in range(min(AT_ONCE, len(waiting)))]
+        chosen = [waiting.pop() if turn % 2 else waiting.popleft() for turn in range(min(BATCH_SIZE, len(waiting)))]
         self._plan()
         for serve in chosen:
             serve()

@@ -14,7 +14,7 @@ import msgspec
 
 from cluster.node.authentication import Channel
 from cluster.node.config import Config
-from cluster.node.handshake_queue import Newcomers
+from cluster.node.handshake_queue import HandshakeQueue
 from cluster.node.protocol import (
     Hello,
     LockRequest,
@@ -26,7 +26,7 @@ from cluster.node.protocol import (
     StatusRequest,
     ToClient,
     ToNode,
-    spoken_in,
+    versioned_cluster_name,
 )
 from cluster.node.transport import tune
 from cluster.node.wire import FRAME_BYTES_MAX, REQUEST_BYTES_MAX, FrameError
@@ -45,16 +45,16 @@ CONNECTIONS_MAX = 4096
 
 #: Excess connections that are rejected with a message; any more are aborted. Their input must be drained: closing with
 #: unread data would also discard the refusal, and the client could not know that nothing was served.
-TURNED_AWAY_MAX = 128
+REJECTED_MAX = 128
 
 #: How long a rejected client has to disconnect.
-TURNING_AWAY_S_MAX = 2.0
+REJECTION_S_MAX = 2.0
 
 #: File descriptors reserved for everything but admitted connections, with a margin.
-OTHER_FILES = 64 + TURNED_AWAY_MAX
+OTHER_FILES = 64 + REJECTED_MAX
 
 #: How long a new connection may stay silent. A real client sends its first message immediately.
-INTRODUCTION_S_MAX = 10.0
+FIRST_MESSAGE_S_MAX = 10.0
 
 #: A grace period for the first message to arrive. At the connection limit, a connection that has been silent for longer
 #: is evicted.
@@ -84,7 +84,7 @@ class Connections:
         self.open: dict[int, Connection] = {}
         #: The connections that have not introduced themselves yet, oldest first.
         self.silent: dict[int, Connection] = {}
-        self.newcomers = Newcomers(call_soon)
+        self.newcomers = HandshakeQueue(call_soon)
         self._rejected: set[int] = set()
 
     def admit(self, connection: Connection) -> bool:
@@ -93,7 +93,7 @@ class Connections:
         if len(self.open) >= self.limit:
             oldest = next(iter(self.silent.values()), None)
             if oldest is None or connection.since - oldest.since < SILENT_S_MIN:
-                if len(self._rejected) >= TURNED_AWAY_MAX:
+                if len(self._rejected) >= REJECTED_MAX:
                     connection.abort()
                 self._rejected.add(connection.number)
                 return False
@@ -127,7 +127,7 @@ class Connection(asyncio.Protocol):
         self._transport = transport
         tune(transport)
         if self._all.admit(self):
-            self._introduction = self._node.call_later(INTRODUCTION_S_MAX, self._expect_introduction)
+            self._introduction = self._node.call_later(FIRST_MESSAGE_S_MAX, self._expect_introduction)
         else:
             self._reject(f"{self._all.limit} connections are open, which is the limit")
 
@@ -140,7 +140,7 @@ class Connection(asyncio.Protocol):
         if self.waits:
             self._introduction = self._node.call_later(SILENT_S_MIN, self._expect_introduction)
         elif not self.introduced:
-            self._refuse(f"no message received within {INTRODUCTION_S_MAX:g} s")
+            self._refuse(f"no message received within {FIRST_MESSAGE_S_MAX:g} s")
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._introduction.cancel()
@@ -216,9 +216,10 @@ class Connection(asyncio.Protocol):
             self._refuse(
                 f"node {hello.node} runs an earlier lockd with an incompatible protocol: upgrade it and keep its data"
             )
-        elif hello.cluster != spoken_in(config.cluster):
+        elif hello.cluster != versioned_cluster_name(config.cluster):
             self._refuse(
-                f"node {hello.node} belongs to cluster {hello.cluster!r}, this one to {spoken_in(config.cluster)!r}"
+                f"node {hello.node} belongs to cluster {hello.cluster!r}, "
+                f"this one to {versioned_cluster_name(config.cluster)!r}"
             )
         elif hello.node == config.id:
             self._refuse(f"another node is also named {hello.node}")
@@ -231,7 +232,7 @@ class Connection(asyncio.Protocol):
         self._rejected = True
         self.send(Refused(0, f"bad-request: {why}"))
         self._transport.write_eof()
-        self._introduction = self._node.call_later(TURNING_AWAY_S_MAX, self.abort)
+        self._introduction = self._node.call_later(REJECTION_S_MAX, self.abort)
 
     def _refuse(self, why: str) -> None:
         log.warning("connection=%d event=refused reason=%r", self.number, why)

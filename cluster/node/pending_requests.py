@@ -112,7 +112,7 @@ class Sessions:
             self._close(client, id)
         return client.session
 
-    def tell(self, client: Client, answer: Answer) -> None:
+    def reply(self, client: Client, answer: Answer) -> None:
         self.answers.append((client.session.number, answer))
 
     # ---- replies from the leader
@@ -127,7 +127,7 @@ class Sessions:
             return
         if isinstance(answer, GrantedTo):
             asked.token = answer.token
-            self.tell(client, answer)
+            self.reply(client, answer)
         else:
             self._finish(client, answer)
 
@@ -195,7 +195,7 @@ class Sessions:
                 case Granted(token) if table.holder(asked.request.key) == token:  # type: ignore[union-attr]
                     asked.term, asked.token, asked.deadline = term, token, now + ACK_WITHIN
                     self._wake_at(asked.deadline)
-                    self.tell(client, GrantedTo(id, token))
+                    self.reply(client, GrantedTo(id, token))
                 case Granted():
                     self._finish(client, Unknown(id, "the grant was taken back, or its lease is over"))
                 case Released():
@@ -246,7 +246,7 @@ class Sessions:
     # ---- completion
 
     def _finish(self, client: Client, answer: Answer) -> None:
-        self.tell(client, answer)
+        self.reply(client, answer)
         self._close(client, answer.id, confirmed=isinstance(answer, Confirmed))
 
     def _close(self, client: Client, id: int, *, confirmed: bool = False) -> None:

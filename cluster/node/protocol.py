@@ -169,14 +169,14 @@ PEER_PROTOCOL = 2
 
 
 class Hello(Message, frozen=True):
-    """The first frame on a one-way peer connection. `cluster` (see `spoken_in`) keeps nodes of different clusters
-    apart."""
+    """The first frame on a one-way peer connection. `cluster` (see `versioned_cluster_name`) keeps nodes of different
+    clusters apart."""
 
     node: str
     cluster: str
 
 
-def spoken_in(cluster: str) -> str:
+def versioned_cluster_name(cluster: str) -> str:
     """Return the cluster name with the protocol version appended. Nodes that predate protocol versions compare only the
     name."""
     return f"{cluster} (protocol {PEER_PROTOCOL})"

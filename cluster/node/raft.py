@@ -37,7 +37,7 @@ from enum import StrEnum
 
 import msgspec
 
-from cluster.node.follower_progress import USUAL_SIZES, Progress, Sizes
+from cluster.node.follower_progress import DEFAULT_SIZES, Progress, Sizes
 from cluster.node.leases import MS
 from cluster.node.log_commands import Command, Configure, Noop
 from cluster.node.members import Member, Members
@@ -57,8 +57,8 @@ from cluster.node.messages import (
 )
 from cluster.node.raftlog import Entry, RaftLog
 from cluster.node.request_origins import Origin
-from cluster.node.snapshots import Assembly
-from cluster.node.unsaved_changes import Unsaved
+from cluster.node.snapshots import SnapshotAssembly
+from cluster.node.unsaved_changes import UnsavedChanges
 
 
 class Role(StrEnum):
@@ -86,7 +86,7 @@ class Timing:
 
 
 @dataclass(frozen=True, slots=True)
-class Persistent:
+class PersistentState:
     """The state recovered from disk at start-up; empty for a new node."""
 
     hard_state: HardState = field(default_factory=lambda: HardState(0, None))
@@ -122,9 +122,9 @@ class Raft:
         members: Members,
         draw: Callable[[int], int],
         now: int,
-        found: Persistent,
+        found: PersistentState,
         timing: Timing,
-        sizes: Sizes = USUAL_SIZES,
+        sizes: Sizes = DEFAULT_SIZES,
     ) -> None:
         self.id = id
         self.draw, self.now, self.timing, self._sizes = draw, now, timing, sizes
@@ -153,10 +153,10 @@ class Raft:
         self._own_match = self.log.last_index
         #: The last index returned by `take_committed`.
         self.handed_out = self.commit
-        self._assembly: Assembly | None = None
+        self._assembly: SnapshotAssembly | None = None
         #: The snapshot that replaces the state machine's state, until it is taken.
         self.restored: Snapshot | None = found.snapshot
-        self._unsaved = Unsaved()
+        self._unsaved = UnsavedChanges()
         self._now_box: list[tuple[str, RaftMessage]] = []
         self._after_box: list[tuple[str, RaftMessage]] = []
         if found.empty and not members.all:
@@ -188,7 +188,7 @@ class Raft:
             else:
                 self._await_election()
 
-    def hasten(self, now: int) -> None:
+    def campaign_early(self, now: int) -> None:
         """In term 0, campaign at the next tick, since there is no leader to wait for. If the other nodes do have a
         leader, the pre-vote is harmless."""
         if self.term == 0:
@@ -537,7 +537,7 @@ class Raft:
             self._answer_chunk(sender, chunk, chunk.size)
             return
         if self._assembly is None or not self._assembly.continues(sender, chunk):
-            self._assembly = Assembly(sender, chunk.term, chunk.index, chunk.size)
+            self._assembly = SnapshotAssembly(sender, chunk.term, chunk.index, chunk.size)
         assembly = self._assembly
         received = assembly.take(chunk)
         if assembly.complete:

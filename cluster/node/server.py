@@ -19,15 +19,15 @@ from cluster.node.address import split_address
 from cluster.node.applied_log import Record
 from cluster.node.config import Config
 from cluster.node.core import Core, Outputs
-from cluster.node.group_commit import Disk, Written
-from cluster.node.handshake_queue import AT_ONCE
+from cluster.node.group_commit import DiskThread, WriteRequest
+from cluster.node.handshake_queue import BATCH_SIZE
 from cluster.node.inbound_connections import CONNECTIONS_MAX, Connection, Connections
 from cluster.node.members import Members
 from cluster.node.protocol import (
     Hello,
     LockRequest,
     PeerMessage,
-    spoken_in,
+    versioned_cluster_name,
 )
 from cluster.node.storage import DamageError, Storage, StorageError
 from cluster.node.transport import PeerLink
@@ -76,7 +76,7 @@ class Server:
         )
         self._links: dict[str, PeerLink] = {}
         self._linked: Members | None = None
-        self._disk: Disk
+        self._disk: DiskThread
         self._writing = 0
         self._next_connection = 0
         self._flush_planned = False
@@ -105,13 +105,13 @@ class Server:
         for signum in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(signum, self._on_signal)
         config = self.config
-        listener = await loop.create_server(self._connection, config.host, config.port, backlog=AT_ONCE)
+        listener = await loop.create_server(self._connection, config.host, config.port, backlog=BATCH_SIZE)
         for listening in listener.sockets:
             # asyncio uses `backlog` both for accepts per iteration and for the listen queue. Enlarge the queue, because
             # a client that overflows it retries only after one or three seconds.
             with listening.dup() as same:
                 same.listen(CONNECTIONS_MAX)
-        self._disk = Disk(self._storage, self._on_written, self._on_disk_failure)
+        self._disk = DiskThread(self._storage, self._on_written, self._on_disk_failure)
         if config.admin is not None:
             self._admin = self._serve_admin(*config.admin)
         self._follow_members()
@@ -121,18 +121,18 @@ class Server:
             self._storage.torn_bytes,
         )  # fmt: skip
         self._plan_flush()
-        hastening = asyncio.create_task(self._hasten())
+        hastening = asyncio.create_task(self._campaign_early())
         try:
             await self._stop
         finally:
             hastening.cancel()
             await self._shut_down(listener)
 
-    async def _hasten(self) -> None:
+    async def _campaign_early(self) -> None:
         """Campaign early, so that a new cluster serves as soon as a majority is up."""
         for _ in range(EARLY_TRIES):
             await asyncio.sleep(secrets.randbelow(EARLY_MS_MAX) / 1000)
-            self.core.raft.hasten(self._clock())
+            self.core.raft.campaign_early(self._clock())
             self._plan_flush()
 
     def _serve_admin(self, host: str, port: int) -> AdminServer:
@@ -172,7 +172,7 @@ class Server:
         self.core.tick(self._clock())
         self._plan_flush()
 
-    def _on_written(self, items: list[Written]) -> None:
+    def _on_written(self, items: list[WriteRequest]) -> None:
         now = self._clock()
         for item in items:
             self._writing -= 1
@@ -205,7 +205,7 @@ class Server:
                 connection.send(answer)
         if out.persist is not None or (out.after_persist and self._writing):
             self._writing += 1
-            self._disk.put(Written(out.persist, out.after_persist))
+            self._disk.put(WriteRequest(out.persist, out.after_persist))
         else:
             self._send(out.after_persist)
         self._log_role()
@@ -257,7 +257,7 @@ class Server:
         address = self.config.peers.get(peer) or (split_address(member.address) if member else None)
         if address is None:
             return None
-        hello = Hello(self.config.id, spoken_in(self.config.cluster))
+        hello = Hello(self.config.id, versioned_cluster_name(self.config.cluster))
         link = self._links[peer] = PeerLink(hello, peer, *address, self.config.secret, self._plan_flush)
         return link
 

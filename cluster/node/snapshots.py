@@ -46,7 +46,7 @@ def unpack_owners(data: bytes) -> Owners:
     return Owners(dict(_state_decoder.decode(data).owners))
 
 
-class Assembly:
+class SnapshotAssembly:
     """The chunks of one snapshot that have arrived so far from one leader."""
 
     def __init__(self, leader: str, term: int, index: int, size: int) -> None:

@@ -29,7 +29,7 @@ import msgspec
 from cluster.node.file_system import Files
 from cluster.node.message_base import Message
 from cluster.node.messages import Batch, Compaction, HardState, Snapshot
-from cluster.node.raft import Persistent
+from cluster.node.raft import PersistentState
 from cluster.node.raftlog import Entry
 
 #: The only data file in a node's data directory.
@@ -46,7 +46,7 @@ FORMAT = 1
 _HEADER = struct.Struct("<II")
 
 #: The file always ends in at least this many zeros.
-ZEROS_BEHIND = _HEADER.size
+TRAILING_ZEROS = _HEADER.size
 
 
 class Identity(Message, frozen=True):
@@ -157,8 +157,8 @@ class Contents:
         """Whether the log holds no state besides the node's name."""
         return self.persistent().empty
 
-    def persistent(self) -> Persistent:
-        return Persistent(self.hard_state, self.snapshot, self.base.index, self.base.term, self.entries)
+    def persistent(self) -> PersistentState:
+        return PersistentState(self.hard_state, self.snapshot, self.base.index, self.base.term, self.entries)
 
 
 def _lost(path: Path, node: str) -> str:
@@ -218,7 +218,7 @@ class Storage:
         self.found = contents.persistent()
         self._hard_state = contents.hard_state
         self.torn_bytes = len(data[self._end :].rstrip(b"\0"))
-        self._end = self.goes_on_at(data, self._end)
+        self._end = self.append_offset(data, self._end)
         self._allocate(max(ALLOCATE_BYTES, len(data) - self._end))
         if self._end == 0:
             self._append(pack(Identity(FORMAT, self._node)))
@@ -235,12 +235,12 @@ class Storage:
         remedy = "wipe this node, remove it from its cluster and add it again"
         if data.find(MARK, end) >= 0:
             raise DamageError(f"{path} is damaged at byte {end}, before records that were on disk already; {remedy}")
-        if not contents.empty and data[-ZEROS_BEHIND:] != bytes(ZEROS_BEHIND):
+        if not contents.empty and data[-TRAILING_ZEROS:] != bytes(TRAILING_ZEROS):
             raise DamageError(f"{path} is damaged: it was cut short, to {len(data)} bytes; {remedy}")
         return contents, end
 
     @staticmethod
-    def goes_on_at(data: bytes, end: int) -> int:
+    def append_offset(data: bytes, end: int) -> int:
         """Return the offset for the next record, given that the intact records in `data` end at `end`."""
         return end
 
@@ -288,7 +288,7 @@ class Storage:
         self._files.sync_folder(self._folder)
 
     def _append(self, data: bytes) -> None:
-        if self._end + len(data) + ZEROS_BEHIND > self._allocated:
+        if self._end + len(data) + TRAILING_ZEROS > self._allocated:
             self._allocate(len(data) + ALLOCATE_BYTES)
         self._files.write(self._file, data, self._end)
         self._end += len(data)

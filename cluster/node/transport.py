@@ -68,7 +68,7 @@ class Outbound(asyncio.Protocol):
     def send(self, messages: Sequence[ToNode]) -> None:
         self._transport.write(b"".join(map(self._channel.seal, messages)))
 
-    def keeps_up(self) -> bool:
+    def has_buffer_space(self) -> bool:
         return self._transport.get_write_buffer_size() < UNSENT_BYTES_MAX
 
     def expect_proof(self) -> None:
@@ -107,7 +107,7 @@ class PeerLink:
         connection = self._connection
         if connection is None:
             self._waiting += messages[: WAITING_MAX - len(self._waiting)]
-        elif connection.keeps_up():
+        elif connection.has_buffer_space():
             connection.send(messages)
 
     async def close(self) -> None:

@@ -6,7 +6,7 @@ from cluster.node.messages import Batch, Compaction, HardState, Snapshot
 from cluster.node.raftlog import Entry, RaftLog
 
 
-class Unsaved:
+class UnsavedChanges:
     """Collects changes until `take` makes one batch of them."""
 
     def __init__(self) -> None:

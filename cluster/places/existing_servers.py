@@ -49,7 +49,7 @@ class ExistingPlace:
     async def cut_clients(self, nodes: Collection[str]) -> None:
         if self._client_proxies is None:
             raise PlaceError("cannot partition the clients: they have no separate route")
-        self._client_proxies.shut(nodes)
+        self._client_proxies.cut(nodes)
 
     async def state(self, node: str) -> ProcessState:
         """Assume that the server is running. Readiness probes show whether it serves."""

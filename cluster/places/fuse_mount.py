@@ -24,12 +24,12 @@ from cluster.errors import PlaceError
 from cluster.optional_dependencies import install_command
 from cluster.places import host_script
 from cluster.places.networks import privileges as namespaces
-from cluster.places.networks.host_process import TalkingProcess, talking_process
+from cluster.places.networks.host_process import PipedProcess, start_piped_process
 from cluster.places.ownership_markers import Harness, environment
 from cluster.systems.base import python_here
 
 FUSE_TYPE = "fuse.fencepost"
-BEHIND = "behind"
+BACKING_DIRECTORY = "behind"
 
 #: Starting an interpreter takes 0.1 s here; on a loaded machine more.
 START_BUDGET_S = 20.0
@@ -53,7 +53,7 @@ def unsupported(*, hosts: bool = False) -> str | None:
         return "libfuse is missing: apt-get install fuse3"
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):
         return "/dev/fuse can't be opened: modprobe fuse, and access to /dev/fuse"
-    rights = _rights()
+    rights = _privileges()
     if rights["CapEff"] & SYS_ADMIN:
         return None
     if hosts and namespaces.unsupported() is None:
@@ -65,7 +65,7 @@ def unsupported(*, hosts: bool = False) -> str | None:
     return None
 
 
-def _rights() -> dict[str, int]:
+def _privileges() -> dict[str, int]:
     """Return this process's capability sets and NoNewPrivs flag."""
     lines = (line.partition(":") for line in Path("/proc/self/status").read_text().splitlines())
     return {name: int(value, 16) for name, _, value in lines if name in {"CapEff", "CapBnd", "NoNewPrivs"}}
@@ -80,20 +80,20 @@ class Mount:
         data: Path,
         control: Path,
         *,
-        start: Callable[..., Awaitable[TalkingProcess]] = talking_process,
+        start: Callable[..., Awaitable[PipedProcess]] = start_piped_process,
         **options: Any,
     ) -> None:
         self._data = data
         self._control = control
         self._start = start
         self._options = options
-        self._process: TalkingProcess | None = None
+        self._process: PipedProcess | None = None
         self._log = data.parent / "mount.log"
         self._lock = asyncio.Lock()
 
     async def start(self, run: Path) -> None:
         """Mount, keeping the existing data visible. `run` is the run directory."""
-        behind = self._data.parent / BEHIND
+        behind = self._data.parent / BACKING_DIRECTORY
         self._data.rename(behind)
         self._data.mkdir()
         if "user" in self._options:
@@ -157,7 +157,7 @@ class Mount:
 
 def restore(data: Path) -> None:
     """Unmount `data` if it is mounted, and restore its files. Raises PlaceError."""
-    behind = data.parent / BEHIND
+    behind = data.parent / BACKING_DIRECTORY
     if data in {mounted.point for mounted in mounts()}:
         unmount(data)
         if data in {mounted.point for mounted in mounts()}:

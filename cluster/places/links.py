@@ -23,7 +23,7 @@ class Links(Protocol):
     async def link_counts(self, link: Link) -> LinkCounts: ...
 
 
-class Linked:
+class LinkDelegation:
     """A mixin that delegates a place's link methods to its `links`."""
 
     system: System

@@ -35,11 +35,11 @@ from cluster.places.base import (
     usable,
 )
 from cluster.places.fuse_mount import Mount
-from cluster.places.links import Linked, Links
+from cluster.places.links import LinkDelegation, Links
 from cluster.places.networks.base import Network
 from cluster.places.networks.selection import PROXIES, choose
 from cluster.places.processes import data_folder, faketime, vdso
-from cluster.places.processes.control_files import Controls
+from cluster.places.processes.control_files import ControlFiles
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.systems import versions
@@ -55,7 +55,7 @@ class _Node:
     process: NodeProcess
 
 
-class LocalPlace(Linked):
+class LocalPlace(LinkDelegation):
     """Runs a cluster as local processes; see `cluster.places.base.Place`.
 
     `network` is one of `cluster.places.networks.selection.NAMES`, or None for the best available. `outside` lists
@@ -105,7 +105,7 @@ class LocalPlace(Linked):
         self._outside = outside
         self._network: Network | None = None
         self._equipment: frozenset[Capability] = frozenset()
-        self._controls = Controls()
+        self._controls = ControlFiles()
         self._mounts: dict[str, Mount] = {}
 
     @staticmethod
@@ -247,7 +247,7 @@ class LocalPlace(Linked):
         if clock is Clock.LEASE:
             self._controls.skew_clock(node, setting)
         else:
-            await self._node(node).process.turn_wall_clock(setting)
+            await self._node(node).process.skew_wall_clock(setting)
 
     async def wall_clock_offset(self, node: str) -> ClockOffset | None:
         return await self._node(node).process.wall_clock_offset()
@@ -256,7 +256,7 @@ class LocalPlace(Linked):
         if clock is Clock.LEASE:
             self._controls.reset_clock(node)
         else:
-            await self._node(node).process.true_wall_clock()
+            await self._node(node).process.restore_wall_clock()
 
     async def break_disk(self, node: str, mode: DiskMode | None, slow_ms: int = 0) -> None:
         self._controls.break_disk(node, mode, slow_ms)

@@ -26,7 +26,7 @@ class SimulationOptions:
     batch_ms: int = 0
 
 
-USUAL = SimulationOptions()
+DEFAULT_OPTIONS = SimulationOptions()
 
 
 @runtime_checkable

@@ -79,7 +79,7 @@ class Contract:
         async def call(*args: Any, **named: Any) -> Any:
             limit_s = named.get("timeout", args[-1] if args else 0.0) + SLACK_S
             try:
-                return await within(foreign(name, theirs, *args, **named), limit_s)
+                return await within(call_third_party(name, theirs, *args, **named), limit_s)
             except (NodeUnreachable, PlaceError):
                 raise
             except DeadlineError:
@@ -98,7 +98,7 @@ class Contract:
     def _named(self, name: str, theirs: Callable[..., Any]) -> Callable[..., Any]:
         def call(*args: Any, **named: Any) -> Any:
             try:
-                return _at_once(name, theirs, *args, **named)
+                return _call_synchronously(name, theirs, *args, **named)
             except PlaceError:
                 raise
             except Exception as problem:
@@ -109,7 +109,7 @@ class Contract:
         return call
 
 
-async def foreign(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **named: Any) -> T:  # noqa: ARG001
+async def call_third_party(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **named: Any) -> T:  # noqa: ARG001
     """Await the third-party function `theirs` in a stack frame from which `calling` can read the name `call`."""
     try:
         return await theirs(*args, **named)
@@ -117,7 +117,7 @@ async def foreign(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **
         raise RuntimeError(repr(end) if isinstance(end, SystemExit) else str(end)) from end
 
 
-def _at_once(call: str, theirs: Callable[..., T], *args: Any, **named: Any) -> T:  # noqa: ARG001
+def _call_synchronously(call: str, theirs: Callable[..., T], *args: Any, **named: Any) -> T:  # noqa: ARG001
     try:
         return theirs(*args, **named)
     except (Stalled, SystemExit) as end:
@@ -127,7 +127,7 @@ def _at_once(call: str, theirs: Callable[..., T], *args: Any, **named: Any) -> T
 def calling(frame: FrameType | None) -> str | None:
     """Return the name of the third-party call on this stack, or None."""
     while frame is not None:
-        if frame.f_code in (foreign.__code__, _at_once.__code__):
+        if frame.f_code in (call_third_party.__code__, _call_synchronously.__code__):
             return str(frame.f_locals["call"])
         frame = frame.f_back
     return None

@@ -106,7 +106,7 @@ class Lockd:
                     await client.close()
         except OSError as problem:  # timeouts and broken connections
             raise NodeUnreachable(f"{address} gave no status within {timeout:g}s: {problem!r}") from problem
-        return told(says)
+        return node_status(says)
 
     async def ready(self, address: Address, timeout: float) -> bool:
         clock = asyncio.get_running_loop().time
@@ -217,7 +217,7 @@ class LockdClient:
         await self._client.close()
 
 
-def told(says: Mapping[str, Any]) -> NodeStatus:
+def node_status(says: Mapping[str, Any]) -> NodeStatus:
     """Convert the result of `Core.status` to a `NodeStatus`."""
     return NodeStatus(
         id=says["id"],

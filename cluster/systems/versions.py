@@ -31,7 +31,7 @@ class Form(NamedTuple):
     """How a place names versions, as a pattern and in words."""
 
     pattern: str
-    words: str
+    description: str
 
 
 FORMS = {
@@ -50,10 +50,10 @@ WHEELS = {
 }
 
 
-def misnamed(place: str, version: str) -> str | None:
+def expected_form(place: str, version: str) -> str | None:
     """Return None if `version` is valid at this place, or else a description of the form that the place expects."""
     form = FORMS.get(place, Form("(?!)", "no version: nothing is installed at this place"))
-    return None if re.fullmatch(form.pattern, version) else form.words
+    return None if re.fullmatch(form.pattern, version) else form.description
 
 
 def take(system: object, say: Callable[[str], object]) -> None:

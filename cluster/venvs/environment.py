@@ -19,7 +19,7 @@ from packaging.version import Version
 
 from cluster import code_identity
 from cluster.code_identity import Subject
-from cluster.pip_requirements import INSTALLED, bare, is_folder, project, split_extras
+from cluster.pip_requirements import INSTALLED, is_folder, normalized_name, project, split_extras
 from cluster.venvs import interpreters, resolution, wheels
 from cluster.venvs.cache import cache_folder, key, locked, publish
 from cluster.venvs.installer import InstallError, uv
@@ -46,19 +46,21 @@ class Environment:
 
     def subject(self, package: str) -> Subject | None:
         """Identify a package from its installed files. Return None if it is not installed."""
-        found = next((one for one in _distributions(self.python) if bare(one.name) == bare(package)), None)
+        found = next(
+            (one for one in _distributions(self.python) if normalized_name(one.name) == normalized_name(package)), None
+        )
         if found is None:
             return None
         origin = json.loads(found.read_text("direct_url.json") or "{}")
         source = Path(unquote(urlsplit(origin.get("url", "")).path))
         if origin.get("dir_info", {}).get("editable") and source.is_dir():
-            return Subject.of_path("folder", source, bare(package), found.version)
+            return Subject.of_path("folder", source, normalized_name(package), found.version)
         files = {str(file): Path(file.locate()) for file in found.files or () if wheels.is_code(str(file))}
         code = code_identity.combined(
             (name, code_identity.digest(path)) for name, path in files.items() if path.is_file()
         )
         commit = origin.get("vcs_info", {}).get("commit_id")
-        return Subject("package", bare(package), found.version, code, commit, code_sha256=code)
+        return Subject("package", normalized_name(package), found.version, code, commit, code_sha256=code)
 
 
 def prepare(packages: Sequence[str], say: Callable[[str], object], cache: Path | None = None) -> Path:
@@ -103,9 +105,11 @@ def build(
         if substitute is not None:
             new = wheel(substitute)
             name = new.subject.name
-            direct = [one for one in (*remote, *(old.requirement for old in local.values())) if bare(one) == name]
-            if direct or name in map(bare, resolve()):
-                remote = [package for package in remote if bare(package) != name]
+            direct = [
+                one for one in (*remote, *(old.requirement for old in local.values())) if normalized_name(one) == name
+            ]
+            if direct or name in map(normalized_name, resolve()):
+                remote = [package for package in remote if normalized_name(package) != name]
                 others = {path: old for path, old in local.items() if old.subject.name != name}
                 local = {
                     substitute: replace(new, extras=split_extras(project(direct[0]))[1] if direct else ""),
@@ -124,13 +128,13 @@ def build(
         reason = f"{problem.filename or root}: {problem.strerror or problem}"
         raise InstallError(f"the clients' environment cannot be built: {reason}") from problem
     built = {one.subject.name for one in local.values()}
-    published = tuple(line for line in resolved if bare(line) not in built)
+    published = tuple(line for line in resolved if normalized_name(line) not in built)
     return Environment(folder / "bin" / "python", interpreter.version, published, local)
 
 
 def installed(python: Path) -> dict[str, str]:
     """Return the versions of the packages in an environment, by name."""
-    return {bare(one.name): one.version for one in _distributions(python)}
+    return {normalized_name(one.name): one.version for one in _distributions(python)}
 
 
 def is_own(python: Path) -> bool:
@@ -150,7 +154,7 @@ def _install(folder: Path, interpreter: Interpreter, resolved: Sequence[str], fa
     if mutable:  # uv's cache goes by names and timestamps
         command.append("--no-cache")
     # Compile now, so that a lazy import does not slow a client's call. setuptools is large and rarely used.
-    tools = [line for line in resolved if bare(line) == "setuptools"]
+    tools = [line for line in resolved if normalized_name(line) == "setuptools"]
     if libraries := [line for line in resolved if line not in tools]:
         uv([*command, "--compile-bytecode"], failure, "\n".join(libraries))
     if tools:

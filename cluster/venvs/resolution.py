@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cluster import code_identity
-from cluster.pip_requirements import bare, located
+from cluster.pip_requirements import normalized_name, with_absolute_path
 from cluster.venvs import interpreters
 from cluster.venvs.cache import key, locked, publish
 from cluster.venvs.installer import InstallError, index_settings, uv
@@ -69,7 +69,7 @@ def contents(resolved: Sequence[str], python: Interpreter, cache: Path) -> list[
     digests = []
     for line in resolved:
         if " @ file:" in line and cache.as_uri() not in line:
-            digests.append(code_identity.digest(Path(located(line.partition(" @ ")[2], cache))))
+            digests.append(code_identity.digest(Path(with_absolute_path(line.partition(" @ ")[2], cache))))
         elif re.search(r" @ https?://", line) and "#sha256=" not in line:
             digests.append(_downloaded(line, python))
     return digests
@@ -78,7 +78,7 @@ def contents(resolved: Sequence[str], python: Interpreter, cache: Path) -> list[
 @functools.cache
 def _downloaded(requirement: str, python: Interpreter) -> str:
     options = ["--no-deps", "--no-cache", "--generate-hashes"]
-    return _compile([requirement], (), python, options, f"{bare(requirement)} could not be downloaded")
+    return _compile([requirement], (), python, options, f"{normalized_name(requirement)} could not be downloaded")
 
 
 def linked_files() -> list[Path]:
@@ -97,7 +97,7 @@ def newest(package: str) -> str:
 def _refresh(requirements: Sequence[str]) -> list[str]:
     if "UV_OFFLINE" in index_settings():
         return []
-    return [f"--refresh-package={name}" for name in map(bare, requirements) if re.fullmatch(r"[\w-]+", name)]
+    return [f"--refresh-package={name}" for name in map(normalized_name, requirements) if re.fullmatch(r"[\w-]+", name)]
 
 
 def _compile(wanted: Sequence[str], pins: Sequence[str], python: Interpreter, options: list[str], failure: str) -> str:

@@ -71,7 +71,7 @@ class Result:
 
     @property
     def distrust(self) -> list[str]:
-        reasons = [*sanity_checks.doubts([run.entry for run in self.runs])]
+        reasons = [*sanity_checks.problems([run.entry for run in self.runs])]
         return reasons or ([] if self._real else ["only scenarios with deliberate bugs were run"])
 
     @property

@@ -14,7 +14,7 @@ from fencepost.commands.app import EPILOG, make_console
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.scenario import release_artefacts
 from fencepost.suites import tables
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 
 class _DefaultToRun(TyperGroup):
@@ -60,7 +60,7 @@ def audit_run(
         ("audit", f"{audit.headline}: {out / evidence.PAGE}"),
     ]
     for label, text in lines:
-        console.print(Text(harmless(f"{label:<12}{text}")), soft_wrap=True)
+        console.print(Text(escape_controls(f"{label:<12}{text}")), soft_wrap=True)
     raise Finished(audit.summary.exit)
 
 
@@ -80,7 +80,7 @@ def audit_verify(
         raise UserError("--signers and --identity must be given together")
     found = verification.verify(folder, signers, identity)
     for label, text in [*found.facts, *(("problem", problem) for problem in found.problems)]:
-        print(harmless(f"{label:<12}{text}"))
+        print(escape_controls(f"{label:<12}{text}"))
     state = "does not verify" if found.problems else "intact, signed" if found.signed else "intact, not signed"
     print(f"{folder}: {state}")
     raise Finished(Exit.VIOLATED if found.problems else Exit.VALID)

@@ -18,7 +18,7 @@ from fencepost.store import index
 from fencepost.store.index import Run
 from fencepost.suites import comparison
 from fencepost.suites.comparison import Change
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
 
@@ -39,14 +39,14 @@ def diff(
     subjects = {"before": comparison.labels(old), "after": comparison.labels(new)}
     console = make_console(as_json)
     for side, labels in subjects.items():
-        console.print(Text(harmless(f"{side:<8}{'; '.join(labels)}")), soft_wrap=True)
+        console.print(Text(escape_controls(f"{side:<8}{'; '.join(labels)}")), soft_wrap=True)
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     for column in ("scenario", "change", f"violated in {before}", f"in {after}"):
         table.add_column(Text(column), overflow="fold")
     styles = {Change.WORSE: "bold red", Change.BETTER: "bold green", Change.SAME: "dim"}
     for row in rows:
         change = Text(row.change, styles.get(row.change, "yellow"))
-        table.add_row(Text(row.scenario), change, row.before.words(), row.after.words())
+        table.add_row(Text(row.scenario), change, row.before.describe(), row.after.describe())
     console.print(table, soft_wrap=True)
     if as_json:
         print_json({"rows": [row.to_dict() for row in rows], **subjects})

@@ -23,7 +23,7 @@ from fencepost.report import explanation as story
 from fencepost.report import plain_text, timeline_drawing
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.reader import clock_error_of
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
 
@@ -50,14 +50,14 @@ def explain(
     if found is None:
         make_console(as_json).print(f"{run}: no claim was violated", markup=False)
         raise Finished(Exit.VALID)
-    explanation = story.tell(
+    explanation = story.explain_finding(
         *found, events, clock_error_of(RunFolder.context_of(run)), log.read(RunFolder.context_of(run).wire)
     )
     if as_json:
         print_json(asdict(explanation))
         raise Finished(Exit.VIOLATED)
     console = make_console(False)
-    console.print(harmless(explanation.headline), style="bold red", highlight=False, markup=False)
+    console.print(escape_controls(explanation.headline), style="bold red", highlight=False, markup=False)
     console.print()
     for line in timeline_drawing.lines(explanation, min(console.width, 120)):
         console.print(line, no_wrap=True, crop=True)
@@ -89,7 +89,7 @@ def _failure(
         raise UserError(f"--finding: found {number}; expected at most {len(failures)}")
     failure = failures[number - 1]
     if failure.folder is None:
-        make_console(as_json).print(harmless(f"{failure.title}: {failure.message}"), markup=False)
+        make_console(as_json).print(escape_controls(f"{failure.title}: {failure.message}"), markup=False)
         raise Finished(Exit.VIOLATED)
     return folder / failure.folder, failure.claim
 

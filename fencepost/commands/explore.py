@@ -66,9 +66,9 @@ def explore(
     setting = replace(setting, bounds=_bounded(setting.bounds, bound or ()), led=setting.led if led is None else led)
 
     def observe(so_far: Explored) -> None:
-        console.print(so_far.words(), markup=False, highlight=False, soft_wrap=True)
+        console.print(so_far.describe(), markup=False, highlight=False, soft_wrap=True)
 
-    console.print(f"bounds      {setting.bounds.words()}", markup=False, highlight=False, soft_wrap=True)
+    console.print(f"bounds      {setting.bounds.describe()}", markup=False, highlight=False, soft_wrap=True)
     try:
         with terminable():
             space, begin, explored = model_checking.run(

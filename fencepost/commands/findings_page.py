@@ -12,7 +12,7 @@ from fencepost.atomic_files import write_json, write_text
 from fencepost.commands.app import EPILOG, StoreOption, expect_writable, make_console, write_file
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings_page import facts, observations, page
-from fencepost.findings_page.observations import Seen, Tested
+from fencepost.findings_page.observations import LockTestSummary, RunCounts
 from fencepost.store import index
 
 T = TypeVar("T")
@@ -39,7 +39,7 @@ def field(
         raise UserError(f"--out: found {out}, which is the data file; expected a Markdown file, such as findings.md")
     known = facts.read()
     runs = index.runs(folder, keep=False) if folder.is_dir() else []
-    old_runs, old_tests = saved(out.with_suffix(RUNS), Seen), saved(out.with_suffix(TESTS), Tested)
+    old_runs, old_tests = saved(out.with_suffix(RUNS), RunCounts), saved(out.with_suffix(TESTS), LockTestSummary)
     seen = {
         name: one
         for name in known.scenarios

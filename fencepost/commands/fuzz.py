@@ -36,7 +36,7 @@ from fencepost.scenario import Scenario
 from fencepost.search import corpus as corpora
 from fencepost.search import fuzz as fuzzing
 from fencepost.search import library_fuzz, scenario_schedule, variants
-from fencepost.search.fuzz import Ran, Tally
+from fencepost.search.fuzz import JobResult, Tally
 from fencepost.search.library_fuzz import Search
 from fencepost.store import layout
 from fencepost.suites import local_workers
@@ -122,7 +122,7 @@ def fuzz(
             raise UserError(f"{one.system} cannot be simulated: {why}")
     share = scenario_schedule.NAMED_SHARE if scenarios else scenario_schedule.SHIPPED_SHARE
     planned = (
-        fuzzing.jobs_of(scenario_schedule.turns(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
+        fuzzing.jobs_of(scenario_schedule.schedule(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
     )
     reporter = _Reporter(console, folder)
     where = engine_named(engine, jobs)
@@ -131,7 +131,7 @@ def fuzz(
         write_file(corpus, lambda path: path.mkdir(parents=True, exist_ok=True))
         expect_writable(corpora.file_in(corpus, 1))
 
-    def observe(tally: Tally, ran: Ran) -> None:
+    def observe(tally: Tally, ran: JobResult) -> None:
         if corpus is not None:
             minimizer.add(ran)
         reporter.observe(tally, ran)
@@ -139,7 +139,7 @@ def fuzz(
     try:
         with terminable():
             tally = fuzzing.fuzz(
-                fuzzing.Guide(planned, kept) if guided else planned,
+                fuzzing.CoverageGuide(planned, kept) if guided else planned,
                 where.open,
                 where.width,
                 keep_going=keep_going,
@@ -162,14 +162,14 @@ def fuzz(
     if as_json:
         print_json({**tally.to_dict(), "folders": reporter.folders})
     elif quiet:
-        print("  ".join([tally.words(), *reporter.folders]))
+        print("  ".join([tally.describe(), *reporter.folders]))
     raise Finished(tally.exit)
 
 
 def _libraries(search: Search, jobs: int | None, console: Console, folder: Path, *, as_json: bool) -> Exit:
     folders = []
 
-    def told(ran: Ran, where: Path | None) -> None:
+    def told(ran: JobResult, where: Path | None) -> None:
         folders.append(str(where))
         kind = "failed" if ran.failure is not None else "violation" if ran.violated else "nothing"
         line = f"{kind:<12}{ran.scenario}, seed {ran.seed}: {ran.message}  {where}"
@@ -180,7 +180,7 @@ def _libraries(search: Search, jobs: int | None, console: Console, folder: Path,
     if as_json:
         print_json({**tally.to_dict(), "folders": folders})
     else:
-        print(search.words())
+        print(search.describe())
     return tally.exit
 
 
@@ -203,13 +203,13 @@ class _Reporter:
         self.folders: list[str] = []
         self._last = 0.0
 
-    def observe(self, tally: Tally, ran: Ran) -> None:
+    def observe(self, tally: Tally, ran: JobResult) -> None:
         """Report one finished run. Raises KeyboardInterrupt if repeating a finding was interrupted."""
         if time.monotonic() - self._last >= PROGRESS_S:
             self.line(tally)
         if ran.finding:
             what = ("failed", ran.failure) if ran.failure is not None else ("violation", ", ".join(ran.violated))
-            self._say(f"{what[0]:<12}{ran.scenario}, seed {ran.seed}: {what[1]}")
+            self._notify(f"{what[0]:<12}{ran.scenario}, seed {ran.seed}: {what[1]}")
             assert ran.plan is not None
             self._kept += 1
             if self._kept <= KEPT_MAX:
@@ -219,7 +219,7 @@ class _Reporter:
 
     def line(self, tally: Tally) -> None:
         self._last = time.monotonic()
-        self._say(tally.words())
+        self._notify(tally.describe())
 
     def _write(self, plan: Scenario) -> None:
         file = self._folder / layout.folder_name(plan.name) / f"seed-{plan.seed}.yaml"
@@ -227,20 +227,20 @@ class _Reporter:
             file.parent.mkdir(parents=True, exist_ok=True)
             write_text(file, scenarios.dump(plan))
         except OSError as problem:
-            self._say(f"not kept    {file}: {problem.strerror or problem}")
+            self._notify(f"not kept    {file}: {problem.strerror or problem}")
         else:
-            self._say(f"written     {file}")
+            self._notify(f"written     {file}")
 
     def _keep(self, plan: Scenario) -> None:
         try:
             # No file describes this variant.
             outcome = runner.run(replace(plan, path=None), self._folder, self._console)
         except UserError as problem:  # for example a full store; the printed seed still reproduces the run
-            self._say(f"not kept    {problem}")
+            self._notify(f"not kept    {problem}")
         else:
             self.folders.append(str(outcome.folder.path))
             if outcome.signal is not None:
                 raise KeyboardInterrupt(outcome.signal)
 
-    def _say(self, line: str) -> None:
+    def _notify(self, line: str) -> None:
         self._console.print(line, markup=False, highlight=False, soft_wrap=True)

@@ -19,7 +19,7 @@ from fencepost.exits import Exit, Finished, UserError, worst
 from fencepost.histories import certificates, external_formats, recordings
 from fencepost.histories import check as checking
 from fencepost.histories.check_options import Request
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
 
@@ -193,7 +193,7 @@ def check(
             lines.append(verdicts.verdict_line(results))
         if request.cut_short is not None:
             document["cut_short"] = request.cut_short
-            lines.append(harmless(f"cut short   {request.cut_short}"))
+            lines.append(escape_controls(f"cut short   {request.cut_short}"))
         verdicts.show(lines, err=as_json)
         extras: list[Callable[[], Iterable[str]]] = []
         if report is not None:
@@ -217,9 +217,9 @@ def _write_extra(extra: Callable[[], Iterable[str]], *, err: bool) -> Exit:
     """Write one optional output and print its lines. A failure is reported without hiding the verdict."""
     try:
         for line in extra():
-            typer.echo(harmless(line), err=err)
+            typer.echo(escape_controls(line), err=err)
     except UserError as problem:
-        print(harmless(f"fencepost: {problem}"), file=sys.stderr)
+        print(escape_controls(f"fencepost: {problem}"), file=sys.stderr)
         return Exit.BAD_INPUT
     return Exit.VALID
 
@@ -273,7 +273,7 @@ def export(
     if output is not None:
         write_file(output, lambda path: external_formats.write(path, parts))
     else:
-        shown = harmless if sys.stdout.isatty() else str
+        shown = escape_controls if sys.stdout.isatty() else str
         for part in parts:
             print(shown(part), end="")
     raise Finished(Exit.VALID)
@@ -289,5 +289,5 @@ def lint(history: HistoryArgument, format: FormatOption = "auto") -> None:
     with external_formats.opened(history) as path:
         found = external_formats.suspicions(path, format)
     for line in found or ["nothing suspicious"]:
-        print(harmless(f"{history}: {line}"))
+        print(escape_controls(f"{history}: {line}"))
     raise Finished(Exit.VALID)

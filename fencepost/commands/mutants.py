@@ -24,7 +24,7 @@ from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
 from fencepost.search import kill_matrix as matrix
-from fencepost.search.fuzz import Ran, first_message
+from fencepost.search.fuzz import JobResult, first_message
 from fencepost.search.kill_matrix import Row
 
 app = typer.Typer()
@@ -72,14 +72,14 @@ def mutants_run(
     run = matrix.simulated if place == "sim" else _run_at(place, folder, console)
     try:
         with terminable():
-            hunt = matrix.hunt(name, hunted, seeds, matrix.first_seed(name, 0), run)
+            hunt = matrix.search_mutant(name, hunted, seeds, matrix.first_seed(name, 0), run)
     except KeyboardInterrupt:
         console.print(f"interrupted: {name} has not been detected yet")
         raise Finished(Exit.UNKNOWN) from None
     if as_json:
         print_json(hunt.to_dict())
     else:
-        print(hunt.words())
+        print(hunt.describe())
         if hunt.found and place == "sim":
             path = next(one.path for one in hunted if one.name == hunt.scenario)
             again = ["fuzz", str(path), "--mutant", name, "--seeds", f"{hunt.last_seed}..{hunt.last_seed}"]
@@ -87,17 +87,17 @@ def mutants_run(
     raise Finished(Exit.VIOLATED if hunt.found else Exit.VALID)
 
 
-def _run_at(place: str, folder: Path, console: Console) -> Callable[[Scenario, int], Ran]:
+def _run_at(place: str, folder: Path, console: Console) -> Callable[[Scenario, int], JobResult]:
     """Return a function that runs one seed on real nodes, and raises KeyboardInterrupt if interrupted."""
 
-    def run(scenario: Scenario, seed: int) -> Ran:
+    def run(scenario: Scenario, seed: int) -> JobResult:
         plan = replace(scenario, place=place, seed=seed, path=None)
         outcome = runner.run(plan, folder, console)
         if outcome.signal is not None and outcome.exit is not Exit.VIOLATED:
             raise KeyboardInterrupt(outcome.signal)
         results = outcome.results
         violated, message = ((), "") if results is None else (results.violated, first_message(results))
-        return Ran(scenario.name, seed, violated, str(outcome.verdict), 0.0, {}, message, outcome.failure)
+        return JobResult(scenario.name, seed, violated, str(outcome.verdict), 0.0, {}, message, outcome.failure)
 
     return run
 
@@ -136,7 +136,7 @@ def mutants_matrix(
     try:
         with terminable(), closing(results):
             for row in results:
-                console.print(row.words(), markup=False, highlight=False, soft_wrap=True)
+                console.print(row.describe(), markup=False, highlight=False, soft_wrap=True)
                 rows[row.mutant] = row
                 finished = [row for _, row in sorted(rows.items()) if row.hunts]
                 if finished:

@@ -13,16 +13,16 @@ from rich.text import Text
 from checker import PromiseError
 from checker.promises import OF_SEVERAL
 from cluster.pip_requirements import INSTALLED
-from cluster.registry import UnknownNameError, look_in
+from cluster.registry import UnknownNameError, extend_import_path
 from cluster.venvs import InstallError
 from fencepost.ci import workflow
 from fencepost.commands.app import StoreOption, make_console
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.libraries import starter_files, try_session
-from fencepost.libraries.adapter_checks import CLIENTS, Mark, Trial
+from fencepost.libraries.adapter_checks import CLIENTS, AdapterChecks, Mark
 from fencepost.scenario import adapters
 from fencepost.store import layout
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
 
@@ -78,7 +78,7 @@ def try_adapter(
     Exits with 1 if the lock or its adapter misbehaves.
     """
     console = make_console(False)
-    look_in(Path.cwd())
+    extend_import_path(Path.cwd())
     try:
         found = adapters.find(library, None)
         promises = adapters.promised(found)
@@ -95,16 +95,16 @@ def try_adapter(
     wrong = 0
 
     def say(line: str) -> None:
-        console.print(Text(harmless(line), style="dim"), soft_wrap=True)
+        console.print(Text(escape_controls(line), style="dim"), soft_wrap=True)
 
-    async def tried() -> Trial:
+    async def tried() -> AdapterChecks:
         nonlocal wrong
         async with try_session.opened(found, served_by, folder, CLIENTS, say) as clients:
-            trial = Trial(clients, promises)
+            trial = AdapterChecks(clients, promises)
             async for answer in trial.run():
                 wrong += answer.mark is Mark.WRONG
                 mark = Text(f"{answer.mark:<6}", style=colours[answer.mark])
-                console.print(mark + Text(harmless(f"{answer.tried}: {answer.found}"), style=""), soft_wrap=True)
+                console.print(mark + Text(escape_controls(f"{answer.tried}: {answer.found}"), style=""), soft_wrap=True)
             return trial
 
     try:
@@ -115,7 +115,7 @@ def try_adapter(
     for claim in adapters.CLAIMS:
         if claim in OF_SEVERAL and not promises.several:
             continue  # these claims apply only to locks with several holders
-        if (reason := adapters.unjudged(claim, found, promises)) is None:
+        if (reason := adapters.why_inapplicable(claim, found, promises)) is None:
             console.print(f"can be judged      {claim}", soft_wrap=True)
         else:
             console.print(f"cannot be judged   {claim}: {reason}", soft_wrap=True)

@@ -30,7 +30,7 @@ from fencepost.runs.outcome import Outcome
 from fencepost.runs.repetition import Repetition
 from fencepost.scenario import adapters, release_artefacts
 from fencepost.store import index
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
 
@@ -146,13 +146,13 @@ def repro(
             break
     result = Repetition(times, tuple(outcomes), stopped)
     if times > 1:
-        console.print(f"rate        {result.words()}", markup=False, highlight=False, soft_wrap=True)
+        console.print(f"rate        {result.describe()}", markup=False, highlight=False, soft_wrap=True)
     if as_json:
         print_json(result.to_dict())
     elif quiet:
-        print(result.words())
+        print(result.describe())
         for warning in provenance.differences(plan, outcomes[0].folder):
-            print(harmless(f"warning: {warning}"), file=sys.stderr)
+            print(escape_controls(f"warning: {warning}"), file=sys.stderr)
     if bisect and result.exit not in (Exit.VALID, Exit.VIOLATED):
         raise Finished(BISECT_SKIP)
     raise Finished(result.exit)

@@ -14,7 +14,7 @@ from fencepost.exits import Exit, Finished, UserError
 from fencepost.runs.plan_display import describe_fault
 from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
 from fencepost.scenario.yaml_document import open_yaml
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()
 
@@ -39,7 +39,7 @@ def validate(
         documents.append(document)
         if not as_json:
             lines = document["problems"] or [f"{file}: good", *_lines(document)]
-            print("\n".join(map(harmless, lines)))
+            print("\n".join(map(escape_controls, lines)))
     if as_json:
         print_json({"files": documents})
     raise Finished(Exit.BAD_INPUT if any(document["problems"] for document in documents) else Exit.VALID)

@@ -16,7 +16,7 @@ import typer
 from checker.unknown_outcomes import SETTLED_NUMBERS
 from checker.verdict import BELOW_FLOOR, COVERAGE, ClaimResult, Results, Verdict
 from fencepost.exits import Exit
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 #: The number of findings printed per claim. The report shows more.
 FINDINGS_MAX = 3
@@ -56,23 +56,23 @@ def results_lines(results: Results, minimums: Mapping[str, int]) -> Iterator[str
     yield row("operations", ", ".join(f"{name} {count:,}" for name, count in results.operations.items()))
     yield from _settled(results)
     for rule, count in results.matched.items():
-        yield row("matched", harmless(f"{count:,} line{'s' * (count != 1)}: {rule}"))
+        yield row("matched", escape_controls(f"{count:,} line{'s' * (count != 1)}: {rule}"))
     names = [*minimums, *(name for name, found in results.coverage.items() if found and name not in minimums)]
     if names:
         yield row("coverage", ", ".join(_covered(results, name, minimums.get(name)) for name in names))
     for warning in results.warnings:
-        yield typer.style("warning     ", fg="yellow") + harmless(warning)
+        yield typer.style("warning     ", fg="yellow") + escape_controls(warning)
 
 
 def _below_floor(results: Results) -> Iterator[str]:
     for finding in results.claims[COVERAGE].findings if results.exit_code == Exit.COVERAGE else ():
         if finding.data.get("kind") == BELOW_FLOOR:
-            cause, _, remedy = harmless(finding.message).partition("\n")
+            cause, _, remedy = escape_controls(finding.message).partition("\n")
             yield from (typer.style(f"not tested  {cause}", fg="yellow", bold=True), row("", dim(remedy)), "")
 
 
 def _exemptions(result: ClaimResult, room: int) -> list[str]:
-    reasons = ", ".join(f"{count:,} ({harmless(reason)})" for reason, count in result.exempted.items())
+    reasons = ", ".join(f"{count:,} ({escape_controls(reason)})" for reason, count in result.exempted.items())
     return [typer.style(line, fg="yellow") for line in _wrapped(reasons and f"exempted {reasons}", room)]
 
 
@@ -100,7 +100,7 @@ def _findings(results: Results, claim: str, room: int) -> Sequence[str]:
     lines = [
         line
         for finding in result.findings[:FINDINGS_MAX]
-        for part in harmless(finding.message).splitlines()
+        for part in escape_controls(finding.message).splitlines()
         for line in _wrapped(part, room)
     ]
     # Only the first violations are kept as findings, but all are counted.
@@ -127,7 +127,7 @@ def verdict_line(results: Results) -> str:
         0: "",
         1: f": violated {', '.join(results.violated)}",
         2: ": no claim was exercised" if results.nothing_judged else ": there is no verdict",
-        3: ": ".join(["", "coverage is too low", *map(harmless, results.below_floor[:1])]),
+        3: ": ".join(["", "coverage is too low", *map(escape_controls, results.below_floor[:1])]),
     }
     checked = dim(f"  (checked in {results.seconds:.2f} s)")
     verdict = typer.style(results.verdict.upper(), fg=_COLOURS.get(results.verdict), bold=True)

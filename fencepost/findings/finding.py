@@ -29,7 +29,7 @@ class State(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Night:
+class SuiteRunCounts:
     """A finding's counts in one suite run: `runs` could have shown it, and `seen` of them did.
 
     `version` and `revision` identify the code under test, and `suite` names the suite run's journal.
@@ -56,7 +56,7 @@ class Size:
     faults: int
     operations: int
 
-    def words(self) -> str:
+    def describe(self) -> str:
         return (
             f"{counted(self.nodes, 'node')}, {counted(self.faults, 'fault')}, {counted(self.operations, 'operation')}"
         )
@@ -76,7 +76,7 @@ class Finding:
     signature: Signature
     headline: str
     scenarios: tuple[str, ...]
-    nights: tuple[Night, ...]
+    nights: tuple[SuiteRunCounts, ...]
     smallest: Size
     steps: tuple[Step, ...] = ()
     meaning: tuple[str, ...] = ()
@@ -93,11 +93,11 @@ class Finding:
         return self.legacy_id or self.signature.id
 
     @property
-    def first(self) -> Night:
+    def first(self) -> SuiteRunCounts:
         return self.nights[0]
 
     @property
-    def last_seen(self) -> Night:
+    def last_seen(self) -> SuiteRunCounts:
         return next(night for night in reversed(self.nights) if night.seen)
 
     @property
@@ -144,7 +144,7 @@ class Finding:
             ),
             document["headline"],
             tuple(document["scenarios"]),
-            tuple(Night(**night) for night in document["nights"]),
+            tuple(SuiteRunCounts(**night) for night in document["nights"]),
             Size(**document["smallest"]),
             tuple(Step(**step) for step in document.get("steps", ())),
             tuple(document.get("meaning", ())),

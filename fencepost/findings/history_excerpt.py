@@ -18,14 +18,14 @@ from checker.history import NEMESIS, Event, HistoryError
 from fencepost.exits import UserError
 from fencepost.findings.signature import separate_bugs
 from fencepost.report import explanation
-from fencepost.report.explanation import Story
+from fencepost.report.explanation import Explanation
 from fencepost.run_folder import RunFolder
 from fencepost.runs import node_evidence, source_files
 from fencepost.runs.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 
 
-def write(run: RunFolder, events: Sequence[Event], told: Story, target: RunFolder) -> None:
+def write(run: RunFolder, events: Sequence[Event], told: Explanation, target: RunFolder) -> None:
     """Write to `target` a part of the history that gives the same explanation as `told`. Raises OSError.
 
     If no part does, copy the whole history with the nodes' logs.
@@ -36,7 +36,7 @@ def write(run: RunFolder, events: Sequence[Event], told: Story, target: RunFolde
         for part in _candidates(events, told):
             results = checker.check(checker.History.of(part), stored.scenario.checks, options)
             for violation in filter(None, map(explanation.chosen, separate_bugs(results.to_dict()))):
-                again = explanation.tell(*violation, part, options.clock_error)
+                again = explanation.explain_finding(*violation, part, options.clock_error)
                 if (again.claim, again.headline, again.steps) == (told.claim, told.headline, told.steps):
                     target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))
                     return
@@ -45,7 +45,7 @@ def write(run: RunFolder, events: Sequence[Event], told: Story, target: RunFolde
         source_files.copy(run.path.glob(f"nodes/{pattern}"), run.path, target.path)
 
 
-def _candidates(events: Sequence[Event], told: Story) -> Iterator[list[Event]]:
+def _candidates(events: Sequence[Event], told: Explanation) -> Iterator[list[Event]]:
     cited = set(told.cited)
     keys = {event.key for event in events if event.index in cited}
     related = [event for event in events if event.process == NEMESIS or event.key in keys]

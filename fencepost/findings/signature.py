@@ -60,6 +60,6 @@ class Signature:
         """Return whether a violation with the signature `other` is another occurrence of this finding."""
         return replace(other, faults=self.faults) == self and set(self.faults) <= set(other.faults)
 
-    def words(self) -> str:
+    def describe(self) -> str:
         tested = f"{self.library} on {self.system}" if self.library else self.system
         return " · ".join([self.claim, self.kind, " + ".join(self.faults) or "no fault", tested])

@@ -22,7 +22,7 @@ from checker.history import NEMESIS, Event, HistoryError, read
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import document, write_json, write_text
 from fencepost.findings import accepted, history_excerpt
-from fencepost.findings.finding import Finding, Night, Size, State
+from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
 from fencepost.findings.signature import Signature, separate_bugs
 from fencepost.report import explanation, timeline_drawing
 from fencepost.run_folder import RunFolder
@@ -99,7 +99,7 @@ def update(folder: Path, entries: Sequence[Entry], time: str, suite: str = "", *
         release, revision, server = _newest([runs[place] for place in seen or places])
         replaced = [night for night in finding.nights if suite and night.suite == suite]
         earlier = (night for night in finding.nights if night not in replaced)
-        counts = Night(time, len(places), len(seen), release, revision, server, suite)
+        counts = SuiteRunCounts(time, len(places), len(seen), release, revision, server, suite)
         changed = replace(finding, nights=(*earlier, counts))
         if not any(night.seen for night in changed.nights):
             continue  # the run that showed it was deleted before the suite was resumed
@@ -125,11 +125,11 @@ def page(finding: Finding) -> str:
 
 {bug_report.steps(finding.steps)}
 
-- signature: {escaped(finding.signature.words())}
+- signature: {escaped(finding.signature.describe())}
 - first seen {first}
 - last seen {last}
 - seen in {seen} of {runs} runs of {escaped(", ".join(finding.scenarios))}
-- this example: {finding.smallest.words()}
+- this example: {finding.smallest.describe()}
 
 To reproduce it:
 
@@ -189,7 +189,7 @@ def _add(result: Update, folder: Path, signature: Signature, entry: Entry, run: 
         events: Sequence[Event] = read(run.history).events
     except (HistoryError, OSError):
         events = ()
-    told = explanation.tell(*violation, events, clock_error_of(run))
+    told = explanation.explain_finding(*violation, events, clock_error_of(run))
     nodes = len({event.node for event in events if event.node is not None})
     faults = len({(event.value or {}).get("fault") for event in events if event.process == NEMESIS} - {None})
     size = Size(nodes, faults, len(told.cited))
@@ -215,7 +215,11 @@ def _add(result: Update, folder: Path, signature: Signature, entry: Entry, run: 
 
 
 def _keep(
-    run: RunFolder, results: Mapping[str, Any], events: Sequence[Event], told: explanation.Story, target: RunFolder
+    run: RunFolder,
+    results: Mapping[str, Any],
+    events: Sequence[Event],
+    told: explanation.Explanation,
+    target: RunFolder,
 ) -> None:
     """Replace a finding's example run. The files are staged first, so that a full disk leaves the old ones intact."""
     target.path.mkdir(parents=True, exist_ok=True)

@@ -39,14 +39,14 @@ class Versions(msgspec.Struct, frozen=True):
         return next(iter(self.packages.values()), self.server.rpartition(" ")[2])
 
 
-class Seen(Versions, frozen=True):
+class RunCounts(Versions, frozen=True):
     """The number of runs of a scenario with these versions, and how many of them met its expectation."""
 
     runs: int
     as_expected: int
 
 
-class Tested(Versions, frozen=True):
+class LockTestSummary(Versions, frozen=True):
     """The summary of one `fencepost test`: its number of cases, and each claim's state over all of them.
 
     `starved` counts the cases that passed while short of CPU time.
@@ -57,7 +57,7 @@ class Tested(Versions, frozen=True):
     starved: int = 0
 
 
-def of(file: Path, store: Path, runs: Iterable[index.Run]) -> Seen | None:
+def of(file: Path, store: Path, runs: Iterable[index.Run]) -> RunCounts | None:
     """Count the finished runs that match the scenario in `file`, or return None if there are none.
 
     `runs` are newest first. Only those with the same library and server versions as the newest match are counted.
@@ -73,10 +73,10 @@ def of(file: Path, store: Path, runs: Iterable[index.Run]) -> Seen | None:
         return None
     newest = found[0][0]
     outcomes = [expected for versions, expected in found if versions == newest]
-    return Seen(newest.packages, newest.server, len(outcomes), sum(outcomes))
+    return RunCounts(newest.packages, newest.server, len(outcomes), sum(outcomes))
 
 
-def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> Tested | None:
+def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> LockTestSummary | None:
     """Summarize the newest complete `fencepost test` of an adapter on its own server. `runs` are newest first."""
     for folder in (RunFolder(store / run.folder) for run in runs if run.scenario.startswith("test-")):
         done = result.read(folder.path)
@@ -92,7 +92,7 @@ def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> Tested | Non
         }
         versions = _versions(folder, adapter)
         starved = sum(int(match[1]) for note in done.notes if (match := _STARVED.search(note)))
-        return Tested(versions.packages, versions.server, len(done.cases), claims, starved)
+        return LockTestSummary(versions.packages, versions.server, len(done.cases), claims, starved)
     return None
 
 
@@ -113,7 +113,11 @@ def _versions(folder: RunFolder, adapter: str | None) -> Versions:
     names: list[str] = []
     if adapter is not None:
         found = adapters.find(adapter, None)
-        names = [found.program.library] if found.program else [pip_requirements.bare(one) for one in found.packages]
+        names = (
+            [found.program.library]
+            if found.program
+            else [pip_requirements.normalized_name(one) for one in found.packages]
+        )
     installed, system = folder.section("library").get("packages", {}), folder.section("system")
     version = _VERSION.search(str(system.get("version", "")))
     server = " ".join([str(system.get("name", "")), *([version.group()] if version else [])])

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from fencepost.findings_page.facts import Entry, Facts, Kind, violated
-from fencepost.findings_page.observations import Seen, Tested
+from fencepost.findings_page.observations import LockTestSummary, RunCounts
 from fencepost.locktest.result import State
 
 HEAD = """\
@@ -70,7 +70,7 @@ _TABLES: dict[Kind, tuple[str, tuple[str, ...]]] = {
 _wrapped = partial(textwrap.fill, width=120, break_long_words=False, break_on_hyphens=False)
 
 
-def page(facts: Facts, seen: Mapping[str, Seen], tested: Mapping[str, Tested]) -> str:
+def page(facts: Facts, seen: Mapping[str, RunCounts], tested: Mapping[str, LockTestSummary]) -> str:
     """Return the findings page as Markdown.
 
     An entry is omitted until a run has shown its violation and its control, the same scenario without the cause, has
@@ -90,7 +90,7 @@ def page(facts: Facts, seen: Mapping[str, Seen], tested: Mapping[str, Tested]) -
     return "\n\n".join(block.rstrip("\n") for block in blocks) + "\n"
 
 
-def _confirmed(entry: Entry, seen: Mapping[str, Seen]) -> bool:
+def _confirmed(entry: Entry, seen: Mapping[str, RunCounts]) -> bool:
     if entry.kind == "holds":
         return all(name in seen for name in entry.scenarios)
     return all(name in seen and seen[name].as_expected for name in (*entry.scenarios, *entry.controls))
@@ -101,7 +101,7 @@ def _severity(entry: Entry) -> int:
     return next((rank for rank, group in enumerate(SEVERITIES.values()) if claims & set(group)), len(SEVERITIES) - 1)
 
 
-def _guarantees(facts: Facts, tested: Mapping[str, Tested], numbers: Mapping[str, int]) -> str:
+def _guarantees(facts: Facts, tested: Mapping[str, LockTestSummary], numbers: Mapping[str, int]) -> str:
     rows = []
     for adapter, library in facts.libraries.items():
         if (test := tested.get(adapter)) is not None:
@@ -113,13 +113,13 @@ def _guarantees(facts: Facts, tested: Mapping[str, Tested], numbers: Mapping[str
     return _table(("Library", "Adapter", "Cases", *COLUMNS.values(), "Entries"), rows)
 
 
-def _servers(observed: Sequence[Seen | Tested]) -> str:
+def _servers(observed: Sequence[RunCounts | LockTestSummary]) -> str:
     # Setups such as redis-sentinel run the same program as redis. `files` is only a directory.
     servers = {re.sub(r"[-_:]\S*", "", one.server) for one in observed if not one.server.startswith("files")}
     return _wrapped(f"Servers: {', '.join(sorted(servers))}.")
 
 
-def _bug(number: int, entry: Entry, seen: Mapping[str, Seen]) -> str:
+def _bug(number: int, entry: Entry, seen: Mapping[str, RunCounts]) -> str:
     affected = f"{_versions(entry, seen)}, the newest tried"
     if entry.affected:
         affected = f"{entry.affected}. Newest tried: {entry.newer or seen[entry.scenarios[0]].library}"
@@ -133,7 +133,7 @@ def _bug(number: int, entry: Entry, seen: Mapping[str, Seen]) -> str:
     return f"### {number}. {entry.library}: {entry.title}\n\n{_wrapped(entry.happened)}\n\n{listed}"
 
 
-def _row(number: int, entry: Entry, seen: Mapping[str, Seen]) -> list[str]:
+def _row(number: int, entry: Entry, seen: Mapping[str, RunCounts]) -> list[str]:
     library = f"{entry.library} {_versions(entry, seen)}"
     if entry.kind == "holds":
         return [library, entry.happened, f"{_names(entry)}: {_count(entry.scenarios, seen)}"]
@@ -142,11 +142,11 @@ def _row(number: int, entry: Entry, seen: Mapping[str, Seen]) -> list[str]:
     return [str(number), library, f"{happened} {_links(entry)}".strip(), remedy, _evidence(entry, seen)]
 
 
-def _versions(entry: Entry, seen: Mapping[str, Seen]) -> str:
+def _versions(entry: Entry, seen: Mapping[str, RunCounts]) -> str:
     return " and ".join(filter(None, [seen[entry.scenarios[0]].library, entry.newer]))
 
 
-def _evidence(entry: Entry, seen: Mapping[str, Seen]) -> str:
+def _evidence(entry: Entry, seen: Mapping[str, RunCounts]) -> str:
     counts = f"shown in {_count(entry.scenarios, seen)}, control passed {_count(entry.controls, seen)}"
     return f"{FOUND_BY[entry.found_by]}: {_names(entry)} ({counts})"
 
@@ -155,7 +155,7 @@ def _names(entry: Entry) -> str:
     return ", ".join(f"`{name}`" for name in entry.scenarios)
 
 
-def _count(scenarios: Sequence[str], seen: Mapping[str, Seen]) -> str:
+def _count(scenarios: Sequence[str], seen: Mapping[str, RunCounts]) -> str:
     return f"{sum(seen[name].as_expected for name in scenarios)}/{sum(seen[name].runs for name in scenarios)}"
 
 

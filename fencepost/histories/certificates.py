@@ -13,7 +13,7 @@ from checker.certificates import write as certificates
 from checker.verifier import Certificate
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 
 def write(history: Path, path: Path, results: checker.Results, options: checker.Options) -> Certificate:
@@ -30,7 +30,7 @@ def write(history: Path, path: Path, results: checker.Results, options: checker.
 
 
 @dataclass(frozen=True, slots=True)
-class Proved:
+class ProvedVerdicts:
     """The verdicts that a certificate proves, by claim."""
 
     verdicts: Mapping[str, str]
@@ -55,7 +55,7 @@ class Proved:
             else:
                 yield f"proved: {claim} is {verdict}"
         for claim, why in self.certificate.unproved.items():
-            yield harmless(f"no proof: {claim} ({why})")
+            yield escape_controls(f"no proof: {claim} ({why})")
         if given := self._given():
             yield f"given: {', '.join(given)}"
 
@@ -69,12 +69,12 @@ class Proved:
         return granted
 
 
-def verify(history: Path, path: Path) -> Proved:
+def verify(history: Path, path: Path) -> ProvedVerdicts:
     """Verify a certificate for a history or run directory. Raises HistoryError, or UserError if it is rejected."""
     if history.is_dir():
         history = RunFolder(history).history
     try:
         certificate = verifier.load(path)
-        return Proved(verifier.verify(history, certificate), certificate)
+        return ProvedVerdicts(verifier.verify(history, certificate), certificate)
     except verifier.Rejected as problem:
         raise UserError(f"{path}: the certificate is rejected: {problem}") from None

@@ -125,7 +125,7 @@ def _check(request: Request, events_wanted: bool) -> tuple[checker.Results, Sequ
     return checker.check(history, request.claims, request.options), history.events
 
 
-def about(request: Request) -> report.About:
+def about(request: Request) -> report.RunInfo:
     """Return the title, facts and notices for the top of the HTML report on this check."""
     from fencepost import report
 
@@ -133,7 +133,7 @@ def about(request: Request) -> report.About:
     facts = {"history": str(path), "clock error": f"{request.options.clock_error:.3g}"}
     if request.scenario is not None:
         facts = {"system": request.scenario.system, "seed": str(request.scenario.seed), **facts}
-    return report.About(
+    return report.RunInfo(
         title=request.scenario.name if request.scenario else path.name,
         facts=facts,
         notices=[]

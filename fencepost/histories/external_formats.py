@@ -114,7 +114,7 @@ def check(
     if how.model is not None:
         return model_search.check(path, how, options), ()
     records, odd = formats.read_file(path, how.format, how.layout)
-    warnings = (*odd, *(suspicion.words() for suspicion in formats.lint(records)))
+    warnings = (*odd, *(suspicion.describe() for suspicion in formats.lint(records)))
     history = _history(path, records, how, warnings)
     return checker.check(history, claims, options), history.events
 
@@ -143,7 +143,7 @@ def _history(path: Path, records: Sequence[formats.Record], how: Reading, warnin
 
 def suspicions(path: Path, format: str) -> list[str]:
     """Return the warnings about a history that `fencepost lint` prints. Raises HistoryError, UserError."""
-    return [suspicion.words() for suspicion in formats.lint(formats.read_file(path, _format(format))[0])]
+    return [suspicion.describe() for suspicion in formats.lint(formats.read_file(path, _format(format))[0])]
 
 
 def export(path: Path, format: str, target: str, options: checker.Options | None = None) -> Iterator[str]:

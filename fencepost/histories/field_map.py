@@ -16,7 +16,7 @@ from checker.recordings.logs.field_map import (
     LATE_NS,
     MESSAGE,
     Constant,
-    Meaning,
+    FieldMap,
     Regex,
     Source,
 )
@@ -49,7 +49,7 @@ _A_FIELD = "the name of a field of the log"
 _A_SOURCE = "the name of a field of the log, or {is: VALUE} for a constant"
 
 
-def load(path: Path) -> Meaning:
+def load(path: Path) -> FieldMap:
     """Read a field map, given its path or the name of a shipped one. Raises UserError, ScenarioError."""
     if str(path) in SHIPPED and not path.is_file():
         path = SHIPPED[str(path)]
@@ -61,7 +61,7 @@ def load(path: Path) -> Meaning:
     except InvalidValueError as wrong:
         raise ScenarioError([Problem(str(path), None, "", wrong.found, wrong.remedy)]) from None
     nowhere: Source = ""
-    found = Meaning(
+    found = FieldMap(
         time=fields.get("time", value_parsers.text(_A_FIELD), DATE),
         event=fields.get("event", value_parsers.text(_A_FIELD), MESSAGE),
         events=fields.need("events", _events, {}, f"rules for some of {', '.join(EVENTS)}"),

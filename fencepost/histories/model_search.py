@@ -28,7 +28,7 @@ ADVICE_S = 1.0
 def validate(model: str, settings: Mapping[str, Any], seconds: float, megabytes: int) -> None:
     """Raise UserError for an unknown model or an unusable budget."""
     if registry.is_own(model):
-        registry.look_in(Path.cwd())
+        registry.extend_import_path(Path.cwd())
     try:
         create(model, settings)
         Budget(seconds, megabytes)
@@ -41,7 +41,7 @@ def check(path: Path, how: Reading, options: checker.Options) -> checker.Results
     assert how.model is not None
     started = time.perf_counter()
     records, odd = read_file(path, how.format, how.layout)
-    warnings = (*odd, *(suspicion.words() for suspicion in lint(records)))
+    warnings = (*odd, *(suspicion.describe() for suspicion in lint(records)))
     try:
         keyed = how.model in MODELS and not how.independent and key_and_client_inference.has_keyed_values(records)
         if keyed:

@@ -56,7 +56,7 @@ class Answer:
     mark: Mark = Mark.FINE
 
 
-class Trial:
+class AdapterChecks:
     """Runs the checks on clients that have already started.
 
     Afterwards `lease` is the observed expiry behaviour, as a value of `Promises.lease`, or None if it is unknown.

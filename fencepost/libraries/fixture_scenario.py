@@ -26,7 +26,7 @@ FAULTS: Mapping[str, Sequence[Mapping[str, Any]]] = {
     "kill": ({"target": "one", "for": 2},),
 }
 #: The fault-free time before the first fault and after each one.
-CALM_S = 3
+FAULT_FREE_S = 3
 
 
 def header(adapter: Callable[..., Any] | str | Path, name: str, server: str | None) -> dict[str, Any]:
@@ -69,7 +69,7 @@ def scenario(
 
     Without `time_limit`, the run is just long enough for the faults that are given by name rather than as mappings.
     """
-    at_s = CALM_S
+    at_s = FAULT_FREE_S
     nemesis = []
     for fault in faults:
         if isinstance(fault, str):
@@ -82,7 +82,7 @@ def scenario(
             for part in FAULTS[fault]:
                 from_s = begun_s + part.get("after", 0)
                 nemesis.append({"fault": fault, "target": part["target"], "at": f"{from_s}s", "for": f"{part['for']}s"})
-                at_s = max(at_s, from_s + part["for"] + CALM_S)
+                at_s = max(at_s, from_s + part["for"] + FAULT_FREE_S)
         else:
             nemesis.append(dict(fault))
     usual = {
@@ -96,7 +96,7 @@ def scenario(
     }
     return {
         **header(adapter, name, server),
-        "time_limit": time_limit or f"{max(at_s, 2 * CALM_S)}s",
+        "time_limit": time_limit or f"{max(at_s, 2 * FAULT_FREE_S)}s",
         "workload": {**usual, **workload},
         **({"nemesis": nemesis} if nemesis else {}),
     }

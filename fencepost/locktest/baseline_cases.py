@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from fencepost.locktest.case_builder import RIVAL, VICTIM, Case, Script
-from fencepost.locktest.lock_under_test import Subject
+from fencepost.locktest.lock_under_test import LockUnderTest
 
 NO_FAULT = "no fault"
 #: Step ids: the call under test, the victim's earlier grant, and the rival's grant that blocks the call.
@@ -41,7 +41,7 @@ class Situation:
         """Whether the call returns only after the other client has released the lock."""
         return self.wait_s == WAIT_S
 
-    def start(self, subject: Subject, lease_s: float = 0) -> Script:
+    def start(self, subject: LockUnderTest, lease_s: float = 0) -> Script:
         """Return a script in which the call has just started."""
         script = Script(subject, lease_s, warm=self.warm)
         if self.contended:
@@ -62,7 +62,7 @@ class Situation:
         if self.do != "release":
             script.release(self.grant)
 
-    def traced(self, subject: Subject) -> Case:
+    def traced(self, subject: LockUnderTest) -> Case:
         script = self.start(subject)
         if self.do is None:
             script.sleep(script.expiry_s)
@@ -81,7 +81,7 @@ REFUSED = Situation("refused", "trying a held lock", "acquire", contended=True)
 WAIT = Situation("wait", "waiting for the lock", "acquire", contended=True, wait_s=WAIT_S)
 
 
-def of(subject: Subject) -> Iterator[Situation]:
+def of(subject: LockUnderTest) -> Iterator[Situation]:
     yield ACQUIRE
     yield Situation("release", "releasing", "release")
     yield WAIT

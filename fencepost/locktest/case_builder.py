@@ -6,7 +6,7 @@ import math
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
-from fencepost.locktest.lock_under_test import Subject, with_nodes
+from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
 from nemesis.kinds import Value
@@ -73,7 +73,7 @@ class Script:
     or a fault's healing) that the next step or fault waits for.
     """
 
-    def __init__(self, subject: Subject, lease_s: float = 0, *, warm: bool = True) -> None:
+    def __init__(self, subject: LockUnderTest, lease_s: float = 0, *, warm: bool = True) -> None:
         self.subject = subject
         # Many locks take only whole seconds, which must fail only the cases that test fractional leases.
         self.lease_s = max(math.ceil(lease_s), subject.lease_s)

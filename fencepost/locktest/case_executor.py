@@ -17,10 +17,10 @@ from checker.history import Event
 from cluster.errors import PlaceError
 from cluster.wire import log
 from fencepost.atomic_files import write_json
-from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, Answer, Trial
+from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, Answer
 from fencepost.locktest import case_directories, case_subprocess, proxy_false_alarms
 from fencepost.locktest.case_builder import Case
-from fencepost.locktest.lock_under_test import Subject
+from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.run_folder import RunFolder
 from fencepost.runs import analysis, phases
 from fencepost.runs.interrupts import Interrupts
@@ -53,7 +53,7 @@ class Attempt:
 
 
 class Executor:
-    def __init__(self, subject: Subject, folder: RunFolder, server: Service) -> None:
+    def __init__(self, subject: LockUnderTest, folder: RunFolder, server: Service) -> None:
         self._subject = subject
         self._folder = folder
         self._servers = tuple(str(server.place.address(node)) for node in server.place.nodes)
@@ -122,7 +122,7 @@ class Executor:
         workload = replace(base.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))
         async with started(self._shared(replace(base, workload=workload), folder), folder) as service:
             assert service.clients.processes is not None
-            return [answer async for answer in Trial(service.clients.processes, self._subject.promises).run()]
+            return [answer async for answer in AdapterChecks(service.clients.processes, self._subject.promises).run()]
 
     def _new_folder(self, name: str) -> RunFolder:
         name = folder_name(name)

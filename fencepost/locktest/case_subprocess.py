@@ -56,7 +56,7 @@ async def run(scenario: Scenario, folder: RunFolder) -> str | None:
 
 def _main() -> None:
     scenario, store = pickle.load(sys.stdin.buffer)
-    registry.look_in(*([scenario.path.parent] if scenario.path else []), Path.cwd())
+    registry.extend_import_path(*([scenario.path.parent] if scenario.path else []), Path.cwd())
     runner.run(scenario, store, Console(quiet=True))
 
 

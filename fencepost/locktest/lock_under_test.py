@@ -21,7 +21,7 @@ PERMITS_MAX = 16
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class LockUnderTest:
     """The lock under test: its adapter, its promises and the test's options.
 
     `base` is a scenario with the fields that all cases share.
@@ -60,7 +60,7 @@ class Subject:
         return 0 if self.promises.lease == "never" else lease_s
 
 
-def subject_of(scenario: Scenario) -> Subject:
+def subject_of(scenario: Scenario) -> LockUnderTest:
     """Return the lock under test of a validated scenario with a `test` field. Raises UserError."""
     adapter, test = adapters.of(scenario), scenario.test
     assert adapter is not None
@@ -69,7 +69,7 @@ def subject_of(scenario: Scenario) -> Subject:
     if promises.permits > PERMITS_MAX:
         raise UserError(f"{adapter.name} has {promises.permits} permits; configure at most {PERMITS_MAX} for the test")
     nodes = node_counts(systems.create(scenario.system)).least
-    return Subject(adapter, promises, with_nodes(replace(scenario, test=None, expect=Expectation()), nodes), test)
+    return LockUnderTest(adapter, promises, with_nodes(replace(scenario, test=None, expect=Expectation()), nodes), test)
 
 
 def with_nodes(scenario: Scenario, nodes: int) -> Scenario:

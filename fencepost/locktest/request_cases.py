@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from fencepost.locktest.baseline_cases import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
 from fencepost.locktest.baseline_requests import Request
 from fencepost.locktest.case_builder import CALL_S, EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
-from fencepost.locktest.lock_under_test import Subject
+from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
 from nemesis.named_events import HEALED, TIMEOUT
 
@@ -29,7 +29,7 @@ FAULT, SECOND = "fault", "second"
 class _Run:
     """A case's script, built up to the moment at which the proxy has caught the targeted request or reply."""
 
-    def __init__(self, subject: Subject, situation: Situation, request: Request, fault: RequestFault) -> None:
+    def __init__(self, subject: LockUnderTest, situation: Situation, request: Request, fault: RequestFault) -> None:
         self.situation = situation
         self.fault = fault
         hold_s = THOROUGH_TIMEOUT_S if subject.thorough else TIMEOUT_S
@@ -178,7 +178,7 @@ def _suspect(situation: Situation, request: Request, fault: RequestFault) -> Sus
     return Suspect(request.label, "a contended acquire" if contended else situation.do or "the background", late)
 
 
-def cases(subject: Subject, situation: Situation, request: Request) -> Iterator[Case]:
+def cases(subject: LockUnderTest, situation: Situation, request: Request) -> Iterator[Case]:
     slug = re.sub(r"\W+", "-", request.name).strip("-")
     for fault in (*FAULTS, *(THOROUGH_FAULTS if subject.thorough else ())):
         if request.answered or not fault.on_reply:

@@ -49,7 +49,7 @@ def suspect(attempt: Attempt) -> Suspect | None:
     assert attempt.history is not None
     assert attempt.outcome.results is not None
     finding = finding_of(attempt, min(attempt.violated, key=severity))
-    if label := request_diagram.intruder(
+    if label := request_diagram.third_party_release(
         finding.to_dict(), attempt.history.events, log.read(attempt.outcome.folder.wire)
     ):
         return Suspect(label, "release", late=True)

@@ -21,7 +21,7 @@ from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
 from fencepost.locktest import case_directories, html_report, result, summary, terminal
 from fencepost.locktest.case_executor import Executor, started
-from fencepost.locktest.lock_under_test import Subject, subject_of
+from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.merged_outcome import merged
 from fencepost.locktest.result import LockTestResult, State
 from fencepost.locktest.scheduler import Findings, Scheduler
@@ -48,7 +48,7 @@ def run(scenario: Scenario, store: Path, console: Console, jobs: int | None = No
 
 
 def _run(
-    scenario: Scenario, subject: Subject, store: Path, console: Console, jobs: int | None
+    scenario: Scenario, subject: LockUnderTest, store: Path, console: Console, jobs: int | None
 ) -> tuple[LockTestResult, Outcome]:
     base = subject.base
     if (lacking := missing(systems.create(base.system, None, base.server_version))) is not None:
@@ -76,7 +76,7 @@ def _run(
 
 
 class _Test:
-    def __init__(self, subject: Subject, folder: RunFolder, jobs: int | None) -> None:
+    def __init__(self, subject: LockUnderTest, folder: RunFolder, jobs: int | None) -> None:
         self._subject = subject
         self._folder = folder
         self._jobs = jobs

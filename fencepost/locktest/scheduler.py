@@ -31,7 +31,7 @@ from fencepost.locktest.baseline_requests import Request
 from fencepost.locktest.case_builder import Case
 from fencepost.locktest.case_executor import Attempt, Executor
 from fencepost.locktest.guarantee_states import EXCLUSION, state_of
-from fencepost.locktest.lock_under_test import Subject
+from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.result import State
 from fencepost.locktest.root_causes import Cause
 
@@ -70,7 +70,7 @@ class Findings:
 
 
 class Scheduler:
-    def __init__(self, subject: Subject, executor: Executor, findings: Findings, jobs: int) -> None:
+    def __init__(self, subject: LockUnderTest, executor: Executor, findings: Findings, jobs: int) -> None:
         self._subject = subject
         self._executor = executor
         self._findings = findings

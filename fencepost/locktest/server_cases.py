@@ -12,7 +12,7 @@ from cluster.systems.server import Server
 from fencepost.locktest.baseline_cases import OWN
 from fencepost.locktest.case_builder import OTHER_KEY, RIVAL, VICTIM, Case, Script
 from fencepost.locktest.case_subprocess import needs_namespaces
-from fencepost.locktest.lock_under_test import Subject, with_nodes
+from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.locktest.standard_cases import JUMPS_NS, holding
 from fencepost.scenario import fault_plan
 from nemesis.kinds import CLOCK, KILL, PARTITION
@@ -25,7 +25,7 @@ RECONNECT_S = 20.0
 CLUSTER_NODES = 3
 
 
-def cases(subject: Subject) -> Iterator[Case]:
+def cases(subject: LockUnderTest) -> Iterator[Case]:
     base = subject.base
     script = holding(subject, LEASE_S)
     script.release(OWN)  # a second grant exposes a token counter that the restart resets
@@ -51,7 +51,7 @@ def cases(subject: Subject) -> Iterator[Case]:
         yield from _failovers(subject, cluster.nodes)
 
 
-def _failovers(subject: Subject, nodes: int) -> Iterator[Case]:
+def _failovers(subject: LockUnderTest, nodes: int) -> Iterator[Case]:
     system = systems.create(subject.base.system)
     if isinstance(system, Server) and system.shards:  # any of which may hold the key
         for primary, replica in system.shards:
@@ -78,7 +78,7 @@ def _failovers(subject: Subject, nodes: int) -> Iterator[Case]:
         yield script.case("server-down", FAILOVER, "a client acquires while one server is down", nodes=nodes)
 
 
-def _failover(subject: Subject, target: str | tuple[str, ...], lagging: tuple[str, str] | None) -> Script:
+def _failover(subject: LockUnderTest, target: str | tuple[str, ...], lagging: tuple[str, str] | None) -> Script:
     """Return a script that kills the nodes `target` while a client holds the lock.
 
     `lagging` names a primary and a replica whose link is cut first, so that the replica misses the grant.

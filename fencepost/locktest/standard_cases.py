@@ -19,7 +19,7 @@ from fencepost.locktest.case_builder import (
     Case,
     Script,
 )
-from fencepost.locktest.lock_under_test import Subject
+from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.request_cases import STALLED, THOROUGH_TIMEOUT_S, TIMEOUT_S
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, DROP_REQUEST, HOLD_REPLY
 from nemesis.named_events import HEALED
@@ -39,7 +39,7 @@ LONG_S, THOROUGH_LONG_S = 11, (65, 310)
 LATE_S = 7.0
 
 
-def cases(subject: Subject) -> Iterator[Case]:
+def cases(subject: LockUnderTest) -> Iterator[Case]:
     if not subject.adapter.makes_locks:
         yield from _waits(subject)
         yield from _names(subject)
@@ -54,20 +54,20 @@ def cases(subject: Subject) -> Iterator[Case]:
         yield from _reuse(subject)
 
 
-def holding(subject: Subject, lease_s: float = 0) -> Script:
+def holding(subject: LockUnderTest, lease_s: float = 0) -> Script:
     """Return a script in which the client under test has acquired the lock."""
     script = Script(subject, lease_s)
     script.acquire(OWN, VICTIM)
     return script
 
 
-def _blocked(subject: Subject, lease_s: float = 0) -> Script:
+def _blocked(subject: LockUnderTest, lease_s: float = 0) -> Script:
     script = Script(subject, lease_s)
     script.acquire(BLOCKER, RIVAL)
     return script
 
 
-def _waits(subject: Subject) -> Iterator[Case]:
+def _waits(subject: LockUnderTest) -> Iterator[Case]:
     for wait_s in (LONG_S, *(THOROUGH_LONG_S if subject.thorough else ())):
         script = _blocked(subject, wait_s + LATE_S + 2)
         script.timeout_s = LATE_S
@@ -111,7 +111,7 @@ def _waits(subject: Subject) -> Iterator[Case]:
     yield script.case("waiter-overtaken", PAUSED, "a waiter is woken, but another client acquires the lock first")
 
 
-def _names(subject: Subject) -> Iterator[Case]:
+def _names(subject: LockUnderTest) -> Iterator[Case]:
     """Yield cases that check that two locks with similar names do not block each other.
 
     Libraries turn names into keys, paths or numbers, and may lose a part of them on the way.
@@ -127,7 +127,7 @@ def _names(subject: Subject) -> Iterator[Case]:
         yield script.case(f"names-{name}", NO_FAULT, title, event="names").prefixed(prefix)
 
 
-def _leases(subject: Subject) -> Iterator[Case]:
+def _leases(subject: LockUnderTest) -> Iterator[Case]:
     for hold_s in (0, *(THOROUGH_LONG_S if subject.thorough and subject.promises.lease != "ends" else ())):
         script = holding(subject)
         script.sleep(hold_s)
@@ -157,7 +157,7 @@ def _leases(subject: Subject) -> Iterator[Case]:
         )
 
 
-def _holder_faults(subject: Subject) -> Iterator[Case]:
+def _holder_faults(subject: LockUnderTest) -> Iterator[Case]:
     script = _blocked(subject)
     script.acquire(CALL, VICTIM, wait_s=script.expiry_s + LATE_S + 2)
     script.detach()
@@ -182,7 +182,7 @@ def _holder_faults(subject: Subject) -> Iterator[Case]:
         yield script.case(name, row, f"{title} until its lock expires")
 
 
-def _outages(subject: Subject) -> Iterator[Case]:
+def _outages(subject: LockUnderTest) -> Iterator[Case]:
     # One lost message does not expose a lock that fails open only once its retries or its health check have failed.
     modes = () if subject.adapter.makes_locks else (("reset", "are refused"), ("silent", "go silent"))
     for mode, title in modes:
@@ -227,7 +227,7 @@ def _outages(subject: Subject) -> Iterator[Case]:
         yield script.case("renewal-in-outage", DISCONNECTED, "a renewal is attempted during a 10 s outage")
 
 
-def _stale_replies(subject: Subject) -> Iterator[Case]:
+def _stale_replies(subject: LockUnderTest) -> Iterator[Case]:
     """Yield cases in which replies arrive after their acquires have timed out.
 
     A client that keeps its connection after a timeout mistakes late replies for the answers to later requests. An
@@ -252,7 +252,7 @@ def _stale_replies(subject: Subject) -> Iterator[Case]:
         )
 
 
-def _clocks(subject: Subject) -> Iterator[Case]:
+def _clocks(subject: LockUnderTest) -> Iterator[Case]:
     for direction, jump_ns in JUMPS_NS.items():
         # A lock that compares clients' clocks fails if the holder's is behind or the rival's is ahead.
         client, role = (RIVAL, "competing client") if jump_ns > 0 else (VICTIM, "holder")
@@ -270,7 +270,7 @@ def _clocks(subject: Subject) -> Iterator[Case]:
         )
 
 
-def _usage(subject: Subject) -> Iterator[Case]:
+def _usage(subject: LockUnderTest) -> Iterator[Case]:
     adapter = subject.adapter
     lease_s = max(LATE_S, subject.lease_s)
     for usage in usage_patterns.cases(adapter.usages(), adapter.safe_for, KEY, round(lease_s * 1000)):
@@ -305,7 +305,7 @@ def _usage(subject: Subject) -> Iterator[Case]:
         yield script.case("again-after-loss", USAGE, title, promised="nesting" in adapter.safe_for)
 
 
-def _reuse(subject: Subject) -> Iterator[Case]:
+def _reuse(subject: LockUnderTest) -> Iterator[Case]:
     """Yield cases that acquire with the same lock object after an expiry or a connection error, as programs do."""
 
     def again(script: Script, name: str, title: str) -> Case:

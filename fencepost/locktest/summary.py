@@ -21,7 +21,7 @@ from fencepost.locktest import (
     standard_cases,
 )
 from fencepost.locktest.case_executor import Attempt
-from fencepost.locktest.lock_under_test import Subject
+from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.result import BASICS, CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.scheduler import Findings, starved
 from fencepost.runs.caveats import caveats
@@ -33,7 +33,12 @@ _UNCONFIRMED = "seen once, but not again with separately started clients (if for
 
 
 def summarize(
-    subject: Subject, findings: Findings, folder: Path, server: str, seconds: float, ended: Sequence[tuple[Exit, str]]
+    subject: LockUnderTest,
+    findings: Findings,
+    folder: Path,
+    server: str,
+    seconds: float,
+    ended: Sequence[tuple[Exit, str]],
 ) -> LockTestResult:
     """Return the result of a test from its runs.
 
@@ -114,7 +119,7 @@ def _relative(attempt: Attempt, folder: Path) -> str:
     return str(attempt.outcome.folder.path.relative_to(folder))
 
 
-def _table(subject: Subject, cases: Sequence[CaseResult]) -> dict[str, dict[str, State]]:
+def _table(subject: LockUnderTest, cases: Sequence[CaseResult]) -> dict[str, dict[str, State]]:
     def cell(row: str, claim: str) -> State:
         if claim not in subject.base.checks:
             return State.NOT_PROMISED
@@ -125,7 +130,7 @@ def _table(subject: Subject, cases: Sequence[CaseResult]) -> dict[str, dict[str,
     return {row: {claim: cell(row, claim) for claim in claims} for row in rows}
 
 
-def _gaps(subject: Subject, findings: Findings, cases: Sequence[CaseResult]) -> Iterator[str]:
+def _gaps(subject: LockUnderTest, findings: Findings, cases: Sequence[CaseResult]) -> Iterator[str]:
     """Yield the reasons why the test is incomplete, such as a kind of fault that never took effect."""
     if findings.unusable is not None:
         yield findings.unusable

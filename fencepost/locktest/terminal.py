@@ -16,7 +16,7 @@ from rich.text import Text
 from cluster.plurals import counted
 from fencepost import command_hints
 from fencepost.locktest.result import LockTestResult, State
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 #: How often progress is shown in a terminal, and in a log.
 LIVE_INTERVAL_S, LOG_INTERVAL_S = 0.5, 15.0
@@ -49,7 +49,7 @@ async def show_progress(progress: Callable[[], str], console: Console) -> None:
 
 
 def show(result: LockTestResult, console: Console) -> None:
-    console.print(Text(harmless(f"{result.library} on {result.server}"), style="bold"))
+    console.print(Text(escape_controls(f"{result.library} on {result.server}"), style="bold"))
     for situation, requests in result.protocol.items():
         console.print(Text(f"  {situation}: {', '.join(requests) or 'no requests'}", style="dim"), soft_wrap=True)
     table = Table(box=box.SIMPLE_HEAD, pad_edge=False, collapse_padding=True)
@@ -60,7 +60,7 @@ def show(result: LockTestResult, console: Console) -> None:
     if result.protocol:
         console.print(table)
     for line in details(result):
-        console.print(Text(harmless(line), style="" if line.startswith(" ") else "bold"), soft_wrap=True)
+        console.print(Text(escape_controls(line), style="" if line.startswith(" ") else "bold"), soft_wrap=True)
 
 
 def details(result: LockTestResult) -> Iterator[str]:

@@ -19,9 +19,9 @@ from cluster.places.ownership_markers import Harness
 from cluster.places.ssh.host_config import Host
 from fencepost.exits import Exit, UserError
 from fencepost.run_folder import RunFolder
-from nemesis.fault_journal import Entry, Ledger, unfinished
+from nemesis.fault_ledger import Entry, Ledger, unfinished
 
-Say = Callable[[str], object]
+Notify = Callable[[str], object]
 
 
 @dataclass(slots=True)
@@ -41,7 +41,7 @@ class Report:
         return {"removed": self.removed, "kept": self.kept, "failed": self.failed, "healed": self.healed}
 
 
-def heal(path: Path, say: Say) -> Report:
+def heal(path: Path, say: Notify) -> Report:
     """Heal the faults and remove the resources of the killed run in the directory `path`.
 
     Raises UserError, including when the run is still alive and will heal itself.
@@ -75,7 +75,7 @@ def heal(path: Path, say: Say) -> Report:
     return report
 
 
-def clean(say: Say, *, everything: bool = False, images: bool = False, hosts: Sequence[Host] = ()) -> Report:
+def clean(say: Notify, *, everything: bool = False, images: bool = False, hosts: Sequence[Host] = ()) -> Report:
     """Remove the leftovers of killed runs.
 
     `everything` also removes resources whose run is alive or cannot be checked. `images` also removes outdated node
@@ -99,7 +99,7 @@ def clean(say: Say, *, everything: bool = False, images: bool = False, hosts: Se
     return report
 
 
-def _remove_dead(found: Iterable[Leftover], report: Report, say: Say, everything: bool) -> None:
+def _remove_dead(found: Iterable[Leftover], report: Report, say: Notify, everything: bool) -> None:
     for leftover in found:
         alive = leftover.alive()
         if alive is False or everything:
@@ -110,7 +110,7 @@ def _remove_dead(found: Iterable[Leftover], report: Report, say: Say, everything
             say(f"kept        {leftover.describe()}: {why} (--all removes it)")
 
 
-def _remove(leftover: Leftover, report: Report, say: Say) -> None:
+def _remove(leftover: Leftover, report: Report, say: Notify) -> None:
     try:
         unsaved = leftover.remove()
     except PlaceError as problem:
@@ -122,7 +122,7 @@ def _remove(leftover: Leftover, report: Report, say: Say) -> None:
         say(f"lost        {lost}")
 
 
-def _remove_images(report: Report, say: Say) -> None:
+def _remove_images(report: Report, say: Notify) -> None:
     try:
         client = docker_engine.connect()
         for image in image_build.outdated(client):
@@ -131,7 +131,7 @@ def _remove_images(report: Report, say: Say) -> None:
         _fail(report, say, str(problem))
 
 
-def _remove_image(client: docker.DockerClient, image: str, report: Report, say: Say) -> None:
+def _remove_image(client: docker.DockerClient, image: str, report: Report, say: Notify) -> None:
     try:
         with docker_engine.explained(f"the image {image}"):
             client.images.remove(image)
@@ -143,7 +143,7 @@ def _remove_image(client: docker.DockerClient, image: str, report: Report, say: 
         say(f"removed     the image {image}")
 
 
-def _fail(report: Report, say: Say, problem: str) -> None:
+def _fail(report: Report, say: Notify, problem: str) -> None:
     report.failed.append(problem)
     say(f"failed      {problem}")
 
@@ -157,7 +157,7 @@ def _unfinished(folder: RunFolder) -> Sequence[Entry]:
         raise UserError(f"{folder.ledger}: the record of faults cannot be read: {problem}") from problem
 
 
-def _close(folder: RunFolder, faults: Sequence[Entry], report: Report, say: Say) -> None:
+def _close(folder: RunFolder, faults: Sequence[Entry], report: Report, say: Notify) -> None:
     """Record the faults as healed in the ledger, now that the resources they affected are gone."""
     if not faults:
         return

@@ -131,18 +131,20 @@ def examine(hosts: Sequence[Host] = (), *, accept_new_host_keys: bool = False) -
     unable: dict[str, str] = {}
     files = sorted((Path(workloads.__file__).parent / "scenarios").glob("*.yaml"))
     for path in files:
-        if (why := _unable(path, checks)) is not None:
+        if (why := _why_cannot_run(path, checks)) is not None:
             unable[path.stem] = why
     failed = [check.name for check in checks if not check.ok]
-    return Report(checks, unable, len(files), fault_support.impossible(failed), fault_support.closed(failed))
+    return Report(
+        checks, unable, len(files), fault_support.unsupported_faults(failed), fault_support.unusable_places(failed)
+    )
 
 
-def _unable(path: Path, checks: Sequence[Check]) -> str | None:
+def _why_cannot_run(path: Path, checks: Sequence[Check]) -> str | None:
     try:
         scenario = scenarios.load(path)
     except ScenarioError as problem:
         return str(problem)
-    lacking = fault_support.lacks(scenario, [check.name for check in checks if not check.ok])
+    lacking = fault_support.failed_requirements(scenario, [check.name for check in checks if not check.ok])
     reasons = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
     server = missing(systems.create(scenario.system, None, scenario.server_version))
     return "; ".join([*reasons, *([] if server is None else [server])]) or None
@@ -298,14 +300,14 @@ def _hosts(hosts: Sequence[Host], accept_new: bool) -> list[Check]:
     """Return a check per host, or a single failed check if none can be examined."""
     use = "needed to run a node with --place ssh"
     try:
-        looks = preflight.look(hosts, accept_new=accept_new)
+        looks = preflight.inspect_hosts(hosts, accept_new=accept_new)
     except PlaceError as problem:
         return [Check(HOSTS_CHECK, False, str(problem), use, "install paramiko")]
     checks = []
     for host, found in zip(hosts, looks, strict=True):
         if isinstance(found, str):
             checks.append(Check(HOST_CHECK, False, found, use, "`fencepost docs ssh` says what a host needs"))
-        elif problems := preflight.lacks(host, found, root=True):
+        elif problems := preflight.unmet_requirements(host, found, root=True):
             checks.append(Check(HOST_CHECK, False, f"{host}: {preflight.describe(found)}", use, "; ".join(problems)))
         else:
             checks.append(Check(HOST_CHECK, True, f"{host}: {preflight.describe(found)}", use))

@@ -25,26 +25,26 @@ _VARIANTS: Mapping[str, Mapping[str, Mapping[str, Value]]] = MappingProxyType(
 )
 
 
-def lacks(scenario: Scenario, failed: Collection[str]) -> set[str]:
+def failed_requirements(scenario: Scenario, failed: Collection[str]) -> set[str]:
     """Return the `failed` checks of `fencepost doctor` that prevent the scenario from running."""
-    found = set(closed(failed).get(scenario.place, ()))
+    found = set(unusable_places(failed).get(scenario.place, ()))
     return found.union(*(_lacks(scenario.place, ability, failed) for ability in fault_plan.needs(scenario)))
 
 
-def closed(failed: Collection[str]) -> dict[str, tuple[str, ...]]:
+def unusable_places(failed: Collection[str]) -> dict[str, tuple[str, ...]]:
     """Map each place that cannot run nodes to the failed checks that it requires."""
     found = {place: tuple(name for name in needed if name in failed) for place, needed in NEEDED_BY_PLACE.items()}
     return {place: lacking for place, lacking in found.items() if lacking}
 
 
-def impossible(failed: Collection[str]) -> dict[str, dict[str, str]]:
+def unsupported_faults(failed: Collection[str]) -> dict[str, dict[str, str]]:
     """Map each usable place to the faults that it cannot inject into lockd, with the reasons."""
     found: dict[str, dict[str, str]] = {}
     for place in places.names():
-        if place in closed(failed) or places.takes_servers(place):
+        if place in unusable_places(failed) or places.takes_servers(place):
             continue
         able = usable(places.load(place).capabilities, systems.create("lockd"))
-        able |= fault_plan.by_testbed(place, library=True)
+        able |= fault_plan.harness_capabilities(place, library=True)
         found[place] = {}
         for kind in KINDS.keys() - {RANDOM}:
             for label, options in _VARIANTS.get(kind, {kind: {}}).items():

@@ -27,8 +27,8 @@ from fencepost.report.glossary import CLAIMS, VERDICTS
 from fencepost.report.hold_intervals import grants_of
 from fencepost.report.key_lanes import Lanes, lanes
 from fencepost.report.leaders import leaders
-from fencepost.report.template_cache import Compiled
-from fencepost.terminal_escaping import harmless
+from fencepost.report.template_cache import TemplateCache
+from fencepost.terminal_escaping import escape_controls
 
 #: The most findings shown per claim, and operations per finding.
 FINDINGS_MAX = 50
@@ -38,7 +38,7 @@ FAULT_ROWS = 12
 
 
 @dataclass(frozen=True, slots=True)
-class About:
+class RunInfo:
     """Optional information about a run that is not in its history."""
 
     title: str = "history"
@@ -59,7 +59,7 @@ class About:
 def templates() -> jinja2.Environment:
     environment = jinja2.Environment(
         loader=jinja2.PackageLoader("fencepost", "templates"),
-        bytecode_cache=Compiled(),
+        bytecode_cache=TemplateCache(),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         finalize=lambda value: _shown(value) if isinstance(value, str) else value,
@@ -72,7 +72,7 @@ def templates() -> jinja2.Environment:
     return environment
 
 
-def render(events: Sequence[Event], results: Mapping[str, Any], about: About) -> str:
+def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) -> str:
     """Return the page. `results` has the shape of `results.json`; `events` may be damaged or empty."""
     calls = pair(events)
     end = max((event.time for event in events), default=0)
@@ -81,7 +81,9 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: About) ->
     found_faults = plot_data.faults(events)
     clock_offsets = clocks.offsets(events)
     violation = story.chosen(results)
-    explanation = None if violation is None else story.tell(*violation, events, about.clock_error, about.wire)
+    explanation = (
+        None if violation is None else story.explain_finding(*violation, events, about.clock_error, about.wire)
+    )
     page = (
         templates()
         .get_template("report.html")
@@ -120,7 +122,7 @@ def _plots(
     drawn: Lanes,
     points: plot_data.Points,
     found_faults: Sequence[plot_data.Fault],
-    explanation: story.Story | None,
+    explanation: story.Explanation | None,
 ) -> dict[str, Any]:
     processes, nodes, endings = plot_data.Names(), plot_data.Names(), plot_data.Names()
     return {
@@ -163,7 +165,7 @@ def _plots(
 def _shown(value: Any) -> Any:
     """Escape control characters, including bidirectional ones, in all nested strings."""
     if isinstance(value, str):
-        return value if isinstance(value, Markup) else harmless(value)
+        return value if isinstance(value, Markup) else escape_controls(value)
     if isinstance(value, dict):
         return {name: _shown(item) for name, item in value.items()}
     # Skip columns of numbers, which are long and contain no text.
@@ -215,7 +217,8 @@ def _finding(finding: Mapping[str, Any], by_index: Mapping[int, Call]) -> dict[s
         "operations": [_operation(operation, by_index) for operation in operations[:OPERATIONS_MAX]],
         "more": max(0, len(operations) - OPERATIONS_MAX),
         "faults": [
-            f"{fault.get('kind')} of {plot_data.words(fault.get('targets') or [])}" for fault in finding["faults"]
+            f"{fault.get('kind')} of {plot_data.format_value(fault.get('targets') or [])}"
+            for fault in finding["faults"]
         ]
         if finding.get("faults")
         else [],
@@ -230,8 +233,8 @@ def _operation(operation: Mapping[str, Any], by_index: Mapping[int, Call]) -> di
     return {
         **operation,
         "client": operation.get("process") if call is None else call.client,
-        "asked": plot_data.words(invoke.value or {}) if invoke else "",
-        "answer": plot_data.words(completion.value or {}) if completion else "",
+        "asked": plot_data.format_value(invoke.value or {}) if invoke else "",
+        "answer": plot_data.format_value(completion.value or {}) if completion else "",
         "type": "open" if end is None else operation.get("type"),
     }
 

@@ -19,8 +19,8 @@ from fencepost.report import plot_data, slow_calls
 from fencepost.report.call_pairing import Call, Ending, pair
 from fencepost.report.glossary import MEANING_WITHOUT_LEASE, MEANINGS
 from fencepost.report.hold_intervals import Grant, grants_of
-from fencepost.report.leaders import Reign, leaders
-from fencepost.report.phrases import asked_and_answered, describe_fault, headline, lasting
+from fencepost.report.leaders import LeadershipPeriod, leaders
+from fencepost.report.phrases import asked_and_answered, describe_fault, format_seconds, headline
 from fencepost.report.request_diagram import Diagram, diagram
 
 #: The order in which violations are explained: those that directly harm a client come first.
@@ -89,7 +89,7 @@ class Row:
 
 
 @dataclass(frozen=True, slots=True)
-class Story:
+class Explanation:
     """A violation's explanation.
 
     `both` is the interval in which two clients held the lock, and `start` and `end` bound the timeline, all in ns.
@@ -111,7 +111,7 @@ class Story:
 
 
 @dataclass(slots=True)
-class _Scene:
+class _ExplanationBuilder:
     """The calls and grants of a finding, and the steps collected so far."""
 
     key: str | None
@@ -124,7 +124,7 @@ class _Scene:
     cause: Call | None = None
     steps: list[tuple[Step, int]] = field(default_factory=list)
 
-    def tell(self, time: int, what: str, more: str = "", about: int = -1) -> None:
+    def add_step(self, time: int, what: str, more: str = "", about: int = -1) -> None:
         """Add a step. `about` is the index of the event that starts the step's bar on the timeline."""
         self.steps.append((Step(time, what, more), about))
 
@@ -151,13 +151,13 @@ def found(results: Mapping[str, Any], claim: str, number: int) -> tuple[str, Map
     return (claim, violations[number - 1]) if number <= len(violations) else None
 
 
-def tell(
+def explain_finding(
     claim: str,
     finding: Mapping[str, Any],
     events: Sequence[Event],
     clock_error: float = 0.0,
     wire: Sequence[Record] = (),
-) -> Story:
+) -> Explanation:
     """Explain a finding, given in the form that it has in `results.json`."""
     calls = pair(events)
     cited = {operation["index"] for operation in finding.get("operations") or ()}
@@ -167,7 +167,7 @@ def tell(
     endless = bool(data.get("endless"))
     promises = Promises(lease="never", survives=EVERYTHING) if endless else None
     grants = grants_of(events, Options(clock_error, promises=promises))
-    scene = _Scene(
+    scene = _ExplanationBuilder(
         finding.get("key"),
         [call for call in calls if call.invoke.index in cited],
         {one.index: one for one in grants if one.index in cited},
@@ -191,7 +191,7 @@ def tell(
         cited.add(cause.call.invoke.index)
         scene.calls.append(cause.call)
         scene.cause = cause.call
-        scene.tell(cause.time, cause.what, cause.more, cause.call.invoke.index)
+        scene.add_step(cause.time, cause.what, cause.more, cause.call.invoke.index)
     if claim == "available":
         _add_last_holder(scene)
     start, end = _frame(scene, both)
@@ -204,18 +204,18 @@ def tell(
     for position, fault in enumerate(faults[:FAULTS_MAX]):
         what = describe_fault(fault.kind, fault.targets, fault.shape).rstrip(".")
         until = "" if fault.healed is None or fault.healed > end else f", until {fault.healed / 1e9:.3f} s"
-        scene.tell(fault.start, what, f"{until}.", -10 - position)
+        scene.add_step(fault.start, what, f"{until}.", -10 - position)
     for place, reign in enumerate(reigns):
         rivals = [other.node for other in reigns if other.term == reign.term is not None]
         if len(rivals) > 1 and rivals[0] == reign.node:
-            scene.tell(
+            scene.add_step(
                 reign.time,
                 f"{', '.join(rivals[:-1])} and {rivals[-1]} lead at once",
                 ", in the same term.",
                 -100 - place,
             )
         elif len(rivals) < 2 and reign.time > start:
-            scene.tell(reign.time, f"{reign.node} leads", ".", -100 - place)
+            scene.add_step(reign.time, f"{reign.node} leads", ".", -100 - place)
     steps = _chosen_steps(scene.steps)
     numbers = {about: number for number, (_, about) in enumerate(steps, 1) if about != -1}
     rows = [
@@ -224,7 +224,7 @@ def tell(
         *_client_rows(scene, numbers),
     ]
     margin = max((end - start) // 12, 1_000_000)
-    return Story(
+    return Explanation(
         claim,
         headline(claim, finding, None if both is None else both[1] - both[0]),
         tuple(step for step, _ in steps),
@@ -239,7 +239,7 @@ def tell(
     )
 
 
-def _end_as_found(scene: _Scene, data: Mapping[str, Any]) -> None:
+def _end_as_found(scene: _ExplanationBuilder, data: Mapping[str, Any]) -> None:
     """Order the finding's two overlapping grants first, and end the earlier one at the time that the checker gave.
 
     That time reflects the lock's promises and exemptions, which the history alone does not show.
@@ -283,7 +283,7 @@ def _both(grants: Sequence[Grant]) -> tuple[int, int] | None:
     return (other.start, until) if until > other.start else None
 
 
-def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int] | None) -> None:
+def _operations(scene: _ExplanationBuilder, finding: Mapping[str, Any], both: tuple[int, int] | None) -> None:
     roles = {operation["index"]: operation.get("role", "") for operation in finding.get("operations") or ()}
     earlier: Grant | None = None
     for call in sorted(
@@ -295,7 +295,7 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
             # Without a reply, only the call's start is known.
             time = call.invoke.time if call.completion is None or call.ending is Ending.INFO else call.completion.time
             what = f"{client} {asked_and_answered(call)}"
-            scene.tell(time, what, _role(roles, call), call.invoke.index)
+            scene.add_step(time, what, _role(roles, call), call.invoke.index)
             continue
         lease = "" if grant.lease is None else f", for {_seconds(grant.lease)}"
         where = ""
@@ -307,10 +307,12 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         if both is not None and earlier is not None and grant.start == both[0]:
             # A recording does not say whether the lock was given too early or kept too long.
             early = (
-                "" if scene.self_recorded else f", so this is {lasting(earlier.in_force_until - grant.start)} too early"
+                ""
+                if scene.self_recorded
+                else f", so this is {format_seconds(earlier.in_force_until - grant.start)} too early"
             )
             still = f" Client {earlier.client} still holds it{early}."
-        scene.tell(
+        scene.add_step(
             grant.start,
             f"{client} gets {grant.key}{' as well' if again else ''}",
             f"{where}{lease}.{number}{still}",
@@ -327,11 +329,11 @@ def _operations(scene: _Scene, finding: Mapping[str, Any], both: tuple[int, int]
         over = f"{client} releases {earlier.key}" if released else f"{client}'s lease expires"
         if released and not (scene.self_recorded or earlier.released):
             over = f"{client} no longer relies on {earlier.key}"
-        scene.tell(both[1], over, ".", END_OF_FIRST)
+        scene.add_step(both[1], over, ".", END_OF_FIRST)
 
 
 def _cause(
-    claim: str, scene: _Scene, both: tuple[int, int] | None, calls: Sequence[Call], grants: Sequence[Grant]
+    claim: str, scene: _ExplanationBuilder, both: tuple[int, int] | None, calls: Sequence[Call], grants: Sequence[Grant]
 ) -> slow_calls.Cause | None:
     if both is not None:
         first, second = sorted([*scene.grants.values()][:2], key=lambda grant: grant.start)
@@ -341,11 +343,11 @@ def _cause(
     return None
 
 
-def _add_last_holder(scene: _Scene) -> None:
+def _add_last_holder(scene: _ExplanationBuilder) -> None:
     """Add the step in which the last holder released the lock, which shows that it was free."""
     last = min(scene.grants.values(), key=lambda grant: grant.start, default=None)
     if last is not None and last.released == "ok":
-        scene.tell(last.believed, f"Client {last.client} releases {last.key}", ".", END_OF_FIRST)
+        scene.add_step(last.believed, f"Client {last.client} releases {last.key}", ".", END_OF_FIRST)
 
 
 def _role(roles: Mapping[int, str], call: Call) -> str:
@@ -358,7 +360,7 @@ def _seconds(ns: int) -> str:
     return f"{ns / 1e9:.3f}".rstrip("0").rstrip(".") + " s"
 
 
-def _frame(scene: _Scene, both: tuple[int, int] | None) -> tuple[int, int]:
+def _frame(scene: _ExplanationBuilder, both: tuple[int, int] | None) -> tuple[int, int]:
     """Return the time range, in ns, that covers the finding's calls and the overlap of its holders."""
     times = [call.invoke.time for call in scene.calls]
     times += [call.completion.time for call in scene.calls if call.completion is not None]
@@ -389,7 +391,7 @@ def _fault_rows(faults: Sequence[plot_data.Fault], last: int, numbers: Mapping[i
     return rows
 
 
-def _leader_rows(reigns: Sequence[Reign], numbers: Mapping[int, int]) -> list[Row]:
+def _leader_rows(reigns: Sequence[LeadershipPeriod], numbers: Mapping[int, int]) -> list[Row]:
     rows: dict[int, list[Bar]] = {}
     for place, reign in enumerate(reigns):
         text = reign.node if reign.term is None else f"{reign.node}, term {reign.term}"
@@ -398,13 +400,13 @@ def _leader_rows(reigns: Sequence[Reign], numbers: Mapping[int, int]) -> list[Ro
     return [Row("leader" if not position else "other leader", tuple(rows[row])) for position, row in enumerate(chosen)]
 
 
-def _begins(scene: _Scene, call: Call) -> int:
+def _begins(scene: _ExplanationBuilder, call: Call) -> int:
     """Return the time in ns at which a call's bar starts: when it got its grant, or else when it was invoked."""
     grant = scene.grants.get(call.invoke.index)
     return call.invoke.time if grant is None else grant.start
 
 
-def _client_rows(scene: _Scene, numbers: Mapping[int, int]) -> list[Row]:
+def _client_rows(scene: _ExplanationBuilder, numbers: Mapping[int, int]) -> list[Row]:
     rows: dict[tuple[int | str, bool], list[Bar]] = {}
     where: dict[int | str, str] = {}
     drawn: list[Grant] = []

@@ -10,7 +10,7 @@ from checker.check import exemptions_of
 from checker.history import Event
 from checker.lock import overlaps
 from checker.lock.grant_intervals import Terms, by_time, reentries, uses
-from checker.lock.ordered_exclusion import Clash, Hold, Undecided
+from checker.lock.ordered_exclusion import Hold, Overlap, Undecided
 from checker.lock.sharing_policies import Permits, ReadersAndWriters
 from checker.lock.tokenless_exclusion import in_any_order
 from checker.operations import Operation, readable_operations
@@ -94,11 +94,11 @@ def _grants_of_key(
         )
 
 
-def _clashes(operations: Sequence[Operation], holds: Sequence[Hold], terms: Terms, promises: Promises) -> list[Clash]:
+def _clashes(operations: Sequence[Operation], holds: Sequence[Hold], terms: Terms, promises: Promises) -> list[Overlap]:
     if promises.several:
         found = in_any_order(holds, ReadersAndWriters() if promises.shared else Permits(promises.permits))
     else:
-        found = overlaps.clashes(operations, terms, ordered=promises.tokens != "none", prefilter=True)
+        found = overlaps.find_overlaps(operations, terms, ordered=promises.tokens != "none", prefilter=True)
     return [] if isinstance(found, Undecided) else found
 
 

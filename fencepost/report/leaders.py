@@ -10,7 +10,7 @@ from fencepost.report import plot_data
 
 
 @dataclass(frozen=True, slots=True)
-class Reign:
+class LeadershipPeriod:
     """A period of leadership, in ns: from when a node was seen as leader until a leader of another term was seen.
 
     Simultaneous leaders are drawn in different rows.
@@ -23,7 +23,7 @@ class Reign:
     row: int
 
 
-def leaders(events: Iterable[Event], last: int) -> list[Reign]:
+def leaders(events: Iterable[Event], last: int) -> list[LeadershipPeriod]:
     """Return all observed periods of leadership.
 
     Two leaders in one term are a bug, so neither ends the other's period.
@@ -35,5 +35,5 @@ def leaders(events: Iterable[Event], last: int) -> list[Reign]:
         end = next((later for later, _, other in seen[position + 1 :] if term is None or other != term), last)
         row = next((row for row, busy in enumerate(ends) if busy <= time), len(ends))
         ends[row : row + 1] = [end]
-        reigns.append(Reign(time, end, node, term, row))
+        reigns.append(LeadershipPeriod(time, end, node, term, row))
     return reigns

@@ -60,7 +60,7 @@ def asked_and_answered(call: Call) -> str:
     if call.ending is Ending.OPEN:
         return f"{asked} and never gets a reply"
     if call.completion is not None and error in GAVE_UP:
-        return f"{asked} and gives up after {lasting(call.completion.time - call.invoke.time)}"
+        return f"{asked} and gives up after {format_seconds(call.completion.time - call.invoke.time)}"
     if call.ending is Ending.INFO:
         return f"{asked}; the outcome is unknown" + (f" ({error})" if error else "")
     if call.ending is Ending.FAIL:
@@ -72,7 +72,7 @@ def asked_and_answered(call: Call) -> str:
     return asked if answer is None else f"{asked} and gets {answer}"
 
 
-def lasting(ns: int) -> str:
+def format_seconds(ns: int) -> str:
     """Format a duration in a unit that does not round it to zero, such as "0.140 s" or "80 µs"."""
     if ns < 1_000:
         return f"{ns} ns"
@@ -88,12 +88,12 @@ def headline(claim: str, finding: Mapping[str, Any], both_ns: int | None) -> str
     processes = {operation.get("process") for operation in finding.get("operations") or ()}
     if both_ns is not None:
         who = f"Two clients held {lock}" if len(processes) > 1 else f"One client held {lock} twice"
-        return f"{who} at once, for {lasting(both_ns)}"
+        return f"{who} at once, for {format_seconds(both_ns)}"
     early_s = (finding.get("data") or {}).get("early_s")
     if claim == "permits" and (beside := (finding.get("data") or {}).get("beside")):
         return f"{len(beside) + 2} clients held {lock} at once, but its limit is {len(beside) + 1}"
     if claim == "mutual-exclusion" and early_s is not None:
-        return f"{lock[0].upper()}{lock[1:]} had a new holder {lasting(round(early_s * 1e9))} too early"
+        return f"{lock[0].upper()}{lock[1:]} had a new holder {format_seconds(round(early_s * 1e9))} too early"
     if claim == "fencing" and kind == "duplicate" and tokens:
         return f"Token {tokens[0]} was issued twice"
     if claim == "fencing" and len(tokens) == 2:

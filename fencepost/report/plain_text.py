@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost.report import timeline_drawing
-from fencepost.report.explanation import Story
-from fencepost.terminal_escaping import harmless
+from fencepost.report.explanation import Explanation
+from fencepost.terminal_escaping import escape_controls
 
 
-def lines(story: Story, width: int) -> Iterator[str]:
+def lines(story: Explanation, width: int) -> Iterator[str]:
     """Yield a violation's explanation as text: headline, timeline, steps, recorded requests and consequences."""
-    yield harmless(story.headline)
+    yield escape_controls(story.headline)
     yield ""
     yield from (line.plain.rstrip()[:width] for line in timeline_drawing.lines(story, width))
     yield from steps(story)
@@ -20,11 +20,11 @@ def lines(story: Story, width: int) -> Iterator[str]:
     yield from story.meaning
 
 
-def requests(story: Story) -> Iterator[str]:
+def requests(story: Explanation) -> Iterator[str]:
     if story.requests is not None:
         yield from ("", "Recorded requests:", *story.requests.lines())
 
 
-def steps(story: Story) -> Iterator[str]:
+def steps(story: Explanation) -> Iterator[str]:
     for position, step in enumerate(story.steps, 1):
-        yield harmless(f"{position}. {step.time / 1e9:.3f} s  {step.what}{step.more}")
+        yield escape_controls(f"{position}. {step.time / 1e9:.3f} s  {step.what}{step.more}")

@@ -128,10 +128,10 @@ def faults(events: Iterable[Event]) -> list[Fault]:
         if fault is None:
             fault = found[identity] = Fault(str(value.get("fault", "")), event.f, event.time)
         if value.get("targets"):
-            fault.targets = words(value["targets"])
+            fault.targets = format_value(value["targets"])
         if isinstance(detail := value.get("detail"), dict):
             fault.shape = str(detail.get("shape") or "")
-            fault.detail = words({name: item for name, item in detail.items() if name != "shape"})
+            fault.detail = format_value({name: item for name, item in detail.items() if name != "shape"})
         if action == "injected":
             fault.state = "took effect"
             fault.evidence = str(value.get("evidence") or "")
@@ -146,13 +146,13 @@ def faults(events: Iterable[Event]) -> list[Fault]:
     return list(found.values())
 
 
-def words(value: Any) -> str:
+def format_value(value: Any) -> str:
     if isinstance(value, dict):
-        return ", ".join(f"{name}: {words(item)}" for name, item in value.items())
+        return ", ".join(f"{name}: {format_value(item)}" for name, item in value.items())
     if isinstance(value, list):
         if value and all(isinstance(item, list) and len(item) == 2 for item in value):
             return " ".join(f"{source}→{target}" for source, target in value)
-        return ", ".join(words(item) for item in value)
+        return ", ".join(format_value(item) for item in value)
     return str(value)
 
 

@@ -13,7 +13,7 @@ from checker.history import Event
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire.log import Record
 from fencepost.report.call_pairing import Call, pair
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 from nemesis.kinds import MESSAGE_FAULTS
 
 ROWS_MAX = 70
@@ -54,7 +54,7 @@ class Diagram:
                 "request": f"├── {row.text} ".ljust(width - left - 1, "─") + ">",
                 "reply": f"│<╌ {row.text} ".ljust(width - left, "╌"),
             }.get(row.arrow, f"{'✗' if row.fault else '●'} {row.text} ")
-            yield harmless(
+            yield escape_controls(
                 f"{row.time / NANOSECONDS:7.3f} s  {lifelines[:left]}{drawn}{lifelines[left + len(drawn) :]}│"
             )
 
@@ -93,7 +93,7 @@ def _client(record: Record) -> int:
     return int(record.client.removeprefix("client-"))
 
 
-def intruder(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> str | None:
+def third_party_release(finding: Mapping[str, Any], events: Sequence[Event], wire: Sequence[Record]) -> str | None:
     """Return the label of a third client's release request that reached the server between two overlapping grants.
 
     Return None if there is no such request.

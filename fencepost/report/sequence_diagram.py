@@ -1,6 +1,6 @@
 """Draws a finding as a sequence diagram of its operations, the surrounding faults and the leaders.
 
-`tell` selects the lines, and `mermaid` and `svg` render them. The SVG needs no script, font or other file.
+`diagram_lines` selects the lines, and `mermaid` and `svg` render them. The SVG needs no script, font or other file.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class Line:
     text: str
 
 
-def tell(events: Sequence[Event], finding: Finding) -> list[Line]:
+def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
     """Return the diagram's lines: the finding's operations, their tokens' acquires, and the key's calls between.
 
     Only the last `LINES_MAX` lines are kept.
@@ -66,7 +66,7 @@ def mermaid(events: Sequence[Event], finding: Finding) -> str:
     """Return the diagram in Mermaid syntax."""
     arrows = {"call": "->>", "answer": "-->>", "lost": "--x"}
     lines = ["sequenceDiagram", f"  participant {NEMESIS}"]
-    for line in tell(events, finding):
+    for line in diagram_lines(events, finding):
         who = f"Note over {line.source}" if line.target is None else f"{line.source}{arrows[line.kind]}{line.target}"
         lines.append(f"  {who}: {_clean(line.text)}")
     return "\n".join(lines) + "\n"
@@ -79,7 +79,7 @@ CHARACTERS_MAX = 60
 
 def svg(events: Sequence[Event], finding: Finding) -> str:
     """Return the diagram as SVG."""
-    lines = tell(events, finding)
+    lines = diagram_lines(events, finding)
     named = {name: None for line in lines for name in (line.source, line.target) if name is not None}
     clients = sorted((name for name in named if name.startswith(_CLIENT)), key=lambda name: int(name[len(_CLIENT) :]))
     columns = [*clients, *sorted(name for name in named if name not in clients and name != NEMESIS), NEMESIS]

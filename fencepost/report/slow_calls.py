@@ -1,6 +1,6 @@
 """Finds a late or slow call that may have caused a violation, since the finding itself seldom cites it.
 
-The descriptions state only what the history shows. `fencepost.report.requests` shows what the call sent.
+The descriptions state only what the history shows. `fencepost.report.request_diagram` shows what the call sent.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from typing import NamedTuple
 from checker.operations import GAVE_UP
 from fencepost.report.call_pairing import Call, Ending
 from fencepost.report.hold_intervals import Grant
-from fencepost.report.phrases import asked_and_answered, lasting
+from fencepost.report.phrases import asked_and_answered, format_seconds
 
 #: A client that waits this long for a reply may have retried its command.
-HELD_UP_NS = 1_000_000_000
+DELAYED_NS = 1_000_000_000
 
 
 class Cause(NamedTuple):
@@ -43,14 +43,14 @@ def of_two_holders(first: Grant, second: Grant, calls: Sequence[Call], grants: I
             continue
         if _is_late(call, None if token is None else by_token.get(token), first):
             late.append(call)
-        elif not first.fenced and _is_held_up(call) and invoke.time + _took(call) > first.invoked:
+        elif not first.fenced and _is_delayed(call) and invoke.time + _took(call) > first.invoked:
             held_up.append(call)  # a retried release that carries a token cannot free another grant
     release = max(late or held_up, key=lambda call: (call.ending is Ending.OK, call.invoke.time), default=None)
     if release is None:
         return None
     what, holder = f"Client {release.client} releases {first.key}", f"client {first.client}'s"
     if not late:
-        more = f", which takes {lasting(_took(release))}."
+        more = f", which takes {format_seconds(_took(release))}."
         return Cause(release, release.invoke.time, what, more)
     answer = "the release succeeds" if release.ending is Ending.OK else "the outcome is unknown"
     more = f", and {answer}. The lock is {holder} by now."
@@ -71,7 +71,7 @@ def of_a_lock_without_holder(refused: Call, calls: Sequence[Call]) -> Cause | No
     granted = max((call.invoke.time + _took(call) for call in earlier if call.ending is Ending.OK), default=0)
     for call in earlier:
         end = call.completion
-        if end and end.time > granted and (end.type == "fail" or end.error in GAVE_UP) and _is_held_up(call):
+        if end and end.time > granted and (end.type == "fail" or end.error in GAVE_UP) and _is_delayed(call):
             more = ". The call was delayed."
             return Cause(call, call.invoke.time, f"Client {call.client} {asked_and_answered(call)}", more)
     return None
@@ -81,9 +81,9 @@ def _took(call: Call) -> int:
     return 0 if call.completion is None else call.completion.time - call.invoke.time
 
 
-def _is_held_up(call: Call) -> bool:
-    """Return whether the call took at least `HELD_UP_NS` longer than its requested wait."""
-    return _took(call) - (call.asked("wait_ms") or 0) * 1_000_000 >= HELD_UP_NS
+def _is_delayed(call: Call) -> bool:
+    """Return whether the call took at least `DELAYED_NS` longer than its requested wait."""
+    return _took(call) - (call.asked("wait_ms") or 0) * 1_000_000 >= DELAYED_NS
 
 
 def _is_late(release: Call, own: Grant | None, first: Grant) -> bool:

@@ -9,13 +9,13 @@ from pathlib import Path
 import jinja2
 from jinja2.bccache import Bucket
 
-BESIDE_THE_TEMPLATES = Path(__file__).parents[1] / "templates" / "__pycache__"
+CACHE_DIRECTORY = Path(__file__).parents[1] / "templates" / "__pycache__"
 
 
-class Compiled(jinja2.FileSystemBytecodeCache):
+class TemplateCache(jinja2.FileSystemBytecodeCache):
     """A bytecode cache that ignores I/O errors. Jinja recompiles a template when it changes."""
 
-    def __init__(self, folder: Path = BESIDE_THE_TEMPLATES) -> None:
+    def __init__(self, folder: Path = CACHE_DIRECTORY) -> None:
         super().__init__(str(folder), f"%s.jinja-{jinja2.__version__}")
 
     def load_bytecode(self, bucket: Bucket) -> None:

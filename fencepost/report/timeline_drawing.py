@@ -9,13 +9,13 @@ from html import escape as escaped
 from rich.cells import cell_len
 from rich.text import Text
 
-from fencepost.report.explanation import Bar, Kind, Row, Story
-from fencepost.report.phrases import lasting
-from fencepost.terminal_escaping import harmless
+from fencepost.report.explanation import Bar, Explanation, Kind, Row
+from fencepost.report.phrases import format_seconds
+from fencepost.terminal_escaping import escape_controls
 
 
 def escape(text: str) -> str:
-    return escaped(harmless(text))
+    return escaped(escape_controls(text))
 
 
 #: The picture's dimensions in SVG units; the page scales it.
@@ -51,7 +51,7 @@ _DARK = """
 """
 
 
-def svg(story: Story, *, alone: bool = False) -> str:
+def svg(story: Explanation, *, alone: bool = False) -> str:
     """Return a self-contained SVG element. With `alone`, it is styled as a standalone file."""
     tops, height = _tops(story.rows)
     described = "; ".join(f"{_time(step.time)}: {step.what}{step.more}" for step in story.steps)
@@ -89,9 +89,9 @@ def _middle_of_both(left: float, right: float, letters: int) -> float:
     return max(middle, LABELS + half)
 
 
-def _overlap_label(story: Story) -> str:
+def _overlap_label(story: Explanation) -> str:
     assert story.both is not None
-    return f"both held it for {lasting(story.both[1] - story.both[0])}"
+    return f"both held it for {format_seconds(story.both[1] - story.both[0])}"
 
 
 def _tops(rows: tuple[Row, ...]) -> tuple[list[int], int]:
@@ -103,19 +103,19 @@ def _tops(rows: tuple[Row, ...]) -> tuple[list[int], int]:
     return tops, height
 
 
-def _x(story: Story, time: int) -> float:
+def _x(story: Explanation, time: int) -> float:
     share = (min(max(time, story.start), story.end) - story.start) / max(1, story.end - story.start)
     return LABELS + share * (WIDTH - LABELS - RIGHT)
 
 
-def _axis(story: Story, height: int) -> Iterator[str]:
+def _axis(story: Explanation, height: int) -> Iterator[str]:
     for time, label in _ticks(story):
         x = _x(story, time)
         yield f'<line x1="{x:.1f}" x2="{x:.1f}" y1="{TOP}" y2="{height}" class="grid"/>'
         yield f'<text x="{x:.1f}" y="{height + 18}" class="axis">{label}</text>'
 
 
-def _ticks(story: Story, count: int = TICKS) -> Iterator[tuple[int, str]]:
+def _ticks(story: Explanation, count: int = TICKS) -> Iterator[tuple[int, str]]:
     """Yield round times within the picture, labelled with enough digits to tell them apart."""
     raw = max(1, (story.end - story.start) / count)
     power = 10 ** math.floor(math.log10(raw))
@@ -125,7 +125,7 @@ def _ticks(story: Story, count: int = TICKS) -> Iterator[tuple[int, str]]:
         yield time, f"{time / 1e9:.{digits}f} s"
 
 
-def _row(story: Story, row: Row, top: int, markers: list[str]) -> Iterator[str]:
+def _row(story: Explanation, row: Row, top: int, markers: list[str]) -> Iterator[str]:
     bar_height = max(BAR[bar.kind] for bar in row.bars)
     where = f' <tspan class="where">{escape(row.where)}</tspan>' if row.where else ""
     yield f'<text x="0" y="{top + bar_height / 2 + 5:.1f}" class="name">{escape(row.name)}{where}</text>'
@@ -143,7 +143,7 @@ def _row(story: Story, row: Row, top: int, markers: list[str]) -> Iterator[str]:
                 markers.append(f'<text x="{taken:.1f}" y="{top - 3.5:.1f}" class="number">{step}</text>')
 
 
-def _next(row: Row, position: int, story: Story) -> int:
+def _next(row: Row, position: int, story: Explanation) -> int:
     return row.bars[position + 1].start if position + 1 < len(row.bars) else story.end
 
 
@@ -175,7 +175,7 @@ _SIGNS = {
 }
 
 
-def lines(story: Story, width: int) -> Iterator[Text]:
+def lines(story: Explanation, width: int) -> Iterator[Text]:
     """Yield the timeline as lines for a terminal that is `width` columns wide."""
     names = max(cell_len(f"{row.name} {row.where}".strip()) for row in story.rows) + 2
     room = max(20, width - names)

@@ -81,7 +81,7 @@ def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
     return (f"the scenario targets {scenario.version}, but this run used {version}",)
 
 
-def about(outcome: Outcome) -> report.About:
+def about(outcome: Outcome) -> report.RunInfo:
     """Collect the run's metadata and notices for the report."""
     scenario = outcome.scenario
     promises = adapters.promises(scenario)
@@ -111,7 +111,7 @@ def about(outcome: Outcome) -> report.About:
     if outcome.results is not None:
         notices += [f"Coverage is too low: {cause}" for cause in outcome.results.below_floor]
         notices += outcome.results.warnings
-    return report.About(
+    return report.RunInfo(
         title=scenario.name,
         facts=facts,
         command=command_hints.command(["repro", str(outcome.folder.repro)]),
@@ -133,7 +133,7 @@ def _expectation(outcome: Outcome) -> str | None:
     return f"As expected: {message}." if outcome.expected else f"Not as expected: {message}."
 
 
-def write_report(path: Path, events: Sequence[Event], results: dict[str, object], about: report.About) -> str | None:
+def write_report(path: Path, events: Sequence[Event], results: dict[str, object], about: report.RunInfo) -> str | None:
     """Write the HTML report. A failure must not change the verdict, so log it and return its description."""
     try:
         write_text(path, report.render(events, results, about))

@@ -12,7 +12,7 @@ from fencepost.atomic_files import write_text
 from fencepost.report import explanation
 from fencepost.report.explanation import Step
 from fencepost.run_folder import RunFolder
-from fencepost.terminal_escaping import harmless
+from fencepost.terminal_escaping import escape_controls
 
 #: Longer scenarios are only attached.
 SCENARIO_LINES_MAX = 40
@@ -23,7 +23,10 @@ def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event]
     if (violation := explanation.chosen(results)) is not None:
         write_text(
             folder.issue,
-            "\n".join(_lines(folder, explanation.tell(*violation, events, clock_error, log.read(folder.wire)))) + "\n",
+            "\n".join(
+                _lines(folder, explanation.explain_finding(*violation, events, clock_error, log.read(folder.wire)))
+            )
+            + "\n",
         )
 
 
@@ -35,11 +38,11 @@ def steps(explanation: Sequence[Step]) -> str:
 
 def escaped(text: str) -> str:
     """Return text on one line, in a form that neither Markdown nor HTML interprets."""
-    line = harmless(text).replace("&", "&amp;").replace("<", "&lt;").replace("\n", " ")
+    line = escape_controls(text).replace("&", "&amp;").replace("<", "&lt;").replace("\n", " ")
     return re.sub(r"[\\`*_|\[\]#]", r"\\\g<0>", line)
 
 
-def _lines(folder: RunFolder, explanation: explanation.Story) -> Iterator[str]:
+def _lines(folder: RunFolder, explanation: explanation.Explanation) -> Iterator[str]:
     subject, recorded = folder.subject(), folder.recorded()
     yield f"# {escaped(f'{subject.release}: {explanation.headline}' if subject else explanation.headline)}\n"
     happened = steps(explanation.steps)

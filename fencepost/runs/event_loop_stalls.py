@@ -19,15 +19,15 @@ from cluster.systems.contract_checks import Stalled, calling
 
 T = TypeVar("T")
 
-LOOK_S = 1.0
+CHECK_INTERVAL_S = 1.0
 #: The number of consecutive checks without progress that count as a stall. Counting instead of timing avoids a false
 #: alarm after the whole process was suspended.
-LOOKS = 15
+STALLED_CHECKS = 15
 #: SIGURG is otherwise unused and ignored by default, so a stray one is harmless.
 SIGNAL = getattr(signal, "SIGURG", signal.SIGABRT)  # Windows runs only simulations, which never send it
 
 
-class StallWatch:
+class StallDetector:
     """Interrupts third-party calls that block the event loop, while it is entered on the main thread.
 
     `stalled` receives a description of the first interrupted call.
@@ -36,12 +36,12 @@ class StallWatch:
     def __init__(self, stalled: Callable[[str], None]) -> None:
         self._stalled = stalled
         self._turns = 0
-        self._patience = LOOKS
+        self._patience = STALLED_CHECKS
         self._main = threading.main_thread().ident
         self._over = threading.Event()
         self._before: Any = None
 
-    def __enter__(self) -> StallWatch:
+    def __enter__(self) -> StallDetector:
         self._over = threading.Event()
         self._before = signal.signal(SIGNAL, self._interrupt)
         threading.Thread(target=self._look, args=[self._over], name="stalls", daemon=True).start()
@@ -62,11 +62,11 @@ class StallWatch:
     async def _beat(self) -> None:
         while True:
             self._turns += 1
-            await asyncio.sleep(LOOK_S / 4)
+            await asyncio.sleep(CHECK_INTERVAL_S / 4)
 
     def _look(self, over: threading.Event) -> None:
         seen, still = -1, 0
-        while not over.wait(LOOK_S):
+        while not over.wait(CHECK_INTERVAL_S):
             turns = self._turns
             still = still + 1 if turns == seen and self._calling() else 0
             seen = turns
@@ -81,8 +81,8 @@ class StallWatch:
         call = calling(frame)
         if call is None:
             return  # the call has just returned
-        message = f"{call} blocked the event loop for {self._patience * LOOK_S:g} s, instead of awaiting"
-        if self._patience == LOOKS:
+        message = f"{call} blocked the event loop for {self._patience * CHECK_INTERVAL_S:g} s, instead of awaiting"
+        if self._patience == STALLED_CHECKS:
             self._stalled(message)
         self._patience = 1  # the run has failed; further blocking calls must not delay its end
         raise Stalled(message)

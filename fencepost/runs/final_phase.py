@@ -26,7 +26,7 @@ from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
 from workloads.behaviours import Step, names
-from workloads.final_generator import PATIENCE_MS, turns
+from workloads.final_generator import PATIENCE_MS, per_thread_steps
 from workloads.generator import Generator
 from workloads.interpreter import Interpreter
 
@@ -129,11 +129,11 @@ class FinalPhase:
             keys = [key for key in keys if self._last_acquire[key].outcome == "ok"]
         else:
             await self._release_leftovers(clients)
-            if not await self._round(clients, _deal(keys, threads, 0), released=False):
+            if not await self._round(clients, _assign_keys(keys, threads, 0), released=False):
                 return
         sample = keys[: max(1, PAIRS_MAX // len(threads))]
         for shift in range(1, len(threads)):
-            if not await self._round(clients, _deal(sample, threads, shift)):
+            if not await self._round(clients, _assign_keys(sample, threads, shift)):
                 return
             if not await self._repeat_if_slow(clients, sample, threads, shift):
                 return
@@ -154,7 +154,7 @@ class FinalPhase:
             return True
         self._may_repeat = False
         await asyncio.sleep(_patience_s(self._promises, self._lease_ms))
-        before, after = (_deal(keys, threads, one) for one in (shift - 1, shift))
+        before, after = (_assign_keys(keys, threads, one) for one in (shift - 1, shift))
         return await self._round(clients, before) and await self._round(clients, after)
 
     async def _release_leftovers(self, clients: Interpreter) -> None:
@@ -167,7 +167,9 @@ class FinalPhase:
             caller: dict[str, Any] = {name: grant.value[name] for name in ("thread", "child") if name in grant.value}
             release = Step("release", grant.key, {**(names(grant.completion) or {}), **caller})
             await clients.run(
-                turns([(grant.process % (self._spec.clients * script_thread_mapping.count(self._spec)), release)])
+                per_thread_steps(
+                    [(grant.process % (self._spec.clients * script_thread_mapping.count(self._spec)), release)]
+                )
             )
 
     async def _round(self, clients: Interpreter, takers: Mapping[str, int], *, released: bool = True) -> bool:
@@ -178,7 +180,7 @@ class FinalPhase:
         for attempt in itertools.count():
             before = dict(self._last_acquire)
             steps = [(thread, self._acquire(key, attempt, released=released)) for key, thread in pending.items()]
-            await clients.run(turns(steps))
+            await clients.run(per_thread_steps(steps))
             if before == self._last_acquire or "acquire" not in self._worked:
                 break  # the run was stopped, or the coverage floor will report the adapter
             granted = {key for key in pending if self._last_acquire[key].outcome == "ok"}
@@ -213,5 +215,5 @@ def _patience_s(promises: Promises, lease_ms: int) -> float:
     return patience_ns(promises, lease_ms * NS_PER_MS) / 1e9
 
 
-def _deal(keys: Sequence[str], threads: Sequence[int], shift: int) -> dict[str, int]:
+def _assign_keys(keys: Sequence[str], threads: Sequence[int], shift: int) -> dict[str, int]:
     return {key: threads[(place + shift) % len(threads)] for place, key in enumerate(keys)}

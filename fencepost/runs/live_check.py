@@ -25,7 +25,7 @@ from cluster.systems.base import python_here
 END_BUDGET_S = 10.0
 
 #: The callback for a violation.
-Found = Callable[[Alarm], None]
+OnViolation = Callable[[Alarm], None]
 
 logger = logging.getLogger(__name__)
 
@@ -33,7 +33,7 @@ logger = logging.getLogger(__name__)
 class InProcessMonitor:
     """Checks each event synchronously. If the monitor fails, the run continues and the final check decides."""
 
-    def __init__(self, monitor: Monitor, found: Found) -> None:
+    def __init__(self, monitor: Monitor, found: OnViolation) -> None:
         self._monitor: Monitor | None = monitor
         self._found = found
 
@@ -57,7 +57,7 @@ class InProcessMonitor:
 class SubprocessMonitor:
     """Checks the growing history file in a subprocess, which starts at the first event."""
 
-    def __init__(self, history: Path, found: Found, *, clock_error: float, tokens_span_keys: bool) -> None:
+    def __init__(self, history: Path, found: OnViolation, *, clock_error: float, tokens_span_keys: bool) -> None:
         self._found = found
         self._command = [str(history), "--clock-error", str(clock_error)]
         self._command += ["--tokens-span-keys"] if tokens_span_keys else []

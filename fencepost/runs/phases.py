@@ -32,7 +32,7 @@ from fencepost.runs.recorded_phases import Record, Recording
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, stop_budget_s
 from fencepost.scenario import Scenario
-from nemesis.fault_journal import Ledger
+from nemesis.fault_ledger import Ledger
 from nemesis.spec import FaultSpec
 
 

@@ -32,7 +32,7 @@ from fencepost.runs.time_budgets import (
 from fencepost.scenario import Scenario, fault_plan
 from fencepost.scenario.model import RECOVER_QUORUM
 from nemesis.cluster_monitor import Monitor
-from nemesis.fault_journal import Ledger
+from nemesis.fault_ledger import Ledger
 from nemesis.faults.client_processes import ClientClocks, ClientKills
 from nemesis.faults.clients import ClientPauses
 from nemesis.faults.clocks import ClockBound
@@ -141,7 +141,7 @@ class Recording:
             raise PhaseError("; ".join(self._problems))
 
     def _signal(self, name: str) -> None:
-        self._clients.tell(Event(0, 0, NEMESIS, "info", SIGNAL, value={"name": name}))
+        self._clients.notify(Event(0, 0, NEMESIS, "info", SIGNAL, value={"name": name}))
 
     def _busy(self, seconds: float) -> None:
         self._record(NEMESIS, "info", BUSY, value={"ms": round(seconds * 1000)})
@@ -181,7 +181,7 @@ class Recording:
         chaos = asyncio.create_task(self._nemesis.run(), name="nemesis")
         steps = self._scenario.workload.steps or ()
         cued = asyncio.create_task(
-            step_triggers.await_triggers(self._place, steps, self._record, self._clients.tell), name="cues"
+            step_triggers.await_triggers(self._place, steps, self._record, self._clients.notify), name="cues"
         )
         stop = asyncio.create_task(self._until_stopped())
         ran_out = False

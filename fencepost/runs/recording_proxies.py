@@ -9,7 +9,7 @@ from cluster.wire.log import WireLog
 from cluster.wire.proxy import WireProxy
 from fencepost.scenario import Scenario, fault_plan
 from nemesis import kinds
-from nemesis.faults.clients import Freezer, client_name
+from nemesis.faults.clients import ClientControl, client_name
 from nemesis.faults.requests import ClientDisconnects, MessageFaults
 from nemesis.injector import FaultInjector
 from nemesis.named_events import Signals
@@ -30,7 +30,7 @@ def wanted(scenario: Scenario) -> bool:
     return simple and faults <= _UNCHANGED and bool(faults & _CAUSE_RETRIES)
 
 
-class Wiretap:
+class RecordingProxies:
     """A run's recording proxies, by client name, and their shared log. It has no proxies until `open` is called."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class Wiretap:
         proxy = self.proxies.get(client_name(thread))
         return None if proxy is None else proxy.addresses[node]
 
-    def injectors(self, clients: Freezer, signals: Signals) -> list[FaultInjector]:
+    def injectors(self, clients: ClientControl, signals: Signals) -> list[FaultInjector]:
         messages = (MessageFaults(kind, clients, self.proxies, signals) for kind in kinds.MESSAGE_FAULTS)
         return [*messages, ClientDisconnects(clients, self.proxies)]
 

@@ -36,7 +36,7 @@ class Repetition:
             claim for outcome in self.outcomes if outcome.results is not None for claim in outcome.results.violated
         )
 
-    def words(self) -> str:
+    def describe(self) -> str:
         if not self.outcomes:
             return "no run took place"
         share = self.violated / len(self.outcomes)

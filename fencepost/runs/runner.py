@@ -25,7 +25,7 @@ from cluster.errors import PlaceError
 from cluster.quantities import parse_duration_ns
 from cluster.registry import UnknownNameError
 from fencepost import scenario as scenarios
-from fencepost.atomic_files import NO_ROOM, unwritable, write_json, write_text
+from fencepost.atomic_files import DISK_FULL_ERRORS, unwritable, write_json, write_text
 from fencepost.console.progress import Progress, shown
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
@@ -41,7 +41,7 @@ from fencepost.runs import (
     time_budgets,
     userns_fork,
 )
-from fencepost.runs.event_loop_stalls import StallWatch
+from fencepost.runs.event_loop_stalls import StallDetector
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.outcome import Outcome
@@ -301,7 +301,7 @@ def _watcher(
 
     def found(alarm: Alarm) -> None:
         if alarm.claim in scenario.checks:
-            interrupts.stop_early(alarm.words())
+            interrupts.stop_early(alarm.describe())
 
     if _is_simulated(scenario):  # checking takes no simulated time
         return InProcessMonitor(Monitor(clock_error=scenario.clock_error, tokens_span_keys=spans), found)
@@ -319,7 +319,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         if watcher is not None:
             watcher.observe(event)
 
-    stalls = StallWatch(interrupts.give_up)
+    stalls = StallDetector(interrupts.give_up)
     new_loop = places.loop_factory(scenario.place)
     try:
         run = phases.Run(scenario, folder, interrupts, observe, progress.enter)
@@ -357,7 +357,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         failure = str(problem)
     except OSError as problem:
         # The error for a full disk names no file.
-        full = problem.errno in NO_ROOM
+        full = problem.errno in DISK_FULL_ERRORS
         failure = unwritable(folder.path, problem) if full else f"{type(problem).__name__}: {problem}"
         logger.exception("the run failed")
     except Exception as problem:

@@ -14,7 +14,7 @@ from cluster.systems.contract_checks import Contract
 from cluster.systems.server import Server, serving
 from fencepost.run_folder import RunFolder
 from fencepost.runs import client_providers, recording_proxies
-from fencepost.runs.shared_connections import Open, Sharing
+from fencepost.runs.shared_connections import ConnectionPool, Open
 from fencepost.runs.time_budgets import (
     PhaseError,
     bounded,
@@ -66,10 +66,10 @@ class Service:
         self._connect: Open = self.clients.connect
         if (shared := scenario.workload.shared) > 1:
             nodes = client_nodes(self.system, self.place.nodes)
-            self._connect = Sharing(self.clients.connect, len(nodes), shared).connect
+            self._connect = ConnectionPool(self.clients.connect, len(nodes), shared).connect
         #: The proxies in front of the nodes, used only if the scenario drops replies.
         self.doors: ClientProxies | None = None
-        self.wiretap = recording_proxies.Wiretap()
+        self.wiretap = recording_proxies.RecordingProxies()
 
     def version(self) -> str:
         there = self.place.system_version() if isinstance(self.place, KnowsVersion) else None

@@ -26,7 +26,7 @@ class _Connection:
         return not isinstance(self.client, KnowsConnection) or self.client.connected
 
 
-class Sharing:
+class ConnectionPool:
     """A connection pool in which each group of `shared` clients of one node uses the same connection.
 
     `open` creates a connection.
@@ -43,11 +43,11 @@ class Sharing:
         if connection is None or not connection.users or not connection.connected:
             connection = self._connections[group] = _Connection(await self._open(node, thread))
         connection.users += 1
-        return Share(connection)
+        return PooledClient(connection)
 
 
 @dataclass(slots=True)
-class Share:
+class PooledClient:
     """One client's handle on a shared connection."""
 
     _connection: _Connection

@@ -8,9 +8,9 @@ from collections.abc import Callable, Sequence
 from checker.history import NEMESIS, Event
 from cluster.errors import PlaceError
 from cluster.places.base import Place
-from cluster.trigger_spec import Moment
+from cluster.trigger_spec import Trigger
 from nemesis.injector import Skipped
-from nemesis.triggers import moment
+from nemesis.triggers import await_trigger
 from workloads.scripted_steps import MOMENT
 from workloads.spec import Step
 
@@ -23,10 +23,10 @@ async def await_triggers(
     Record each as seen or missed, and pass the recorded event to `tell`.
     """
 
-    async def wait(position: int, step: Step, wanted: Moment) -> None:
+    async def wait(position: int, step: Step, wanted: Trigger) -> None:
         await asyncio.sleep(step.at_ns / 1e9)
         try:
-            detail = {"seen": await moment(place, place.nodes, wanted)}
+            detail = {"seen": await await_trigger(place, place.nodes, wanted)}
             await asyncio.sleep(wanted.after_ns / 1e9)
         except (Skipped, PlaceError) as reason:
             detail = {"missed": str(reason)}

@@ -23,7 +23,7 @@ from fencepost.runs.interrupts import SIGNALS
 from fencepost.scenario import Scenario
 
 #: The polling interval. A signal delivered to another thread does not wake this one, which must forward it.
-LOOK_S = 0.2
+POLL_S = 0.2
 
 T = TypeVar("T")
 
@@ -61,7 +61,7 @@ def run(work: Callable[[], T]) -> T:
         os.kill(child, waiting)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
     try:
-        while not ours.poll(LOOK_S):
+        while not ours.poll(POLL_S):
             pass
         result, problem = ours.recv()
     except EOFError:
@@ -86,7 +86,7 @@ def _work(pipe: Connection, work: Callable[[], Any], caller: int) -> NoReturn:
             logger.warning(
                 "no privileges to create network namespaces: %s", problem
             )  # the run reports its fallback network
-        namespaces.end_with(caller)
+        namespaces.die_with_parent(caller)
         result: tuple[Any, BaseException | None]
         try:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)

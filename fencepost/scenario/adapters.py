@@ -26,7 +26,7 @@ from checker.promises import missing
 from cluster import systems, venvs
 from cluster.libraries import adapter_metadata, program_adapter
 from cluster.libraries.adapter_metadata import Adapter
-from cluster.pip_requirements import INSTALLED, is_folder, located
+from cluster.pip_requirements import INSTALLED, is_folder, with_absolute_path
 from cluster.registry import UnknownNameError
 from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
@@ -145,7 +145,7 @@ def substitute(scenario: Scenario) -> str | None:
         return scenario.subject if project or is_distribution(path) else None
     earlier = replayed(scenario)
     stored = earlier and earlier.section(replay_sources.LIBRARY).get("substitute")
-    return located(stored, earlier.path) if earlier and isinstance(stored, str) else None
+    return with_absolute_path(stored, earlier.path) if earlier and isinstance(stored, str) else None
 
 
 def uses_stored_code(scenario: Scenario) -> bool:
@@ -203,7 +203,9 @@ def _with_stored_wheels(found: Adapter) -> Adapter:
     if (run := replay_sources.run_containing(found.root)) is None:
         return found
     wheels = iter(run.section(replay_sources.LIBRARY).get("wheels") or ())
-    stored = (located(next(wheels, None) or one, run.path) if is_folder(one) else one for one in found.packages)
+    stored = (
+        with_absolute_path(next(wheels, None) or one, run.path) if is_folder(one) else one for one in found.packages
+    )
     return replace(found, packages=tuple(stored))
 
 
@@ -214,7 +216,7 @@ CLAIMS = (
 )
 
 
-def unjudged(claim: str, found: Adapter, declared: Promises) -> str | None:
+def why_inapplicable(claim: str, found: Adapter, declared: Promises) -> str | None:
     """Return why a claim does not apply to this library, or None if it applies."""
     if claim in found.unpromised:
         return "the adapter lists it as `unpromised`"
@@ -243,6 +245,6 @@ def defaults(name: str | None, scenario: Path) -> Defaults:
         declared = promised(found)
     except (UnknownNameError, PromiseError):
         return Defaults()
-    checks = tuple(claim for claim in CLAIMS if unjudged(claim, found, declared) is None)
+    checks = tuple(claim for claim in CLAIMS if why_inapplicable(claim, found, declared) is None)
     asks = tuple(f for f, call in (("renew", "renew"), ("lost", "held")) if call in found.can)
     return Defaults(found.server or Defaults().system, checks, asks)

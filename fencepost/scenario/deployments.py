@@ -25,7 +25,7 @@ _A_SERVICE = "a service's name, or NAME:PORT"
 
 def read(fields: Fields, folder: Path) -> Deployment | None:
     if "image" in fields and "compose" in fields:
-        fields.document.complain("image", "both image and compose", "one of them")
+        fields.document.add_problem("image", "both image and compose", "one of them")
     if "compose" in fields:
         return fields.get("compose", lambda item: _compose(item, folder), Deployment())
     return fields.get("image", _image, Deployment(image="")) if "image" in fields else None
@@ -107,14 +107,14 @@ def completed(scenario: Scenario, document: Document) -> Scenario:
     if deployment is None or not deployment.files or document.broken("compose"):
         return scenario
     if absent := [file for file in deployment.files if not os.path.isfile(file)]:
-        document.complain("compose", f"no file {absent[0]}", "the path of a Compose file, relative to the scenario")
+        document.add_problem("compose", f"no file {absent[0]}", "the path of a Compose file, relative to the scenario")
         document.finish()
     from cluster.places.docker.compose import project  # the Docker SDK is slow to import
 
     try:
         services = project.node_services(project.load(deployment), deployment.services, scenario.system)
     except PlaceError as problem:
-        document.complain("compose", f"that {problem}", "a Compose project as in `fencepost docs clusters`")
+        document.add_problem("compose", f"that {problem}", "a Compose project as in `fencepost docs clusters`")
         document.finish()  # the number of nodes is unknown, so other complaints would mislead
     return replace(scenario, deployment=replace(deployment, services=services))
 

@@ -18,10 +18,10 @@ def capabilities(scenario: Scenario) -> frozenset[Capability]:
     """Return the fault capabilities of the scenario's place with its system. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
     able = usable(places.capabilities(scenario.place, scenario.deployment), system)
-    return able | by_testbed(scenario.place, library=scenario.library is not None)
+    return able | harness_capabilities(scenario.place, library=scenario.library is not None)
 
 
-def by_testbed(place: str, *, library: bool) -> frozenset[Capability]:
+def harness_capabilities(place: str, *, library: bool) -> frozenset[Capability]:
     """Return the fault capabilities that the harness adds to those of a place. Raises UnknownNameError.
 
     `library` is whether the run tests a library, whose client processes can be targeted.

@@ -10,7 +10,7 @@ from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, C
 from cluster.container_spec import Deployment
 from cluster.node.address import split_address
 from cluster.places import node_names
-from cluster.places.simulation_options import USUAL, SimulationOptions
+from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.systems.base import Address
 from cluster.systems.credentials import Tls
 from fencepost.scenario.credentials import Auth
@@ -95,7 +95,7 @@ class Scenario:
     #: The number of log entries between snapshots; None: the system's default.
     snapshot_every: int | None = None
     #: Non-default settings for simulated nodes.
-    simulation: SimulationOptions = USUAL
+    simulation: SimulationOptions = DEFAULT_OPTIONS
     #: Seeds every random choice of the run.
     seed: int = 0
     #: The assumed bound on any clock's rate error, as a fraction: 0.01 is 1%.

@@ -8,12 +8,12 @@ from types import MappingProxyType
 
 from cluster import quantities
 from cluster.places.base import Clock
-from cluster.quantities import tidy
-from cluster.trigger_spec import Moment
+from cluster.quantities import normalize_characters
+from cluster.trigger_spec import Trigger
 from fencepost.scenario import value_parsers
 from fencepost.scenario.value_parsers import COUNT_MAX
 from fencepost.scenario.yaml_document import Fields, InvalidValueError, Item, choice, folded, one_of
-from nemesis.kinds import DROPS, KINDS, RANDOM, Aim, Form, Value, parameters
+from nemesis.kinds import DROPS, KINDS, RANDOM, Form, TargetType, Value, parameters
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import CLIENT, CLIENT_TARGETS, FOR_NS_MIN, ROLES, SHAPES, TARGETS, FaultSpec
 
@@ -48,7 +48,7 @@ def _fault(item: Item) -> FaultSpec:
         else fields.need("for", value_parsers.duration_ns, 0, f"how long the fault lasts: {quantities.A_DURATION}"),
         cuts=fields.get("cuts", lambda cuts: cuts.each("links, such as [n1, n2]", _cut), None),
         options=tuple(_options(fields, kind)),
-        when=fields.get("when", read_moment, None),
+        when=fields.get("when", read_trigger, None),
         id=fields.get("id", value_parsers.text("a name for the fault"), None),
         after=fields.get("after", read_signals, ()),
         until=fields.get("until", read_signals, ()),
@@ -61,7 +61,7 @@ def read_signals(item: Item) -> tuple[str, ...]:
 
 
 def _hits_clients(kind: str) -> bool:
-    return kind in KINDS and KINDS[kind].aims is Aim.CLIENTS
+    return kind in KINDS and KINDS[kind].aims is TargetType.CLIENTS
 
 
 def _options(fields: Fields, kind: str) -> Iterator[tuple[str, Value]]:
@@ -78,12 +78,12 @@ def _options(fields: Fields, kind: str) -> Iterator[tuple[str, Value]]:
                 yield name, value
         elif kind:
             remedy = f"only {', '.join(known)}, in addition to {', '.join(FAULT_FIELDS)}" if known else "no such field"
-            fields.document.complain(f"{fields.path}.{name}", f"this field for the fault {kind}", remedy)
+            fields.document.add_problem(f"{fields.path}.{name}", f"this field for the fault {kind}", remedy)
 
 
-def read_moment(item: Item) -> Moment:
+def read_trigger(item: Item) -> Trigger:
     fields = item.fields(MOMENT_FIELDS)
-    return Moment(
+    return Trigger(
         log=fields.get("log", value_parsers.text("a regular expression"), None),
         counter=fields.get("counter", value_parsers.text("the name of a counter, such as grants"), None),
         grows=fields.get("grows", lambda number: number.integer(1, COUNT_MAX), 1),
@@ -93,8 +93,10 @@ def read_moment(item: Item) -> Moment:
 
 def _client_target(item: Item) -> str | tuple[str, ...]:
     remedy = f"one of {', '.join(CLIENT_TARGETS)}, or a list of clients"
-    if item.is_list() or CLIENT.match(tidy(item.text(remedy)).lower()):
-        return item.each("clients", lambda client: tidy(client.text("a client, such as client-3")).lower())
+    if item.is_list() or CLIENT.match(normalize_characters(item.text(remedy)).lower()):
+        return item.each(
+            "clients", lambda client: normalize_characters(client.text("a client, such as client-3")).lower()
+        )
     return folded(item.text(remedy), CLIENT_TARGETS) or item.text(remedy)
 
 
@@ -114,7 +116,7 @@ _NODE = re.compile(r"\s*n[0-9]+\b", re.IGNORECASE)
 
 
 def _node(item: Item) -> str:
-    return tidy(item.text("the name of a node")).lower()
+    return normalize_characters(item.text("the name of a node")).lower()
 
 
 def _cut(item: Item) -> tuple[str, str]:

@@ -89,7 +89,7 @@ def _adapter(name: str, file: Path, fields: Fields) -> Adapter:
     wraps = "wrap" in fields
     for field in ("command", "calls") if wraps else ("refused", "token"):
         if field in fields:
-            fields.document.complain(field, f"this field {'with' if wraps else 'without'} `wrap`", f"no `{field}`")
+            fields.document.add_problem(field, f"this field {'with' if wraps else 'without'} `wrap`", f"no `{field}`")
     promised: dict[str, Any] = fields.get("promises", _promises, {})
     calls = {*NEEDED_CALLS, *fields.get("calls", _some_of((*OPTIONAL_CALLS, *NEEDED_CALLS)), ())}
     unpromised: tuple[str, ...] = fields.get("unpromised", _some_of(OPTIONAL_CLAIMS), ())

@@ -13,9 +13,9 @@ from checker import CLAIMS
 from checker.claims.coverage import MINIMUM_KEYS
 from cluster import mutants, places, quantities, registry, systems
 from cluster.node.address import split_address
-from cluster.node.follower_progress import USUAL_SIZES
+from cluster.node.follower_progress import DEFAULT_SIZES
 from cluster.places.networks.selection import NAMES as NETWORKS
-from cluster.places.simulation_options import USUAL, SimulationOptions
+from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.plurals import counted
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
@@ -32,10 +32,10 @@ from fencepost.scenario.model import (
     Scenario,
 )
 from fencepost.scenario.nemesis import read_nemesis
-from fencepost.scenario.time_limit import in_less_time
-from fencepost.scenario.validation import complaints
+from fencepost.scenario.time_limit import with_time_limit
+from fencepost.scenario.validation import rule_violations
 from fencepost.scenario.value_parsers import COUNT_MAX, SEED_MAX
-from fencepost.scenario.workload import LIBRARY_STAND_IN, STAND_IN, WORKLOAD_FIELDS, read_workload
+from fencepost.scenario.workload import LIBRARY_PLACEHOLDER, PLACEHOLDER, WORKLOAD_FIELDS, read_workload
 from fencepost.scenario.yaml_document import (
     Document,
     InvalidValueError,
@@ -123,7 +123,7 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     """
     scenario, document = _read(path)
     if registry.is_own(scenario.system) or registry.is_own(scenario.place):
-        registry.look_in(
+        registry.extend_import_path(
             path.parent, Path.cwd(), *replay_sources.source_folders(RunFolder(path.parent), replay_sources.SYSTEM)
         )
     scenario = _with_node_count(deployments.completed(scenario, document))
@@ -134,9 +134,9 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
 def for_test(library: str, test: LockTestSpec, path: Path | None = None, *, system: str | None = None) -> Scenario:
     """Return the scenario for `fencepost test` on an adapter, looked up beside `path`. Raises ScenarioError."""
     beside = path or Path(Path(library).name)
-    registry.look_in(beside.parent, Path.cwd())
+    registry.extend_import_path(beside.parent, Path.cwd())
     defaults = adapters.defaults(library, beside)
-    workload = replace(LIBRARY_STAND_IN, asks=defaults.asks)
+    workload = replace(LIBRARY_PLACEHOLDER, asks=defaults.asks)
     name = f"test-{Path(library).name}"[:NAME_CHARACTERS_MAX]
     checks = _default_claims(workload, defaults.checks)
     scenario = Scenario(
@@ -203,7 +203,7 @@ def override(
     A shorter time limit also scales down the faults, leases and coverage.
     """
     if time_limit_ns is not None and 0 < time_limit_ns < scenario.time_limit_ns:
-        scenario = in_less_time(scenario, time_limit_ns)
+        scenario = with_time_limit(scenario, time_limit_ns)
     changed = replace(
         scenario,
         place=scenario.place if place is None else folded(place, places.names()) or place,
@@ -217,15 +217,15 @@ def override(
     )
     document = Document(str(scenario.path) if scenario.path else scenario.name)
     if changed.network not in (None, *NETWORKS):
-        document.complain("network", repr(changed.network), choice(str(changed.network), NETWORKS))
+        document.add_problem("network", repr(changed.network), choice(str(changed.network), NETWORKS))
     for field, value, low, high in (("nodes", changed.nodes, 1, NODES_MAX), ("seed", changed.seed, 0, SEED_MAX)):
         if not low <= value <= high:
-            document.complain(field, repr(value), f"a whole number from {low} to {high}")
+            document.add_problem(field, repr(value), f"a whole number from {low} to {high}")
     if changed.time_limit_ns > TIME_LIMIT_NS_MAX:
-        document.complain("time_limit", quantities.format_duration(changed.time_limit_ns), _A_TIME_LIMIT)
+        document.add_problem("time_limit", quantities.format_duration(changed.time_limit_ns), _A_TIME_LIMIT)
         document.finish()  # planning the faults of such a long run would take too long
     if changed.time_limit_ns <= 0:
-        document.complain("time_limit", quantities.format_duration(changed.time_limit_ns), "more than 0s")
+        document.add_problem("time_limit", quantities.format_duration(changed.time_limit_ns), "more than 0s")
     _validate(changed, document)
     return changed
 
@@ -234,11 +234,11 @@ def _validate(scenario: Scenario, document: Document, *, with_hosts: bool = True
     """Validate the scenario as a whole, skipping rules that depend on an unreadable field."""
     justified = [
         complaint
-        for complaint in complaints(scenario)
+        for complaint in rule_violations(scenario)
         if not any(document.broken(field) for field in (complaint.field, *complaint.rests_on))
     ]
     for complaint in justified:
-        document.complain(complaint.field, complaint.found, complaint.remedy)
+        document.add_problem(complaint.field, complaint.found, complaint.remedy)
     if with_hosts:
         _validate_hosts(scenario, document)
     document.finish()
@@ -253,7 +253,7 @@ def _validate_hosts(scenario: Scenario, document: Document) -> None:
         return
     if scenario.hosts is None:
         if not document.broken("hosts"):
-            document.complain("hosts", "nothing", _NEEDED_HOSTS.format(place=scenario.place))
+            document.add_problem("hosts", "nothing", _NEEDED_HOSTS.format(place=scenario.place))
         return
     try:
         hosts = hosts_file.load(Path(scenario.hosts))
@@ -262,17 +262,17 @@ def _validate_hosts(scenario: Scenario, document: Document) -> None:
         return
     if len(hosts) < scenario.nodes and not document.broken("nodes"):
         found = f"{counted(scenario.nodes, 'node')} on {counted(len(hosts), 'host')} ({scenario.hosts})"
-        document.complain("nodes", found, "a host for each node: fewer nodes, or more hosts")
+        document.add_problem("nodes", found, "a host for each node: fewer nodes, or more hosts")
 
 
 def _scenario(root: Item, path: Path) -> Scenario:
     fields = root.fields(FIELDS)
     library = fields.get("library", value_parsers.text("the name of a library's adapter, such as redis-py"), None)
-    usual = STAND_IN if library is None else LIBRARY_STAND_IN
+    usual = PLACEHOLDER if library is None else LIBRARY_PLACEHOLDER
     test = fields.get("test", lock_test.read, LockTestSpec()) if "test" in fields else None
     for name in lock_test.GENERATED:
         if test is not None and name in fields:
-            root.document.complain(name, "both this field and `test`", f"no {name}: each case of a test has its own")
+            root.document.add_problem(name, "both this field and `test`", f"no {name}: each case of a test has its own")
     workload = (
         usual
         if test
@@ -306,7 +306,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         outside=fields.get("outside", lambda item: item.each("addresses", _server), ()),
         nodes=fields.get("nodes", lambda item: item.integer(1, NODES_MAX), 0),
         snapshot_every=fields.get("snapshot_every", lambda item: item.integer(SNAPSHOT_EVERY_MIN, COUNT_MAX), None),
-        simulation=fields.get("simulation", _simulation, USUAL),
+        simulation=fields.get("simulation", _simulation, DEFAULT_OPTIONS),
         seed=fields.get("seed", lambda item: item.integer(0, SEED_MAX), 0),
         time_limit_ns=test.usual_ns if test else fields.need("time_limit", _time_limit_ns, 1, quantities.A_DURATION),
         clock_error=assumptions.clock_error,
@@ -378,11 +378,11 @@ def _assumptions(item: Item) -> _Assumptions:
 def _simulation(item: Item) -> SimulationOptions:
     fields = item.fields(("late", "election", "chunk", "entries", "batch"))
     return SimulationOptions(
-        late=fields.get("late", value_parsers.share, USUAL.late),
+        late=fields.get("late", value_parsers.share, DEFAULT_OPTIONS.late),
         election_ms=fields.get("election", value_parsers.lease_ms, None),
-        chunk_bytes=fields.get("chunk", lambda size: size.integer(1, USUAL_SIZES.chunk_bytes), None),
-        append_entries=fields.get("entries", lambda size: size.integer(1, USUAL_SIZES.append_entries), None),
-        batch_ms=fields.get("batch", value_parsers.duration_ms, USUAL.batch_ms),
+        chunk_bytes=fields.get("chunk", lambda size: size.integer(1, DEFAULT_SIZES.chunk_bytes), None),
+        append_entries=fields.get("entries", lambda size: size.integer(1, DEFAULT_SIZES.append_entries), None),
+        batch_ms=fields.get("batch", value_parsers.duration_ms, DEFAULT_OPTIONS.batch_ms),
     )
 
 

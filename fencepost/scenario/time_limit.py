@@ -13,7 +13,7 @@ from dataclasses import replace
 from checker.claims.coverage import FAULT_KINDS, FLOOR_KEYS
 from cluster.quantities import NS_PER_MS, format_duration
 from fencepost.scenario.model import Scenario
-from fencepost.scenario.validation import attainable, complaints
+from fencepost.scenario.validation import coverage_bounds, rule_violations
 from nemesis.spec import FaultSpec, first_start_ns
 from workloads.kinds import OUTLASTED_MS_MAX
 from workloads.spec import WorkloadSpec
@@ -25,7 +25,7 @@ TIMING_FIELDS = ("at", "every", "for", "age")
 UNSCALED = ("nodes_with_clients",)
 
 
-def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
+def with_time_limit(scenario: Scenario, time_limit_ns: int) -> Scenario:
     share = time_limit_ns / scenario.time_limit_ns
     notes: list[str] = []
     faults = scenario.nemesis
@@ -33,11 +33,11 @@ def in_less_time(scenario: Scenario, time_limit_ns: int) -> Scenario:
         faults = tuple(_earlier(fault, share, time_limit_ns, notes) for fault in faults)
     changed = replace(scenario, time_limit_ns=time_limit_ns, nemesis=faults)
     changed = replace(changed, workload=_within(changed.workload, time_limit_ns, notes))
-    unfit = set(_unfit(changed))
+    unfit = set(_faults_past_limit(changed))
     notes += [f"without {_describe(fault)}" for place, fault in enumerate(faults) if place in unfit]
     changed = replace(changed, nemesis=tuple(fault for place, fault in enumerate(faults) if place not in unfit))
     changed = _without_events_of({faults[place].id for place in unfit}, changed)
-    most = attainable(changed)
+    most = coverage_bounds(changed)
     coverage = {
         name: min(_scaled(name, demand, share), most[name].most if name in most else demand)
         for name, demand in scenario.coverage.items()
@@ -89,9 +89,9 @@ def _within(spec: WorkloadSpec, time_limit_ns: int, notes: list[str]) -> Workloa
     return changed
 
 
-def _unfit(scenario: Scenario) -> Iterator[int]:
+def _faults_past_limit(scenario: Scenario) -> Iterator[int]:
     """Yield the indexes of the faults that do not fit into the time limit."""
-    for complaint in complaints(scenario):
+    for complaint in rule_violations(scenario):
         path, _, field = complaint.field.partition("].")
         if path.startswith("nemesis[") and field in TIMING_FIELDS:
             yield int(path.removeprefix("nemesis["))

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from cluster import quantities
 from fencepost.scenario import value_parsers
-from fencepost.scenario.nemesis import read_moment, read_signals
+from fencepost.scenario.nemesis import read_signals, read_trigger
 from fencepost.scenario.value_parsers import COUNT_MAX, SEED_MAX
 from fencepost.scenario.yaml_document import Fields, Item, one_of
 from workloads import kinds
@@ -44,20 +44,20 @@ RESOURCE_FIELDS = ("write_delay",)
 CLIENTS_MAX = 10_000
 LEFT_MAX = 1_000_000
 #: A placeholder for an unreadable workload, so that the rest of the file can still be checked.
-STAND_IN = WorkloadSpec("mutex", 1, 1, 1.0, 1, (0, 0))
+PLACEHOLDER = WorkloadSpec("mutex", 1, 1, 1.0, 1, (0, 0))
 #: The placeholder for libraries. Most cannot read a lock's state, and have longer timeouts of their own.
-LIBRARY_STAND_IN = replace(STAND_IN, reads=0.0, timeout_ms=20_000)
+LIBRARY_PLACEHOLDER = replace(PLACEHOLDER, reads=0.0, timeout_ms=20_000)
 
 
-def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
+def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER) -> WorkloadSpec:
     """Read a workload, taking the defaults of `reads` and `timeout` from `usual`."""
     fields = item.fields(WORKLOAD_FIELDS + RESOURCE_FIELDS)
-    kind = fields.need("kind", one_of(kinds.names()), STAND_IN.kind, f"one of {', '.join(kinds.names())}")
+    kind = fields.need("kind", one_of(kinds.names()), PLACEHOLDER.kind, f"one of {', '.join(kinds.names())}")
     if not item.document.broken(f"{item.path}.kind") and not kinds.uses_resource(kind):
         for name in RESOURCE_FIELDS:
             if name in fields:
                 remedy = f"{name} only for a kind that writes to the resource"
-                item.document.complain(f"{item.path}.{name}", f"this field for the kind {kind}", remedy)
+                item.document.add_problem(f"{item.path}.{name}", f"this field for the kind {kind}", remedy)
     return WorkloadSpec(
         kind=kind,
         clients=_count(fields, "clients", CLIENTS_MAX),
@@ -70,7 +70,7 @@ def read_workload(item: Item, usual: WorkloadSpec = STAND_IN) -> WorkloadSpec:
         reads=fields.get("reads", value_parsers.share, usual.reads),
         timeout_ms=fields.get("timeout", value_parsers.lease_ms, usual.timeout_ms),
         operations=fields.get("operations", lambda item: item.integer(1, COUNT_MAX), None),
-        write_delay_ms=fields.get("write_delay", value_parsers.range_ms, STAND_IN.write_delay_ms),
+        write_delay_ms=fields.get("write_delay", value_parsers.range_ms, PLACEHOLDER.write_delay_ms),
         names=fields.get("names", one_of((PLAIN, ALIKE)), PLAIN),
         left=fields.get("left", lambda item: item.integer(0, LEFT_MAX), 0),
         shared=fields.get("shared", lambda item: item.integer(1, CLIENTS_MAX), 1),
@@ -91,7 +91,7 @@ def _step(item: Item) -> Step:
         key=fields.need("key", value_parsers.text("a key"), "", "a key"),
         value=fields.get("value", _value, ()),
         grant=fields.get("grant", value_parsers.text("a name for the grant"), None),
-        when=fields.get("when", read_moment, None),
+        when=fields.get("when", read_trigger, None),
         lose=fields.get("lose", one_of(("request", "reply")), None),
         id=fields.get("id", value_parsers.text("a name for the step"), None),
         after=fields.get("after", read_signals, ()),

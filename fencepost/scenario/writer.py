@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from cluster.places.simulation_options import USUAL, SimulationOptions
+from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.quantities import (
     NS_PER_MS,
     format_duration,
@@ -16,7 +16,7 @@ from cluster.quantities import (
     format_speed,
     format_step,
 )
-from cluster.trigger_spec import Moment
+from cluster.trigger_spec import Trigger
 from fencepost.scenario import deployments, lock_test
 from fencepost.scenario.model import OVERTAKING_NS, PROGRESS_NS, RECOVER_ALL, SETTLE_NOTHING, Expectation, Scenario
 from nemesis.kinds import Form, parameters
@@ -53,7 +53,7 @@ def dump(scenario: Scenario) -> str:
     plain |= {
         "nodes": scenario.nodes,
         **({} if scenario.snapshot_every is None else {"snapshot_every": scenario.snapshot_every}),
-        **({} if scenario.simulation == USUAL else {"simulation": _simulation(scenario.simulation)}),
+        **({} if scenario.simulation == DEFAULT_OPTIONS else {"simulation": _simulation(scenario.simulation)}),
         "seed": scenario.seed,
         "time_limit": format_duration(scenario.time_limit_ns),
         "assumptions": _assumptions(scenario),
@@ -157,7 +157,7 @@ def _step(step: Step) -> dict[str, Any]:
     if step.grant is not None:
         plain["grant"] = step.grant
     if step.when is not None:
-        plain["when"] = _moment(step.when)
+        plain["when"] = _trigger(step.when)
     if step.lose is not None:
         plain["lose"] = step.lose
     if step.retry_ns:
@@ -173,7 +173,7 @@ def _given(**fields: Any) -> dict[str, Any]:
     return {name: value for name, value in fields.items() if value}
 
 
-def _moment(moment: Moment) -> dict[str, Any]:
+def _trigger(moment: Trigger) -> dict[str, Any]:
     plain: dict[str, Any] = {"log": moment.log} if moment.log is not None else {"counter": moment.counter}
     if moment.grows != 1:
         plain["grows"] = moment.grows
@@ -196,7 +196,7 @@ def _fault(spec: FaultSpec) -> dict[str, Any]:
     forms = {name: parameter.form for name, parameter in parameters(spec.fault).items()}
     plain |= {name: _option(forms[name], value) for name, value in spec.options}
     if spec.when is not None:
-        plain["when"] = _moment(spec.when)
+        plain["when"] = _trigger(spec.when)
     return plain | _given(id=spec.id, step=spec.step, after=list(spec.after), until=list(spec.until))
 
 

@@ -21,7 +21,7 @@ from typing import TypeVar
 
 import yaml
 
-from cluster.quantities import tidy
+from cluster.quantities import normalize_characters
 from fencepost.scenario.yaml_decoding import text_of
 
 T = TypeVar("T")
@@ -36,7 +36,7 @@ _FLOATING = re.compile(r"[+-]?(?:[0-9]{1,30}(?:\.[0-9]{0,30})?|\.[0-9]{1,30})(?:
 #: 1,000 is ambiguous: one thousand in some locales, one in others.
 _GROUPED = re.compile(r"[0-9]{1,3}([,._ '\u2019][0-9]{3})+", re.ASCII)
 _NAME = re.compile(r"[\w. -]{1,60}", re.ASCII)
-_TRUTHS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+_BOOLEANS = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 #: Typographic quotes from word processors, which YAML treats as ordinary characters.
 _TYPED_QUOTES = re.compile("^[\u201c\u201d\u201e\u2018\u2019\u201a](.*)[\u201c\u201d\u2018\u2019]$")
 
@@ -90,7 +90,7 @@ class Document:
     lines: dict[str, int] = field(default_factory=dict)
     visited: int = 0
 
-    def complain(self, path: str, found: str, remedy: str) -> None:
+    def add_problem(self, path: str, found: str, remedy: str) -> None:
         """Record a problem at the line of the field `path`, or of its nearest enclosing field."""
         self.problems.append(Problem(self.file, self._line(path), path, found, remedy))
 
@@ -106,7 +106,7 @@ class Document:
     def visit(self) -> None:
         self.visited += 1
         if self.visited > VALUES_MAX:
-            self.complain("", f"more than {VALUES_MAX} values, aliases included", "a smaller file")
+            self.add_problem("", f"more than {VALUES_MAX} values, aliases included", "a smaller file")
             self.finish()
 
     def _line(self, path: str) -> int | None:
@@ -175,7 +175,7 @@ class Item:
             try:
                 values.append(parse(item))
             except InvalidValueError as wrong:
-                self.document.complain(item.path, wrong.found, wrong.remedy)
+                self.document.add_problem(item.path, wrong.found, wrong.remedy)
         return tuple(values)
 
     def has_field(self, name: str) -> bool:
@@ -204,7 +204,7 @@ class Item:
     def integer(self, low: int, high: int) -> int:
         """Read a decimal integer from `low` to `high` inclusive. Raises InvalidValueError."""
         remedy = f"a whole number from {low} to {high}"
-        text = tidy(self.text(remedy))
+        text = normalize_characters(self.text(remedy))
         match = _DECIMAL.fullmatch(text)
         if match is None and _GROUPED.fullmatch(text):
             raise InvalidValueError(self.found(), f"{remedy}, without digit separators")
@@ -214,15 +214,15 @@ class Item:
 
     def boolean(self) -> bool:
         """Read true/false, yes/no or on/off. Raises InvalidValueError."""
-        word = tidy(self.text("true or false")).lower()
-        if word not in _TRUTHS:
+        word = normalize_characters(self.text("true or false")).lower()
+        if word not in _BOOLEANS:
             raise InvalidValueError(self.found(), "true or false")
-        return _TRUTHS[word]
+        return _BOOLEANS[word]
 
     def number(self) -> float | None:
         """Return the value if it is a plain decimal number, else None."""
         if isinstance(self.node, yaml.ScalarNode) and self.node.tag in _PLAIN:
-            text = tidy(self.text(""))
+            text = normalize_characters(self.text(""))
             return float(text) if _FLOATING.fullmatch(text) else None
         return None
 
@@ -265,7 +265,7 @@ class Fields:
         try:
             return parse(item)
         except InvalidValueError as wrong:
-            self.document.complain(item.path, wrong.found, wrong.remedy)
+            self.document.add_problem(item.path, wrong.found, wrong.remedy)
             return default
 
     def need(self, name: str, parse: Callable[[Item], T], stand_in: T, remedy: str) -> T:
@@ -274,7 +274,7 @@ class Fields:
         `remedy` describes the expected value when the field is absent.
         """
         if name not in self.items:
-            self.document.complain(f"{self.path}.{name}" if self.path else name, "nothing", remedy)
+            self.document.add_problem(f"{self.path}.{name}" if self.path else name, "nothing", remedy)
         return self.get(name, parse, stand_in)
 
 
@@ -289,7 +289,7 @@ def folded(name: str, allowed: Iterable[str]) -> str | None:
     """Return the allowed name that matches, ignoring case and word separators, or None."""
 
     def plain(text: str) -> str:
-        return re.sub(r"[ _-]+", "-", tidy(text)).lower()
+        return re.sub(r"[ _-]+", "-", normalize_characters(text)).lower()
 
     return next((known for known in allowed if known == name or plain(known) == plain(name)), None)
 

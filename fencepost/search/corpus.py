@@ -26,7 +26,7 @@ from checker.verdict import Verdict
 from cluster.places.sim.coverage_ids import family_of
 from fencepost.atomic_files import write_text
 from fencepost.scenario import Scenario, dump
-from fencepost.search.fuzz import Ran
+from fencepost.search.fuzz import JobResult
 
 #: The number of runs in a corpus.
 SIZE = 40
@@ -73,7 +73,7 @@ class CorpusMinimizer:
         self._candidates: list[Candidate] = []
         self._reached: set[int] = set()
 
-    def add(self, ran: Ran) -> None:
+    def add(self, ran: JobResult) -> None:
         if ran.plan is None or ran.plan.mutant is not None or ran.verdict != Verdict.VALID:
             return
         self._reached |= ran.edges

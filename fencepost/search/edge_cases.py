@@ -18,12 +18,12 @@ from workloads.abandoned_locks import FEW
 from workloads.similar_keys import ALIKE
 
 #: The possible numbers of edge cases per run.
-AT_ONCE = (1, 2, 3)
+CASES_PER_RUN = (1, 2, 3)
 
 
-def unusual(scenario: Scenario, draws: random.Random) -> Scenario:
+def with_edge_cases(scenario: Scenario, draws: random.Random) -> Scenario:
     """Apply a few random edge cases, none of which weakens the guarantees of the lock service."""
-    for change in draws.sample(_CHANGES, draws.choice(AT_ONCE)):
+    for change in draws.sample(_CHANGES, draws.choice(CASES_PER_RUN)):
         scenario = change(scenario, draws)
     return scenario
 
@@ -51,12 +51,12 @@ def _shared(scenario: Scenario, draws: random.Random) -> Scenario:
     return replace(scenario, workload=replace(spec, shared=shared, clients=max(spec.clients, shared * scenario.nodes)))
 
 
-def _impatient(scenario: Scenario, draws: random.Random) -> Scenario:
+def _short_timeouts(scenario: Scenario, draws: random.Random) -> Scenario:
     """Make clients time out while their replies are in flight."""
     return replace(scenario, workload=replace(scenario.workload, timeout_ms=draws.choice((30, 100, 300))))
 
 
-def _punctual(scenario: Scenario, draws: random.Random) -> Scenario:
+def _waits_of_one_lease(scenario: Scenario, draws: random.Random) -> Scenario:
     """Make many clients wait exactly one lease, on nodes that process due events in batches."""
     spec = scenario.workload
     patient = replace(
@@ -82,7 +82,7 @@ def _small(scenario: Scenario, draws: random.Random) -> Scenario:
     )
 
 
-def _restless(scenario: Scenario, draws: random.Random) -> Scenario:
+def _short_election_timeouts(scenario: Scenario, draws: random.Random) -> Scenario:
     """Use short election timeouts."""
     return replace(_with_simulation(scenario, election_ms=draws.choice((100, 200))), leader_changes_max=None)
 
@@ -96,5 +96,5 @@ def _with_simulation(scenario: Scenario, **changes: float | int | None) -> Scena
 
 
 _CHANGES: tuple[Callable[[Scenario, random.Random], Scenario], ...] = (
-    _names, _left, _shared, _impatient, _punctual, _late, _small, _restless,
+    _names, _left, _shared, _short_timeouts, _waits_of_one_lease, _late, _small, _short_election_timeouts,
 )  # fmt: skip

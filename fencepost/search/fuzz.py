@@ -29,7 +29,7 @@ from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import changed, variant
 
 #: One seed in this many is run twice and compared.
-TWICE_EVERY = 50
+DETERMINISM_CHECK_EVERY = 50
 
 
 #: How many runs with new coverage are remembered, and how many of them compete for each mutation.
@@ -61,7 +61,7 @@ class Job:
 
 
 @dataclass(frozen=True, slots=True)
-class Ran:
+class JobResult:
     """The result of a job. `failure` describes a harness failure."""
 
     scenario: str
@@ -88,7 +88,7 @@ class Ran:
         return self.failure is not None or (bool(self.violated) and not self.expected)
 
 
-class Guide:
+class CoverageGuide:
     """A coverage-guided source of jobs. It first replays the `corpus` unchanged.
 
     Runs that reach a new edge are kept. After the corpus, every second job mutates one of them (`variants.changed`),
@@ -115,7 +115,7 @@ class Guide:
             return next(self._planned)
         rivals = random.Random(f"{self._number}/guide").sample(self._kept, RIVALS)
         plan = changed(max(rivals, key=self._worth)[0], self._number)
-        return Job(plan, plan.seed, twice=self._number % (2 * TWICE_EVERY) == 0, exact=True)
+        return Job(plan, plan.seed, twice=self._number % (2 * DETERMINISM_CHECK_EVERY) == 0, exact=True)
 
     def _worth(self, kept: tuple[Scenario, frozenset[int], int]) -> float:
         """Score a run as a candidate for mutation: the rarity of its coverage edges, divided by its cost.
@@ -125,7 +125,7 @@ class Guide:
         _, edges, effort = kept
         return math.fsum(1 / self._reached[edge] for edge in edges) / effort
 
-    def learn(self, ran: Ran) -> None:
+    def learn(self, ran: JobResult) -> None:
         known = len(self._reached)
         self._reached.update(ran.edges)
         if ran.plan is not None and len(self._reached) > known:
@@ -151,11 +151,11 @@ class Tally:
     #: All edges reached, and (runs, edges) at each point where their number grew by 10%.
     edges: set[int] = field(default_factory=set)
     grown: list[tuple[int, int]] = field(default_factory=list)
-    found: list[Ran] = field(default_factory=list)
-    failed: list[Ran] = field(default_factory=list)
+    found: list[JobResult] = field(default_factory=list)
+    failed: list[JobResult] = field(default_factory=list)
     gaps: Gaps = field(default_factory=Gaps)
 
-    def add(self, ran: Ran, *, twice: bool) -> None:
+    def add(self, ran: JobResult, *, twice: bool) -> None:
         self.runs += 1
         self.twice += twice
         self.simulated_s += ran.simulated_s
@@ -186,7 +186,7 @@ class Tally:
             return Exit.COVERAGE
         return Exit.UNKNOWN if self.undecided or self.interrupted or not self.runs else Exit.VALID
 
-    def words(self) -> str:
+    def describe(self) -> str:
         per_second = self.runs / self.seconds if self.seconds else 0.0
         simulated = self.simulated_s / self.seconds if self.seconds else 0.0
         counts = ", ".join(f"{name.replace('_', ' ')} {self.coverage[name]:,}" for name in COUNTED)
@@ -229,10 +229,10 @@ def jobs(scenarios: Sequence[Scenario], seeds: Iterable[int]) -> Iterator[Job]:
 
 def jobs_of(turns: Iterable[tuple[Scenario, int]]) -> Iterator[Job]:
     for number, (scenario, seed) in enumerate(turns):
-        yield Job(scenario, seed, twice=number % TWICE_EVERY == 0)
+        yield Job(scenario, seed, twice=number % DETERMINISM_CHECK_EVERY == 0)
 
 
-def work(job: Job) -> Ran:
+def work(job: Job) -> JobResult:
     """Run one job. Called in a worker process."""
     scenario = job.variant()
     run = simulate(scenario, edges=job.edges)
@@ -242,10 +242,10 @@ def work(job: Job) -> Ran:
         if digest(again.events) != digest(run.events):
             failure = "two runs of this seed gave different histories: the simulation is not deterministic"
     if run.results is None or failure is not None:
-        return Ran(scenario.name, job.seed, (), "failed", run.simulated_s, {}, failure=failure, plan=scenario)
+        return JobResult(scenario.name, job.seed, (), "failed", run.simulated_s, {}, failure=failure, plan=scenario)
     # The floor applies to the search as a whole, not to each variant.
     results = replace(run.results, claims={name: one for name, one in run.results.claims.items() if name != COVERAGE})
-    return Ran(
+    return JobResult(
         scenario.name, job.seed, run.violated, str(results.verdict), run.simulated_s, dict(run.results.coverage),
         first_message(run.results), expected=as_expected(scenario, results), edges=run.edges, plan=scenario,
         effort=run.effort, gaps=RunGaps.of(scenario.system, run.results.to_dict()),
@@ -276,7 +276,7 @@ def fuzz(
     *,
     keep_going: bool,
     for_s: float | None,
-    observe: Callable[[Tally, Ran], None],
+    observe: Callable[[Tally, JobResult], None],
     clock: Callable[[], float] = time.monotonic,
 ) -> Tally:
     """Run jobs until they run out, `for_s` seconds have passed or, unless `keep_going`, something is found.
@@ -298,9 +298,9 @@ def fuzz(
                 ran = future.result()
             except WorkerCrashError as problem:
                 plan = job.variant()
-                ran = Ran(plan.name, job.seed, (), "failed", 0.0, {}, failure=str(problem), plan=plan)
+                ran = JobResult(plan.name, job.seed, (), "failed", 0.0, {}, failure=str(problem), plan=plan)
             tally.add(ran, twice=job.twice)
-            if isinstance(planned, Guide):
+            if isinstance(planned, CoverageGuide):
                 planned.learn(ran)
             tally.seconds = clock() - started
             observe(tally, ran)

@@ -27,12 +27,12 @@ from fencepost.executors import Engine, abandon
 from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario import Scenario, load
 from fencepost.search import model_checking, scenario_schedule
-from fencepost.search.fuzz import Job, Ran, work
+from fencepost.search.fuzz import Job, JobResult, work
 from fencepost.search.shrink_real_nodes import repeats_for
 from fencepost.search.variants import SHORT_FROM
 
 #: The names of the scenarios aimed at each mutant's bug.
-SUITED: Mapping[str, tuple[str, ...]] = MappingProxyType(
+TARGETED_SCENARIOS: Mapping[str, tuple[str, ...]] = MappingProxyType(
     {
         "answers-before-fsync": ("power-loss",),
         "applies-twice": ("restart-from-snapshot",),
@@ -87,7 +87,7 @@ SUITED: Mapping[str, tuple[str, ...]] = MappingProxyType(
 )
 
 #: A mutant that needs more seeds than this counts as hard to detect.
-SOON = 100
+EASY_SEEDS_MAX = 100
 
 #: The time limit for exploring one mutant.
 EXPLORE_S = 600.0
@@ -97,7 +97,7 @@ SEED_STRIDE = 10_000
 
 
 @dataclass(frozen=True, slots=True)
-class Hunt:
+class MutantSearch:
     """One search for a seed that detects a mutant.
 
     `seeds` counts the seeds tried. `claims` are those that the last seed violated; empty if none detected the mutant.
@@ -117,7 +117,7 @@ class Hunt:
     def found(self) -> bool:
         return bool(self.claims)
 
-    def words(self) -> str:
+    def describe(self) -> str:
         if not self.found:
             return f"{self.mutant}: not found in {self.seeds} seeds ({self.seconds:.1f} s)"
         how = f"found by {', '.join(self.claims)} in {self.scenario}"
@@ -140,8 +140,8 @@ def all_names() -> list[str]:
 def scenarios_for(mutant: str) -> list[Scenario]:
     """Return the scenarios aimed at a mutant, or else the default ones of `fuzz`. Raises ScenarioError."""
     folder = Path(str(resources.files("workloads"))) / "scenarios"
-    if mutant in SUITED:
-        return [load(folder / f"{name}.yaml") for name in SUITED[mutant]]
+    if mutant in TARGETED_SCENARIOS:
+        return [load(folder / f"{name}.yaml") for name in TARGETED_SCENARIOS[mutant]]
     return scenario_schedule.shipped()
 
 
@@ -150,21 +150,21 @@ def first_seed(mutant: str, number: int) -> int:
 
     If no scenario is aimed at the mutant, the seed is in the range that gives short variants, which run fastest.
     """
-    return number if mutant in SUITED else SHORT_FROM + number
+    return number if mutant in TARGETED_SCENARIOS else SHORT_FROM + number
 
 
-def simulated(scenario: Scenario, seed: int) -> Ran:
+def simulated(scenario: Scenario, seed: int) -> JobResult:
     """Simulate the seed's variant of the scenario."""
     return work(Job(replace(scenario, place="sim"), seed, edges=False))
 
 
-def hunt(
+def search_mutant(
     mutant: str,
     scenarios: Sequence[Scenario],
     seeds: int,
     first_seed: int,
-    run: Callable[[Scenario, int], Ran] = simulated,
-) -> Hunt:
+    run: Callable[[Scenario, int], JobResult] = simulated,
+) -> MutantSearch:
     """Search for a run that detects the mutant, trying up to `seeds` seeds from `first_seed` in each scenario.
 
     Simulated searches are timed in CPU seconds.
@@ -179,13 +179,13 @@ def hunt(
                 # A harness failure, such as a mutant that never serves, counts as a detection.
                 took = clock() - started
                 headline = _headline(ran.failure)
-                return Hunt(mutant, scenario.name, number + 1, took, ("harness",), headline, first_seed, runs)
+                return MutantSearch(mutant, scenario.name, number + 1, took, ("harness",), headline, first_seed, runs)
             if ran.violated:
                 took = clock() - started
                 headline = _headline(ran.message)
-                return Hunt(mutant, scenario.name, number + 1, took, ran.violated, headline, first_seed, runs)
+                return MutantSearch(mutant, scenario.name, number + 1, took, ran.violated, headline, first_seed, runs)
     names = ", ".join(one.name for one in scenarios)
-    return Hunt(mutant, names, seeds, clock() - started, (), "", first_seed, runs)
+    return MutantSearch(mutant, names, seeds, clock() - started, (), "", first_seed, runs)
 
 
 def _headline(message: str) -> str:
@@ -209,7 +209,7 @@ class Trace:
 
 def trace(mutant: str) -> Trace | None:
     """Model-check a mutant and return its shortest violating trace, or None on timeout."""
-    _, begin, explored = model_checking.run(model_checking.SHOWS[mutant], mutant, depth=None, for_s=EXPLORE_S)
+    _, begin, explored = model_checking.run(model_checking.MUTANT_SETTINGS[mutant], mutant, depth=None, for_s=EXPLORE_S)
     if explored.violation is None:
         return None
     events = len(explored.trace) - len(begin)
@@ -221,7 +221,7 @@ class Row:
     """One row of the kill matrix: all searches for one mutant, and its shortest trace if model checking found one."""
 
     mutant: str
-    hunts: tuple[Hunt, ...]
+    hunts: tuple[MutantSearch, ...]
     trace: Trace | None = None
 
     @property
@@ -249,7 +249,7 @@ class Row:
     def scenarios(self) -> str:
         return ", ".join(dict.fromkeys(hunt.scenario for hunt in self.hunts))
 
-    def words(self) -> str:
+    def describe(self) -> str:
         if not self.hunts and self.trace is not None:
             found = f"{self.trace.claim}, after {self.trace.events} events, in {self.trace.states:,} states"
             return f"{self.mutant:<28}explored                         {found}"
@@ -269,10 +269,10 @@ class Row:
     @classmethod
     def from_dict(cls, plain: Mapping[str, Any]) -> Row:
         """Parse the output of `to_dict`. Raises KeyError, TypeError."""
-        hunts = tuple(Hunt(**{**one, "claims": tuple(one["claims"])}) for one in plain["hunts"])
+        hunts = tuple(MutantSearch(**{**one, "claims": tuple(one["claims"])}) for one in plain["hunts"])
         return cls(plain["mutant"], hunts, Trace(**plain["trace"]) if plain["trace"] is not None else None)
 
-    def with_result(self, result: Hunt | Trace) -> Row:
+    def with_result(self, result: MutantSearch | Trace) -> Row:
         if isinstance(result, Trace):
             return replace(self, trace=result)
         return replace(self, hunts=tuple(sorted((*self.hunts, result), key=lambda one: one.first_seed)))
@@ -284,15 +284,15 @@ def rows(known: Iterable[Row], seeds: int, repeats: int, engine: Engine) -> Gene
     Every mutant is searched once before any is searched again.
     """
     table = {row.mutant: row for row in known}
-    jobs: list[Callable[[], Hunt | Trace | None]] = []
+    jobs: list[Callable[[], MutantSearch | Trace | None]] = []
     for name, row in table.items():
-        if name in model_checking.SHOWS and row.trace is None:
+        if name in model_checking.MUTANT_SETTINGS and row.trace is None:
             jobs.append(partial(trace, name))
     for repeat in range(repeats):
         for name, row in table.items():
             first = first_seed(name, repeat * SEED_STRIDE + 1)
             if all(hunt.first_seed != first for hunt in row.hunts):
-                jobs.append(partial(hunt, name, scenarios_for(name), seeds, first))
+                jobs.append(partial(search_mutant, name, scenarios_for(name), seeds, first))
     dispatcher = Dispatcher[Callable[[], object]](engine.open, engine.width, lambda pool, job: pool.submit(job))
     try:
         for _, future in dispatcher.results(partial(next, iter(jobs), None)):
@@ -311,7 +311,7 @@ def weights(found: Iterable[Row]) -> dict[str, int]:
     needed: dict[str, int] = {}
     for row in found:
         seeds = sum(hunt.seeds for hunt in row.hunts)
-        for name in {hunt.scenario for hunt in row.hunts if hunt.found and row.mutant in SUITED}:
+        for name in {hunt.scenario for hunt in row.hunts if hunt.found and row.mutant in TARGETED_SCENARIOS}:
             needed[name] = max(needed.get(name, 0), repeats_for(row.found, seeds))
     return dict(sorted(needed.items()))
 
@@ -322,7 +322,7 @@ def table(found: Sequence[Row], seeds: int) -> str:
     times = counted(counts[0], "time") if len(counts) == 1 else f"{counts[0]} to {counts[-1]} times"
     total = sum(row.found > 0 for row in found)
     always = sum(0 < row.found == len(row.hunts) for row in found)
-    soon = sum(0 < row.found == len(row.hunts) and row.seeds <= SOON for row in found)
+    soon = sum(0 < row.found == len(row.hunts) and row.seeds <= EASY_SEEDS_MAX for row in found)
     lines = [
         "# The kill matrix",
         "",
@@ -334,7 +334,7 @@ def table(found: Sequence[Row], seeds: int) -> str:
         "`fencepost mutants matrix` generates this page.",
         "",
         f"{total} of {len(found)} mutants were found, {always} of them in every search,"
-        f" {soon} of them within {SOON} seeds.",
+        f" {soon} of them within {EASY_SEEDS_MAX} seeds.",
         "",
         "| mutant | what is wrong | scenarios | found | seeds | seconds | runs for 95% | claims | shortest trace |",
         "|---|---|---|---|---|---|---|---|---|",

@@ -28,7 +28,7 @@ from fencepost.runs.result_entry import Entry
 from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.search.coverage_gaps import RunGaps
-from fencepost.search.fuzz import Ran, Tally
+from fencepost.search.fuzz import JobResult, Tally
 from fencepost.suites import local_workers
 from fencepost.suites.planning import Job
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, HOLDS, KILL, LOSE_REPLY, MESSAGE_FAULTS, PAUSE
@@ -38,7 +38,7 @@ MS = 1_000_000
 
 #: Fault kinds and their duration ranges in ms. Redis clients time out after 5 s.
 LONG_PAUSE = (PAUSE, (6_000, 7_000))
-CARDS = (
+ROTATING_FAULTS = (
     (LOSE_REPLY, (1_000, 2_000)),
     (CLIENT_PAUSE, (500, 8_000)),
     (KILL, (500, 1_500)),
@@ -47,14 +47,14 @@ CARDS = (
     (KILL, (3_000, 8_000)),
 )
 #: The number of rotating faults per run.
-HAND = 2
+ROTATING_FAULTS_PER_RUN = 2
 QUIET_MS = (3_000, 5_000)
 #: The quiet time after the last fault.
 CALM_MS = 12_000
 
 
 @dataclass(frozen=True, slots=True)
-class Work:
+class Profile:
     """A workload profile.
 
     `overrun` is the fraction of holders that keep working after their lease expires. `calm_ms` delays the first fault,
@@ -70,12 +70,12 @@ class Work:
 
 
 #: Faults hit free keys and in-flight acquires and releases, and all clients notice a blocked key.
-BRISK = Work(30_000, 4, (50, 600), 4_000)
+SHORT_HOLDS = Profile(30_000, 4, (50, 600), 4_000)
 #: Locks are renewed, or lost while held. The half second exposes libraries that round leases.
-LINGERING = Work(4_500, 2, (10, 4_000), 10_000, overrun=0.4, calm_ms=15_000)
+LONG_HOLDS = Profile(4_500, 2, (10, 4_000), 10_000, overrun=0.4, calm_ms=15_000)
 #: Waits outlast the connection timeouts, and waiters get overtaken.
-CROWDED = Work(20_000, 1, (1_000, 6_000), 10_000, calm_ms=20_000)
-WORKS = (BRISK, LINGERING, BRISK, CROWDED, BRISK)
+LONG_WAITS = Profile(20_000, 1, (1_000, 6_000), 10_000, calm_ms=20_000)
+PROFILES = (SHORT_HOLDS, LONG_HOLDS, SHORT_HOLDS, LONG_WAITS, SHORT_HOLDS)
 
 
 def variant(scenario: Scenario, seed: int) -> Scenario:
@@ -87,9 +87,9 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
     promises = adapters.promises(scenario)
     lease = "ends" if promises is None else promises.lease
     # A lock that never expires would stay held after its client is killed.
-    cards = [card for card in CARDS if lease != "never" or card[0] != CLIENT_KILL]
-    hand = [cards[(HAND * seed + place) % len(cards)] for place in range(HAND)]
-    work = WORKS[seed % len(WORKS)]
+    cards = [card for card in ROTATING_FAULTS if lease != "never" or card[0] != CLIENT_KILL]
+    hand = [cards[(ROTATING_FAULTS_PER_RUN * seed + place) % len(cards)] for place in range(ROTATING_FAULTS_PER_RUN)]
+    work = PROFILES[seed % len(PROFILES)]
     # Pauses come first: a kill leaves calls of unknown outcome, after which less can be judged about a key.
     beyond_lease = (CLIENT_PAUSE, (work.lease_ms + 1_000, work.lease_ms + 2_000))
     hand = [LONG_PAUSE, beyond_lease if work.overrun else LONG_PAUSE, *hand]
@@ -101,7 +101,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         faults.append(FaultSpec(kind, target=target, at_ns=at_ms * MS, for_ns=lasts_ms * MS))
         at_ms += lasts_ms
     if scenario.system != "files":  # file locks send no requests
-        for place in range(HAND):
+        for place in range(ROTATING_FAULTS_PER_RUN):
             at_ms += draws.randint(*QUIET_MS)
             kind = MESSAGE_FAULTS[(seed + 2 * place) % len(MESSAGE_FAULTS)]
             lasts_ms = draws.randint(*LONG_PAUSE[1]) if kind in HOLDS else 1_000
@@ -138,7 +138,7 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
 
 
 @dataclass(frozen=True, slots=True)
-class Drawn(SuiteEntry):
+class GeneratedEntry(SuiteEntry):
     """A suite entry that holds a generated scenario instead of a file."""
 
     plan: Scenario | None = None
@@ -172,9 +172,9 @@ class Search:
             return None
         plan = variant(scenario, seed)
         self._number += 1
-        return Job(self._number, seed, Drawn(scenario.path or Path(scenario.name), plan=plan))
+        return Job(self._number, seed, GeneratedEntry(scenario.path or Path(scenario.name), plan=plan))
 
-    def run(self, jobs: int, store: Path, on_result: Callable[[Ran, Path | None], object]) -> Tally:
+    def run(self, jobs: int, store: Path, on_result: Callable[[JobResult, Path | None], object]) -> Tally:
         """Run `jobs` scenarios in parallel, passing each result and its run directory to `on_result`."""
         began = time.monotonic()
 
@@ -187,7 +187,7 @@ class Search:
         self.tally.seconds = time.monotonic() - began
         return self.tally
 
-    def words(self) -> str:
+    def describe(self) -> str:
         """Summarize the search in one line."""
         tally = self.tally
         failed = f", {len(tally.failed)} failed" if tally.failed else ""
@@ -195,10 +195,10 @@ class Search:
         return f"{counted(tally.runs, 'run')} in {tally.seconds:.0f} s: {len(tally.found)} with a violation{failed}"
 
 
-def _ran(job: Job, entry: Entry) -> Ran:
+def _ran(job: Job, entry: Entry) -> JobResult:
     claims = (entry.results or {}).get("claims", {})
     violated = tuple(name for name, claim in claims.items() if claim["verdict"] == Verdict.INVALID)
     verdict = str(Verdict.worst(Verdict(claim["verdict"]) for name, claim in claims.items() if name != COVERAGE))
     gaps = RunGaps.of(entry.name, entry.results) if claims else None
     failure = entry.message if entry.status in (Status.HARNESS, Status.BAD_FILE, Status.NOT_RUN) else None
-    return Ran(entry.name, job.place, violated, verdict, 0.0, {}, entry.message, failure, gaps=gaps)
+    return JobResult(entry.name, job.place, violated, verdict, 0.0, {}, entry.message, failure, gaps=gaps)

@@ -13,7 +13,7 @@ from cluster.explore import Bounds, Event, Explored, InitialStateError, Space, e
 from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 
-__all__ = ["PLAIN", "SHOWS", "InitialStateError", "Setting", "run", "setting_for"]
+__all__ = ["MUTANT_SETTINGS", "PLAIN", "InitialStateError", "Setting", "run", "setting_for"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Setting:
 PLAIN = Setting(Bounds(timeouts=2, crashes=1, requests=2, leases=1, beats=3), led=True)
 
 #: The settings of the mutants whose bugs show quickly in a small cluster.
-SHOWS: Mapping[str, Setting] = MappingProxyType(
+MUTANT_SETTINGS: Mapping[str, Setting] = MappingProxyType(
     {
         "answers-before-fsync": Setting(
             Bounds(clients=1, timeouts=2, crashes=1, beats=1, requests=1, slow_disks=True), led=True
@@ -80,7 +80,7 @@ SHOWS: Mapping[str, Setting] = MappingProxyType(
 
 
 def setting_for(mutant: str | None) -> Setting:
-    return PLAIN if mutant is None else SHOWS.get(mutant, PLAIN)
+    return PLAIN if mutant is None else MUTANT_SETTINGS.get(mutant, PLAIN)
 
 
 def run(

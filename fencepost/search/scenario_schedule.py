@@ -35,12 +35,12 @@ def cost(plan: Scenario) -> float:
     return (plan.time_limit_ns / 1e9 + AROUND_S) * (plan.workload.rate + IDLE_RATE) * plan.nodes
 
 
-def turns(scenarios: Sequence[Scenario], share: float, first: int = 0) -> Iterator[tuple[Scenario, int]]:
+def schedule(scenarios: Sequence[Scenario], share: float, first: int = 0) -> Iterator[tuple[Scenario, int]]:
     """Yield (scenario, seed) pairs forever, starting from the `first` seed of each kind of variant.
 
     Full-length variants get the fraction `share` of the estimated cost, and short variants get the rest.
     """
-    suited = [one for one in scenarios if short_variants.suits(one)]
+    suited = [one for one in scenarios if short_variants.applies_to(one)]
     shorts = zip(itertools.cycle(suited), itertools.count(SHORT_FROM + first))
     owed = 0.0
     for _, own_cost, scenario, seed in heapq.merge(*(_own(one, first) for one in scenarios), key=lambda turn: turn[0]):

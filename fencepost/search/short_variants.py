@@ -36,7 +36,7 @@ OVERTAKING_NS = 300 * NS_PER_MS
 HOUR_MS = 3_600_000
 
 
-def suits(scenario: Scenario) -> bool:
+def applies_to(scenario: Scenario) -> bool:
     """Return whether the scenario can have short variants.
 
     It cannot if it has scripted steps or expects a violation, because both depend on its exact details.

@@ -27,7 +27,7 @@ from itertools import islice
 from cluster.plurals import counted
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Expectation, Scenario
-from fencepost.scenario.validation import complaints
+from fencepost.scenario.validation import rule_violations
 from fencepost.search.shrink_candidates import PASSES
 from fencepost.search.simulated_run import Simulated, simulate
 from nemesis.spec import FaultSpec
@@ -221,7 +221,7 @@ def no_violation_message(claim: str | None) -> str:
 
 def is_valid(scenario: Scenario) -> bool:
     try:
-        return not any(True for _ in complaints(scenario))
+        return not any(True for _ in rule_violations(scenario))
     except UnknownNameError:
         return False
 

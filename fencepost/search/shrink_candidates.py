@@ -35,7 +35,7 @@ THINNED = (32, 8, 2)
 # ---- time
 
 
-def sooner_over(run: Simulated) -> Iterator[Scenario]:
+def earlier_end(run: Simulated) -> Iterator[Scenario]:
     """End the run just after the finding's operations, or at a half or three quarters of its length."""
     scenario = run.scenario
     limits = [scenario.time_limit_ns // 2, scenario.time_limit_ns * 3 // 4]
@@ -67,7 +67,7 @@ def _ending(scenario: Scenario, limit_ns: int) -> Scenario:
     return replace(scenario, time_limit_ns=limit_ns, nemesis=tuple(faults), workload=workload)
 
 
-def sooner_begun(run: Simulated) -> Iterator[Scenario]:
+def earlier_start(run: Simulated) -> Iterator[Scenario]:
     """Shift all faults and steps earlier, removing idle time at the start."""
     scenario = run.scenario
     steps = scenario.workload.steps
@@ -238,7 +238,7 @@ def _renamed(scenario: Scenario, nodes: int) -> Scenario:
 SNAPSHOT_EVERY = (4, 10, 30)
 
 
-def sooner_snapshots(run: Simulated) -> Iterator[Scenario]:
+def earlier_snapshots(run: Simulated) -> Iterator[Scenario]:
     """Yield shorter snapshot intervals if the workload is random, or the default interval if it is scripted."""
     scenario = run.scenario
     if scenario.workload.steps is not None:
@@ -265,7 +265,7 @@ def made_explicit(run: Simulated) -> Iterator[Scenario]:
 def steps_as_taken(run: Simulated) -> Iterator[Scenario]:
     """Move delayed steps to the times at which they actually ran, so that the cause of the delay can be removed.
 
-    This applies only to long delays, since `plainer_steps` would undo short ones.
+    This applies only to long delays, since `simpler_steps` would undo short ones.
     """
     workload = run.scenario.workload
     if workload.steps is None:
@@ -447,7 +447,7 @@ def smaller_workload(run: Simulated) -> Iterator[Scenario]:
             yield replace(run.scenario, workload=changed)
 
 
-def plainer_steps(run: Simulated) -> Iterator[Scenario]:
+def simpler_steps(run: Simulated) -> Iterator[Scenario]:
     """Remove the waits of acquires, and round the steps' times."""
     steps = run.scenario.workload.steps
     if not steps:
@@ -491,9 +491,9 @@ Candidates = Callable[[Simulated], Iterator[Scenario]]
 #: need another seed, and these passes enable many others. Nodes are reduced before faults, because with few faults left
 #: a smaller cluster may no longer fail.
 PASSES: Sequence[tuple[str, Candidates, int]] = (
-    ("ends sooner", sooner_over, 1),
+    ("ends sooner", earlier_end, 1),
     ("faults by role", named_faults, 1),
-    ("sooner snapshots", sooner_snapshots, 1),
+    ("sooner snapshots", earlier_snapshots, 1),
     ("steps made explicit", made_explicit, 5),
     ("far fewer steps", far_fewer_steps, 1),
     ("fewer nodes", fewer_nodes, 5),
@@ -503,9 +503,9 @@ PASSES: Sequence[tuple[str, Candidates, int]] = (
     ("fewer steps", fewer_steps, 1),
     ("fewer keys", fewer_keys, 1),
     ("fewer clients", fewer_clients, 1),
-    ("begins sooner", sooner_begun, 1),
+    ("begins sooner", earlier_start, 1),
     ("smaller workload", smaller_workload, 1),
     ("shorter faults", shorter_faults, 1),
-    ("plainer steps", plainer_steps, 1),
+    ("plainer steps", simpler_steps, 1),
     ("repeated faults", repeated_faults, 1),
 )

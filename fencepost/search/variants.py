@@ -22,12 +22,12 @@ from cluster.quantities import parse_numbers
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
-from fencepost.scenario.validation import complaints
+from fencepost.scenario.validation import rule_violations
 from fencepost.scenario.value_parsers import SEED_MAX
 from fencepost.search import short_variants
-from fencepost.search.edge_cases import unusual
+from fencepost.search.edge_cases import with_edge_cases
 from nemesis.kinds import CRASH_LOOP, KILL, MEMBERSHIP, PARTITION, PAUSE, RANDOM, TRANSFER
-from nemesis.spec import FaultSpec, Moment
+from nemesis.spec import FaultSpec, Trigger
 from workloads.spec import WorkloadSpec
 
 MS = 1_000_000
@@ -67,14 +67,14 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
         recovery=draws.choice((RECOVER_ALL, RECOVER_QUORUM)),
     )
     if seed >= UNUSUAL_FROM:
-        drawn = unusual(drawn, draws)
+        drawn = with_edge_cases(drawn, draws)
     drawn = _with_bounds_for(scenario.nemesis, drawn)
     return drawn if _sound(drawn) else plain
 
 
 def is_short(plan: Scenario) -> bool:
     """Return whether the variant's seed makes it a short variant (`fencepost.search.short_variants`)."""
-    return SHORT_FROM <= plan.seed < SHORT_FROM + UNUSUAL_FROM and short_variants.suits(plan)
+    return SHORT_FROM <= plan.seed < SHORT_FROM + UNUSUAL_FROM and short_variants.applies_to(plan)
 
 
 def all_seeds(first: int = 0) -> Iterator[int]:
@@ -109,7 +109,7 @@ def changed(scenario: Scenario, number: int) -> Scenario:
         case 2:
             drawn = replace(seeded, nemesis=(*scenario.nemesis, _random_faults(draws)))
         case 3:
-            drawn = unusual(seeded, draws)
+            drawn = with_edge_cases(seeded, draws)
         case 4:
             drawn = replace(seeded, nemesis=(*scenario.nemesis, _at_a_transition(draws)))
         case _:
@@ -157,13 +157,13 @@ def _at_a_transition(draws: random.Random) -> FaultSpec:
         shape="isolated-leader" if kind == PARTITION else None,
         every_ns=draws.choice((2_000, 4_000)) * MS,
         for_ns=800 * MS,
-        when=Moment(log=draws.choice(TRANSITIONS), after_ns=draws.choice((0, 20, 150)) * MS),
+        when=Trigger(log=draws.choice(TRANSITIONS), after_ns=draws.choice((0, 20, 150)) * MS),
     )
 
 
 def _sound(scenario: Scenario) -> bool:
     try:
-        return not any(True for _ in complaints(scenario))
+        return not any(True for _ in rule_violations(scenario))
     except UnknownNameError:
         return False
 

@@ -48,12 +48,12 @@ class Rate:
         half = _Z * sqrt(share * (1 - share) / self.runs + square / (4 * self.runs)) / (1 + square)
         return max(0.0, middle - half), min(1.0, middle + half)
 
-    def interval_words(self) -> str:
+    def describe_interval(self) -> str:
         low, high = self.interval
         return f"{low:.0%} to {high:.0%}"
 
-    def words(self) -> str:
-        return f"{self.violated} of {self.runs} ({self.interval_words()})" if self.runs else "-"
+    def describe(self) -> str:
+        return f"{self.violated} of {self.runs} ({self.describe_interval()})" if self.runs else "-"
 
 
 @dataclass(frozen=True, slots=True)

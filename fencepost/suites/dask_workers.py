@@ -37,7 +37,7 @@ from fencepost.suites.planning import Job, Plan
 from fencepost.terminal_escaping import quoted
 
 #: A run's entry and the files of its directory.
-Ran = tuple[Entry, Mapping[str, bytes]]
+RunResult = tuple[Entry, Mapping[str, bytes]]
 
 #: The file in the worker's temporary directory that receives the entry.
 _ENTRY = "entry.pickle"
@@ -65,16 +65,16 @@ def run(
     return False
 
 
-def _submit(pool: Executor, job: Job) -> Future[Ran]:
+def _submit(pool: Executor, job: Job) -> Future[RunResult]:
     try:
         return pool.submit(_run_on_worker, job.entry, job.entry.load())
     except ScenarioError as problem:
-        refused: Future[Ran] = Future()
+        refused: Future[RunResult] = Future()
         refused.set_result((Entry(job.entry.file, job.entry.file.stem, Status.BAD_FILE, str(problem)), {}))
         return refused
 
 
-def _receive(job: Job, future: Future[Ran], store: Path) -> Entry:
+def _receive(job: Job, future: Future[RunResult], store: Path) -> Entry:
     """Return a finished job's entry, after copying its run directory into the local store."""
     file = job.entry.file
     try:
@@ -99,7 +99,7 @@ def _store(entry: Entry, there: Path, files: Mapping[str, bytes], store: Path) -
     return replace(entry, results=results)
 
 
-def _run_on_worker(one: SuiteEntry, scenario: Scenario) -> Ran:
+def _run_on_worker(one: SuiteEntry, scenario: Scenario) -> RunResult:
     """Run the scenario in a subprocess of a Dask worker. Return its entry and output files."""
     with tempfile.TemporaryDirectory(prefix="fencepost-", ignore_cleanup_errors=True) as name:
         folder = Path(name)

@@ -18,7 +18,7 @@ from fencepost.suites.entries import Summary
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class SuiteFindings:
     """The findings of one suite run.
 
     `shown` maps the position of a violating entry to its finding. `known` has every finding whose scenarios ran.
@@ -47,14 +47,14 @@ def conclude(
     *,
     only_new: bool,
     announce: bool,
-) -> tuple[Summary, Found]:
+) -> tuple[Summary, SuiteFindings]:
     """Store the findings, and return the suite's summary and its findings.
 
     Accepted findings do not fail the suite. With `only_new`, findings that were already known do not either.
     """
     now = datetime.now(UTC)
     update = storage.update(findings, entries, now.strftime("%Y-%m-%dT%H:%M:%SZ"), journal, announce=announce)
-    found = Found(
+    found = SuiteFindings(
         {place: update.known[ids[0]] for place, ids in update.shown.items()},
         [update.known[one] for one in sorted(update.counted)],
         frozenset(accepted.of(update.known.values(), decided, now.date())),
@@ -65,10 +65,10 @@ def conclude(
         states = (found.state(update.known[one]) for one in ids)
         if all(state is State.ACCEPTED or (only_new and state is not State.NEW) for state in states):
             marked[place] = replace(entries[place], known=", ".join(ids))
-    return Summary(name, tuple(marked), tuple(sanity_checks.doubts(entries))), found
+    return Summary(name, tuple(marked), tuple(sanity_checks.problems(entries))), found
 
 
-def announce(command: str, found: Found, findings: Path) -> Iterator[str]:
+def announce(command: str, found: SuiteFindings, findings: Path) -> Iterator[str]:
     """Pass each unannounced finding to a shell command as JSON. Yield a warning for each failure."""
     for finding in found.known:
         if not finding.unannounced:

@@ -28,7 +28,7 @@ FOLDER = "suites"
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
+class FinishedRun:
     """A finished run: its number, the index of its suite entry, and its end in seconds since the suite began."""
 
     number: int
@@ -45,7 +45,7 @@ class Journal:
     """
 
     def __init__(
-        self, path: Path | None, seed: int, budget_s: float | None = None, done: tuple[Done, ...] = ()
+        self, path: Path | None, seed: int, budget_s: float | None = None, done: tuple[FinishedRun, ...] = ()
     ) -> None:
         self.path = path
         self.seed = seed
@@ -76,7 +76,7 @@ class Journal:
         ended = [line for line in lines[1:] if "place" in line]
         # Earlier journals have no numbers and no budget.
         done = tuple(
-            Done(line.get("number", number), line["place"], line["at_s"], _entry(line, folder))
+            FinishedRun(line.get("number", number), line["place"], line["at_s"], _entry(line, folder))
             for number, line in enumerate(ended, 1)
         )
         if not found[-1].read_bytes().endswith(b"\n"):
@@ -114,7 +114,7 @@ class Journal:
 
 
 @dataclass(frozen=True, slots=True)
-class Past:
+class PastSuiteRun:
     """A past suite run, with the number of its runs that passed."""
 
     name: str
@@ -123,14 +123,14 @@ class Past:
     runs: int
 
 
-def last(folder: Path) -> Past | None:
+def last(folder: Path) -> PastSuiteRun | None:
     """Return the most recently started suite run in a store, if any."""
     found = max((folder / FOLDER).glob("*/*/journal.jsonl"), key=lambda path: path.parent.name, default=None)
     lines = [] if found is None else _lines(found)
     if found is None or not lines or "suite" not in lines[0]:
         return None
     runs = [line.get("status") for line in lines if "place" in line]
-    return Past(str(lines[0]["suite"]), found.parent.name, runs.count(Status.PASSED), len(runs))
+    return PastSuiteRun(str(lines[0]["suite"]), found.parent.name, runs.count(Status.PASSED), len(runs))
 
 
 def _lines(path: Path) -> list[dict[str, Any]]:

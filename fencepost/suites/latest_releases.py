@@ -31,7 +31,11 @@ def _newest(one: SuiteEntry, known: dict[str, str], say: Callable[[str], object]
     if library is None or not packages or pip_requirements.is_folder(library.packages[0]):
         return one
     name = pip_requirements.project(library.packages[0])
-    pinned = next(package for package in packages if pip_requirements.bare(package) == pip_requirements.bare(name))
+    pinned = next(
+        package
+        for package in packages
+        if pip_requirements.normalized_name(package) == pip_requirements.normalized_name(name)
+    )
     if name not in known:
         try:
             known[name] = venvs.newest(name)

@@ -36,7 +36,7 @@ Ended = Callable[[Job, Entry], None]
 WAITING_PER_CORE = 4
 
 
-class Supply(Protocol):
+class JobSource(Protocol):
     """A source of jobs, such as a suite's `Plan`."""
 
     def next(self, spent_s: float) -> Job | None: ...
@@ -54,7 +54,7 @@ def default_width(entries: Sequence[SuiteEntry]) -> int:
     return max(1, min(len(entries), WAITING_PER_CORE * (os.cpu_count() or 1)))
 
 
-def run(plan: Supply, width: int, store: Path, spent_s: Callable[[], float], ended: Ended) -> bool:
+def run(plan: JobSource, width: int, store: Path, spent_s: Callable[[], float], ended: Ended) -> bool:
     """Run the plan's jobs, up to `width` at a time. Return whether an interrupt ended the suite early."""
     context = multiprocessing.get_context("forkserver")
     context.set_forkserver_preload(["cluster.places.local", "fencepost.runs.runner", "fencepost.suites.local_workers"])

@@ -8,16 +8,16 @@ from fencepost.findings.finding import State
 from fencepost.runs.bug_report import escaped
 from fencepost.runs.outcome import Status
 from fencepost.suites.entries import Summary
-from fencepost.suites.findings_update import Found
+from fencepost.suites.findings_update import SuiteFindings
 
 _SYMBOLS = {Status.PASSED: "✅", Status.VIOLATION: "❌", Status.NOT_RUN: "⏭️"}
 
 
-def page(summary: Summary, found: Found) -> str:
+def page(summary: Summary, found: SuiteFindings) -> str:
     return "\n".join(_lines(summary, found)) + "\n"
 
 
-def _lines(summary: Summary, found: Found) -> Iterator[str]:
+def _lines(summary: Summary, found: SuiteFindings) -> Iterator[str]:
     new = len(found.new)
     yield f"## {escaped(summary.name)}: {f'{new} new' if new else 'nothing new'}"
     yield ""

@@ -10,10 +10,10 @@ from prometheus_client.openmetrics.exposition import generate_latest
 from fencepost.findings.finding import State
 from fencepost.runs.outcome import Status
 from fencepost.suites.entries import Summary
-from fencepost.suites.findings_update import Found
+from fencepost.suites.findings_update import SuiteFindings
 
 
-def page(summary: Summary, found: Found) -> str:
+def page(summary: Summary, found: SuiteFindings) -> str:
     registry = CollectorRegistry()
     runs = Gauge("fencepost_suite_runs", "Runs of the last suite by status.", ["suite", "status"], registry=registry)
     for status in Status:

@@ -16,7 +16,7 @@ from fencepost.runs.result_entry import Entry
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.UNMET, Status.COVERAGE})
 
 
-def doubts(entries: Sequence[Entry]) -> Iterator[str]:
+def problems(entries: Sequence[Entry]) -> Iterator[str]:
     """Yield each reason not to trust the suite's result."""
     if not any(entry.status in _VERDICTS for entry in entries):
         yield "no run reached a verdict"

@@ -11,8 +11,8 @@ from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from fencepost.runs.tables import row
 from fencepost.suites.entries import Summary
-from fencepost.suites.findings_update import Found
-from fencepost.terminal_escaping import harmless
+from fencepost.suites.findings_update import SuiteFindings
+from fencepost.terminal_escaping import escape_controls
 
 _STATUS_STYLES = {
     Status.PASSED: "bold green",
@@ -35,19 +35,21 @@ def summary_table(summary: Summary) -> RenderableType:
     table.add_column("found", overflow="fold")
     for entry in summary.entries:
         table.add_row(
-            Text(harmless(entry.name)),
+            Text(escape_controls(entry.name)),
             entry_status(entry),
             f"{entry.seconds:.1f}",
-            Text.assemble(_shortened(harmless(entry.message)), *((f"\n{line}", "yellow") for line in _caveats(entry))),
+            Text.assemble(
+                _shortened(escape_controls(entry.message)), *((f"\n{line}", "yellow") for line in _caveats(entry))
+            ),
         )
     counts = ", ".join(f"{summary.count(status)} {status}" for status in Status if summary.count(status))
-    doubts = [Text("not trustworthy: ", "bold red").append(harmless(reason)) for reason in summary.distrust]
+    doubts = [Text("not trustworthy: ", "bold red").append(escape_controls(reason)) for reason in summary.distrust]
     last = f"{summary.name}: {counts}; total run time {summary.seconds:.0f} s"
     return Group(Text(), table, Text(), row("suite", last), *doubts)
 
 
 def _caveats(entry: Entry) -> list[str]:
-    lines = [harmless(caveat) for caveat in entry.caveats if caveat not in entry.message]
+    lines = [escape_controls(caveat) for caveat in entry.caveats if caveat not in entry.message]
     more = len(lines) - CAVEATS_MAX
     return lines if more <= 1 else [*lines[:CAVEATS_MAX], f"and {more} more caveats in the run's report"]
 
@@ -61,7 +63,7 @@ def entry_status(entry: Entry) -> Text:
     return Text(str(entry.status), style=_STATUS_STYLES.get(entry.status, "bold yellow"))
 
 
-def findings_table(found: Found) -> RenderableType:
+def findings_table(found: SuiteFindings) -> RenderableType:
     """Render the findings by state: new, ongoing, not seen, resolved, accepted."""
     table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
     for column in ("finding", "state", "seen in", "what"):
@@ -71,6 +73,6 @@ def findings_table(found: Found) -> RenderableType:
         state, last = found.state(finding), finding.nights[-1]
         style = {State.NEW: "bold red", State.ONGOING: "yellow", State.RESOLVED: "green"}.get(state, "dim")
         table.add_row(
-            finding.id, Text(state, style), f"{last.seen} of {last.runs} runs", Text(harmless(finding.headline))
+            finding.id, Text(state, style), f"{last.seen} of {last.runs} runs", Text(escape_controls(finding.headline))
         )
     return table

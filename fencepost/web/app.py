@@ -37,7 +37,7 @@ from fencepost.web.trends import recoveries
 
 #: Runs on a page, and suite runs in a finding's chart.
 RUNS_MAX = 200
-NIGHTS_MAX = 14
+SUITE_RUNS_MAX = 14
 #: Columns on the releases page.
 VERSIONS_MAX = 6
 #: Files of a run that can be read in the browser.
@@ -120,9 +120,9 @@ class Pages:
             "findings.html",
             "findings",
             groups={state: [one for one in found if states[one.id] is state] for state in State},
-            nights=self._nights(known),
+            nights=self._suite_runs(known),
             last=journal.last(self._store),
-            runs=self._going(),
+            runs=self._in_progress(),
             wanted=wanted,
             choices=choices,
         )
@@ -192,10 +192,10 @@ class Pages:
         return FileResponse(path, media_type="text/plain; charset=utf-8")
 
     async def live(self, request: Request) -> Response:
-        return self._page("live.html", "live", runs=self._going())
+        return self._page("live.html", "live", runs=self._in_progress())
 
-    def _going(self) -> list[Progress]:
-        return [progress(run, RunFolder(self._store / run.folder)) for run in self._runs.going()]
+    def _in_progress(self) -> list[Progress]:
+        return [progress(run, RunFolder(self._store / run.folder)) for run in self._runs.in_progress()]
 
     def _states(self, known: Sequence[Finding]) -> dict[str, State]:
         tolerated = accepted.of(known, self._decided, datetime.now(UTC).date())
@@ -209,13 +209,13 @@ class Pages:
         return found
 
     @staticmethod
-    def _nights(known: Sequence[Finding]) -> list[str]:
-        return sorted({night.time for one in known for night in one.nights})[-NIGHTS_MAX:]
+    def _suite_runs(known: Sequence[Finding]) -> list[str]:
+        return sorted({night.time for one in known for night in one.nights})[-SUITE_RUNS_MAX:]
 
     def _page(self, template: str, here: str, **values: object) -> HTMLResponse:
         runs: Sequence[Run] = self._runs.all()
         text = self._environment.get_template(f"pages/{template}").render(
-            here=here, count_all=len(runs), going=len(self._runs.going()), store=str(self._store), **values
+            here=here, count_all=len(runs), going=len(self._runs.in_progress()), store=str(self._store), **values
         )
         return HTMLResponse(text)
 

@@ -35,7 +35,7 @@ class Runs:
     def named(self, folder: str) -> Run | None:
         return self._by_name.get(folder)
 
-    def going(self) -> list[Run]:
+    def in_progress(self) -> list[Run]:
         """Return the runs that are in progress."""
         found = []
         for run in self.all():

@@ -28,6 +28,6 @@ class Background:
         return None if problem is None else f"it ended early: {problem}"
 
 
-async def rest(span_ms: tuple[int, int], draws: random.Random) -> None:
+async def sleep_random(span_ms: tuple[int, int], draws: random.Random) -> None:
     """Sleep for a random time within `span_ms`, given as (low, high) in milliseconds."""
     await asyncio.sleep(draws.uniform(*span_ms) / 1000)

@@ -17,7 +17,7 @@ class ClientKills(ClientFaults):
     async def apply(self, fault: Fault) -> str:
         assert self._library is not None
         summary = self._take(fault)
-        self._clients.bury(self._frozen[fault.id])
+        self._clients.mark_killed(self._frozen[fault.id])
         await self._library.kill(fault.targets)
         alive = [one.name for one in self._processes(fault.targets) if one.state() is not ProcessState.DEAD]
         if alive:
@@ -51,7 +51,7 @@ class ClientClocks(ClientFaults):
             if unreachable := [one.name for one in processes if one.starts_programs]:
                 names = ", ".join(unreachable)
                 raise Skipped(f"{names} starts a new program for each call, which a clock shift cannot reach")
-            offsets_ns = await all_of(one.turn_clock(ClockSetting(step_ns)) for one in processes)
+            offsets_ns = await all_of(one.shift_clock(ClockSetting(step_ns)) for one in processes)
         finally:
             self._clients.thaw([client_number(name) for name in fault.targets])  # a holder is frozen when chosen
         return ", ".join(f"{one.name} is {ns / 1e9:+.3f} s off" for one, ns in zip(processes, offsets_ns, strict=True))

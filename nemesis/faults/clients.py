@@ -20,7 +20,7 @@ from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.partition_shapes import majority, minority
 from nemesis.schedule import Planned
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 #: How long a probe must fail to prove a cut. This time is always spent in full.
 CUT_TIMEOUT_S = 0.3
@@ -31,7 +31,7 @@ HOLDER_POLL_S = 0.002
 STOP_BUDGET_S = 5.0
 
 
-class Freezer(Protocol):
+class ClientControl(Protocol):
     """Controls a run's clients by thread number."""
 
     @property
@@ -46,7 +46,7 @@ class Freezer(Protocol):
 
     def frozen(self) -> Collection[int]: ...
 
-    def bury(self, threads: Collection[int]) -> None:
+    def mark_killed(self, threads: Collection[int]) -> None:
         """Record that these clients' processes are about to be killed."""
 
 
@@ -55,7 +55,7 @@ class ClientFaults:
 
     kind: str
 
-    def __init__(self, clients: Freezer, library: LibraryClients | None = None) -> None:
+    def __init__(self, clients: ClientControl, library: LibraryClients | None = None) -> None:
         """With a `library`, the fault also acts on the clients' processes."""
         self._clients = clients
         self._library = library
@@ -171,7 +171,7 @@ class ClientPartitions:
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
         cut = self._cut()
         candidates = [node for node in self._nodes if node not in cut]
-        candidates = [*await playing(self._place, target, candidates)]
+        candidates = [*await nodes_in_role(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
         except NoTargetError as problem:

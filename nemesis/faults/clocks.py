@@ -19,12 +19,12 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.places.base import Clock, ClockSetting, Place, ProcessState, SupportsClockReadback, SupportsClockSkew
 from cluster.systems.base import Feature, NodeUnreachable, features
-from nemesis.faults.background_tasks import Background, rest
+from nemesis.faults.background_tasks import Background, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLOCK
 from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 #: Replies normally take milliseconds; this allows for a loaded machine.
 ASK_TIMEOUT_S = 1.0
@@ -134,7 +134,7 @@ class Clocks:
             for node, state in states.items()
             if state is ProcessState.RUNNING and (node, clock) not in self._skewed
         ]
-        candidates = [*await playing(self._place, target, candidates)]
+        candidates = [*await nodes_in_role(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
         except NoTargetError as problem:
@@ -171,7 +171,7 @@ class Clocks:
         draws = random.Random(f"{fault.id}/{fault.explicit}")
         while True:
             step_ns = -step_ns
-            await rest(fault.explicit.span_ms("period"), draws)
+            await sleep_random(fault.explicit.span_ms("period"), draws)
             await self._turn(fault, ClockSetting(step_ns))
 
     async def _turn(self, fault: Fault, setting: ClockSetting) -> None:

@@ -11,7 +11,7 @@ from cluster.places.base import CutsPorts, Link, Place, PortCut
 from cluster.systems.base import MAIN_PORT
 
 
-class Cuts:
+class CutLinks:
     """The cut links of a cluster by fault id, shared by all injectors."""
 
     def __init__(self, place: Place) -> None:

@@ -16,7 +16,7 @@ from cluster.concurrency import all_of
 from cluster.faulty.control import DiskMode
 from cluster.places.base import DiskReport, Place, ProcessState, SupportsDiskFaults
 from cluster.plurals import counted
-from nemesis.faults.processes import Holds, ProcessFaults
+from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL
 from nemesis.schedule import Planned
@@ -44,7 +44,9 @@ class Disks(ProcessFaults):
 
     _changes = frozenset({ProcessState.RUNNING})
 
-    def __init__(self, kind: str, place: Place, nodes: Sequence[str], holds: Holds, broken: dict[str, str]) -> None:
+    def __init__(
+        self, kind: str, place: Place, nodes: Sequence[str], holds: ProcessOwners, broken: dict[str, str]
+    ) -> None:
         super().__init__(place, nodes, holds)
         self.kind = kind
         #: These depend only on the node's own writes for evidence and kill no process, so other faults need not wait.

@@ -25,7 +25,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import Place, ProcessState, SupportsDataAccess
 from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
-from nemesis.faults.processes import Holds, ProcessFaults
+from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_FLIP, DISK_RESTORE, DISK_TRUNCATE, DISK_WIPE
 from nemesis.schedule import Planned
@@ -40,12 +40,12 @@ DIGEST_DIGITS = 8
 Files = Mapping[str, bytes]
 
 
-class Damages(ProcessFaults):
+class FileCorruptions(ProcessFaults):
     """The base class of bit flips and truncations."""
 
     _changes = frozenset({ProcessState.RUNNING})
 
-    def __init__(self, place: Place, nodes: Sequence[str], holds: Holds, kept: dict[str, Files]) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], holds: ProcessOwners, kept: dict[str, Files]) -> None:
         super().__init__(place, nodes, holds)
         #: The original files of corrupted nodes that have not started since, shared by this module's injectors.
         self._kept = kept
@@ -116,7 +116,7 @@ class Damages(ProcessFaults):
         return "; ".join([*later, await super().confirm(fault)])
 
 
-class Flips(Damages):
+class BitFlips(FileCorruptions):
     kind = DISK_FLIP
 
     def _damage(self, data: bytes, spec: FaultSpec, draws: random.Random) -> tuple[bytes, str]:
@@ -129,7 +129,7 @@ class Flips(Damages):
         return bytes(damaged), f"{counted(len(places), 'bit')} flipped, {where}"
 
 
-class Cuts(Damages):
+class Truncations(FileCorruptions):
     kind = DISK_TRUNCATE
 
     def _damage(self, data: bytes, spec: FaultSpec, draws: random.Random) -> tuple[bytes, str]:
@@ -138,20 +138,20 @@ class Cuts(Damages):
         return data[:left], f"the last {used - left} of {used} bytes cut off"
 
 
-class Restores(ProcessFaults):
+class Rollbacks(ProcessFaults):
     kind = DISK_RESTORE
     _changes = frozenset({ProcessState.RUNNING, ProcessState.PAUSED})
 
-    def __init__(self, place: Place, nodes: Sequence[str], holds: Holds, kept: Mapping[str, Files]) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], holds: ProcessOwners, kept: Mapping[str, Files]) -> None:
         super().__init__(place, nodes, holds)
         self._kept = kept
         self._copies: dict[str, dict[str, Files]] = {}
         self._errors: dict[str, str] = {}
 
-    def notice_ns(self, planned: Planned) -> int:
+    def lookahead_ns(self, planned: Planned) -> int:
         return _age_ms(planned) * 1_000_000
 
-    async def foresee(self, planned: Planned) -> None:
+    async def look_ahead(self, planned: Planned) -> None:
         """Copy every node's data for a later rollback, because the targets are not chosen yet."""
         try:
             self._copies[planned.id] = {node: await self._copy(node) for node in self._nodes}
@@ -181,7 +181,7 @@ class Restores(ProcessFaults):
     async def apply(self, fault: Fault) -> str:
         await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
         copies = self._copies.pop(fault.id)
-        summaries = await all_of(put_in_place(self._place, node, copies[node]) for node in fault.targets)
+        summaries = await all_of(replace_data(self._place, node, copies[node]) for node in fault.targets)
         if not any(summaries):
             raise Skipped(f"the data of {', '.join(fault.targets)} was the same so long before")
         return f"{'; '.join(filter(None, summaries))}; {fault.detail['age_ms']} ms old"
@@ -198,7 +198,7 @@ class Wipes(ProcessFaults):
 
     async def apply(self, fault: Fault) -> str:
         await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
-        summaries = await all_of(put_in_place(self._place, node, {}) for node in fault.targets)
+        summaries = await all_of(replace_data(self._place, node, {}) for node in fault.targets)
         if not any(summaries):
             raise Skipped(f"{', '.join(fault.targets)} had no data")
         return "; ".join(filter(None, summaries))
@@ -207,7 +207,7 @@ class Wipes(ProcessFaults):
         await self._place.start_node(node)
 
 
-async def put_in_place(place: Place, node: str, files: Files) -> str:
+async def replace_data(place: Place, node: str, files: Files) -> str:
     """Replace a dead node's data with `files`. Describe the change, or return "" if there is none."""
     now = await _capable(place).read_data(node)
     if now == files:

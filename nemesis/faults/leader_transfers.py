@@ -14,7 +14,7 @@ from checker.run_warnings import ALREADY_LEADS
 from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import MovesLeadership
-from nemesis.faults.background_tasks import Background, rest
+from nemesis.faults.background_tasks import Background, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import TRANSFER
 from nemesis.schedule import Planned
@@ -104,7 +104,7 @@ class Transfers:
         target = fault.explicit.target
         assert target is not None
         while True:
-            await rest(fault.explicit.span_ms("interval"), draws)
+            await sleep_random(fault.explicit.span_ms("interval"), draws)
             try:
                 before, to = await self._choose(target, draws)
                 await self._move(before, to)

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import TypeVar
 
 from cluster.places.base import CutsPorts, Link, Place, PortCut, ProcessState
-from nemesis.faults.cut_links import Cuts
+from nemesis.faults.cut_links import CutLinks
 
 T = TypeVar("T")
 
@@ -23,7 +23,7 @@ LINKS_NAMED_MAX = 4
 class Probes:
     """Probes between the nodes of a place."""
 
-    def __init__(self, place: Place, nodes: Sequence[str], cuts: Cuts) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], cuts: CutLinks) -> None:
         self._place = place
         self._nodes = tuple(nodes)
         self._cuts = cuts

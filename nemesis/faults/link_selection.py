@@ -10,11 +10,11 @@ from nemesis import partition_shapes
 from nemesis.injector import Skipped
 from nemesis.schedule import Planned
 from nemesis.spec import PARTITION, SHAPES, FaultSpec
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 
 @dataclass(frozen=True, slots=True)
-class Aim:
+class LinkSelection:
     """The links that a fault affects, the target nodes that its shape is built `around`, and the shape's name."""
 
     around: tuple[str, ...]
@@ -31,28 +31,28 @@ class Aim:
         """Return `spec` with these links as explicit cuts, for replay."""
         return replace(spec, shape=None, target=None, cuts=self.listed())
 
-    def words(self, kind: str, nodes: Sequence[str]) -> str:
+    def describe(self, kind: str, nodes: Sequence[str]) -> str:
         return f"{kind} {self.shape}" + (f" {','.join(self.around)}" if len(self.around) < len(nodes) else "")
 
 
-async def take_aim(place: Place, nodes: Sequence[str], planned: Planned) -> Aim:
+async def select_links(place: Place, nodes: Sequence[str], planned: Planned) -> LinkSelection:
     """Resolve a fault's shape and target to links. Raises Skipped if there is no target."""
     spec = planned.spec
     if spec.cuts is not None:
         links = frozenset(Link(*link) for link in spec.cuts)
         touched = {node for link in links for node in link}
-        return Aim(tuple(node for node in nodes if node in touched), links, "cuts")
+        return LinkSelection(tuple(node for node in nodes if node in touched), links, "cuts")
     draws = planned.draws()
     leader = await find_leader(place, nodes) if _target(spec) in LEADER_TARGETS else None
     try:
-        candidates = await playing(place, _target(spec), nodes)
+        candidates = await nodes_in_role(place, _target(spec), nodes)
         around = choose(_target(spec), nodes, candidates, leader.node if leader else None, draws)
     except NoTargetError as problem:
         raise Skipped(str(problem)) from problem
     if spec.shape is None:
         links = frozenset(Link(a, b) for a in nodes for b in nodes if a != b and (a in around or b in around))
-        return Aim(around, links, "all links of")
-    return Aim(around, partition_shapes.build(spec.shape, nodes, around, draws), spec.shape)
+        return LinkSelection(around, links, "all links of")
+    return LinkSelection(around, partition_shapes.build(spec.shape, nodes, around, draws), spec.shape)
 
 
 def _target(spec: FaultSpec) -> str | Sequence[str]:

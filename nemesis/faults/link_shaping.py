@@ -20,10 +20,10 @@ from collections.abc import Callable, Collection, Sequence
 from cluster.places.base import Link, LinkCounts, Place, ShapesLinks, Shaping
 from cluster.plurals import counted
 from nemesis import kinds
-from nemesis.faults.background_tasks import Background, rest
-from nemesis.faults.cut_links import Cuts
+from nemesis.faults.background_tasks import Background, sleep_random
+from nemesis.faults.cut_links import CutLinks
 from nemesis.faults.link_probes import PASS_TIMEOUT_S, Probes, listing
-from nemesis.faults.link_selection import links_of, take_aim
+from nemesis.faults.link_selection import links_of, select_links
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import RESET
 from nemesis.schedule import Planned
@@ -39,7 +39,7 @@ def _capable(place: Place) -> ShapesLinks:
     return place
 
 
-class Shapings:
+class ActiveShaping:
     """The active link degradations, such as delay or loss, by fault id. Shared by all injectors."""
 
     def __init__(self, place: Place) -> None:
@@ -103,7 +103,7 @@ _EFFECTS: dict[str, tuple[Callable[[LinkCounts], int], str, str]] = {
 class ShapedLinks:
     """One kind of fault that shapes links."""
 
-    def __init__(self, kind: str, place: Place, nodes: Sequence[str], shapings: Shapings, cuts: Cuts) -> None:
+    def __init__(self, kind: str, place: Place, nodes: Sequence[str], shapings: ActiveShaping, cuts: CutLinks) -> None:
         self.kind = kind
         self._place = place
         self._nodes = tuple(nodes)
@@ -111,9 +111,9 @@ class ShapedLinks:
         self._probes = Probes(place, nodes, cuts)
 
     async def prepare(self, planned: Planned) -> Fault:
-        aim = await take_aim(self._place, self._nodes, planned)
+        aim = await select_links(self._place, self._nodes, planned)
         detail = aim.detail() | dict(planned.spec.given())
-        summary = aim.words(self.kind, self._nodes)
+        summary = aim.describe(self.kind, self._nodes)
         return Fault(planned.id, self.kind, aim.around, detail, aim.explicit(planned.spec), summary)
 
     async def apply(self, fault: Fault) -> str:
@@ -172,7 +172,7 @@ class Resets:
 
     kind = RESET
 
-    def __init__(self, place: Place, nodes: Sequence[str], cuts: Cuts) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], cuts: CutLinks) -> None:
         self._place = place
         self._nodes = tuple(nodes)
         self._probes = Probes(place, nodes, cuts)
@@ -180,8 +180,8 @@ class Resets:
         self._counts: dict[str, int] = {}
 
     async def prepare(self, planned: Planned) -> Fault:
-        aim = await take_aim(self._place, self._nodes, planned)
-        summary = aim.words(self.kind, self._nodes)
+        aim = await select_links(self._place, self._nodes, planned)
+        summary = aim.describe(self.kind, self._nodes)
         return Fault(planned.id, self.kind, aim.around, aim.detail(), aim.explicit(planned.spec), summary)
 
     async def apply(self, fault: Fault) -> str:
@@ -195,7 +195,7 @@ class Resets:
     async def _reset(self, fault: Fault) -> None:
         draws = random.Random(f"{fault.id}/{fault.explicit}")
         while True:
-            await rest(fault.explicit.span_ms("interval"), draws)
+            await sleep_random(fault.explicit.span_ms("interval"), draws)
             self._counts[fault.id] += await _capable(self._place).reset_links(links_of(fault.detail["cuts"]))
 
     async def undo(self, fault: Fault) -> None:

@@ -14,7 +14,7 @@ from cluster.places.proxies.client_proxies import ClientProxies
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import LOSE_REPLY
 from nemesis.schedule import Planned
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 #: Connected clients send requests constantly, so a longer silence means that the node has none.
 REPLY_BUDGET_S = 5.0
@@ -36,7 +36,7 @@ class LostReplies:
         target = planned.spec.target
         assert target is not None
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
-        candidates = [*await playing(self._place, target, self._nodes)]
+        candidates = [*await nodes_in_role(self._place, target, self._nodes)]
         try:
             targets = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
         except NoTargetError as problem:

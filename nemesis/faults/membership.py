@@ -19,7 +19,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import Place, ProcessState, SupportsDataAccess
 from cluster.plurals import counted
 from cluster.systems.base import ChangesMembers, Member, Outcome
-from nemesis.faults.processes import Holds
+from nemesis.faults.processes import ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import MEMBERSHIP
 from nemesis.partition_shapes import majority
@@ -46,7 +46,7 @@ class Configuration:
     term: int
     members: Mapping[str, Member]
 
-    def words(self) -> str:
+    def describe(self) -> str:
         names = [name if member.votes else f"{name} (learns)" for name, member in sorted(self.members.items())]
         return f"{self.leader} (term {self.term}) lists {', '.join(names)}"
 
@@ -65,10 +65,10 @@ async def configuration(place: Place, budget_s: float = LEADER_BUDGET_S) -> Conf
         await asyncio.sleep(LEADER_POLL_S)
 
 
-class Memberships:
+class MembershipChanges:
     kind = MEMBERSHIP
 
-    def __init__(self, place: Place, nodes: Sequence[str], holds: Holds) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], holds: ProcessOwners) -> None:
         self._place = place
         self._nodes = tuple(nodes)
         self._holds = holds
@@ -90,11 +90,11 @@ class Memberships:
             raise Skipped(str(problem)) from problem
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
-            raise Skipped(f"{before.words()}; {', '.join(chosen)} can't be removed now")
+            raise Skipped(f"{before.describe()}; {', '.join(chosen)} can't be removed now")
         if isinstance(spec.target, str):
             room = len(before.members) - majority(len(self._nodes))
             if room < 1:
-                raise Skipped(f"{before.words()}, of {counted(len(self._nodes), 'node')}: none can be spared")
+                raise Skipped(f"{before.describe()}, of {counted(len(self._nodes), 'node')}: none can be spared")
             targets = targets[:room]
         left = [node for node in before.members if node not in targets]
         alive = [node for node in left if states[node] is ProcessState.RUNNING]
@@ -122,7 +122,7 @@ class Memberships:
             await all_of(self._wipe(fault, node) for node in fault.targets)
         asked = counted(self._asked.pop(fault.id, 0), "request")
         wiped = f"; {', '.join(fault.targets)} lost everything" if fault.detail["change"] == REPLACE else ""
-        return f"{before.words()} before and {after.words()} after {asked} in {took_ms:.0f} ms{wiped}"
+        return f"{before.describe()} before and {after.describe()} after {asked} in {took_ms:.0f} ms{wiped}"
 
     async def _known(self, without: Collection[str] = ()) -> Configuration:
         """Wait for a leader's configuration that excludes `without`, and return it. Raises Skipped on timeout."""
@@ -133,7 +133,7 @@ class Memberships:
             if known is not None and not known.members.keys() & set(without):
                 return known
             if clock() >= deadline:
-                raise Skipped("no node leads" if known is None else known.words())
+                raise Skipped("no node leads" if known is None else known.describe())
             await asyncio.sleep(ASK_POLL_S)
 
     async def _remove(self, fault: str, node: str) -> None:
@@ -190,7 +190,7 @@ class Memberships:
     async def confirm(self, fault: Fault) -> str:
         asked = counted(self._asked.pop(fault.id, 0), "request")
         known = await configuration(self._place)
-        return f"no node leads, after {asked}" if known is None else f"{known.words()}, after {asked}"
+        return f"no node leads, after {asked}" if known is None else f"{known.describe()}, after {asked}"
 
 
 def _plain(target: str | Sequence[str]) -> str | list[str]:

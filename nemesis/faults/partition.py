@@ -7,10 +7,10 @@ from collections.abc import Sequence
 
 from cluster.places.base import DetectsProxyBypass, Link, Place
 from cluster.plurals import counted
-from nemesis.faults.background_tasks import Background, rest
-from nemesis.faults.cut_links import Cuts
+from nemesis.faults.background_tasks import Background, sleep_random
+from nemesis.faults.cut_links import CutLinks
 from nemesis.faults.link_probes import Probes, listing
-from nemesis.faults.link_selection import links_of, take_aim
+from nemesis.faults.link_selection import links_of, select_links
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import FLAPPING, PARTITION
 from nemesis.schedule import Planned
@@ -26,7 +26,7 @@ SLOW_S, SLOW_FACTOR = 0.2, 5
 class Partitions:
     kind = PARTITION
 
-    def __init__(self, place: Place, nodes: Sequence[str], cuts: Cuts) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], cuts: CutLinks) -> None:
         self._place = place
         self._nodes = tuple(nodes)
         self._cuts = cuts
@@ -34,12 +34,12 @@ class Partitions:
         self._provable: dict[str, dict[Link, float]] = {}
 
     async def prepare(self, planned: Planned) -> Fault:
-        aim, port = await take_aim(self._place, self._nodes, planned), _port(planned.spec)
+        aim, port = await select_links(self._place, self._nodes, planned), _port(planned.spec)
         provable = await self._probes.times(await self._probes.open(aim.links, port), port=port)
         if not provable:
             raise Skipped(f"of its {counted(len(aim.links), 'link')} none let a probe through even before the cut")
         self._provable[planned.id] = provable
-        detail, summary = aim.detail(), aim.words(self.kind, self._nodes)
+        detail, summary = aim.detail(), aim.describe(self.kind, self._nodes)
         if port is not None:
             detail, summary = {**detail, "port": port}, f"{summary} of the port {port}"
         return Fault(planned.id, self.kind, aim.around, detail, aim.explicit(planned.spec), summary)
@@ -72,12 +72,12 @@ class Partitions:
         return await self._probes.confirm_healed(links_of(fault.detail["cuts"]), _port(fault.explicit))
 
 
-class Flappings(Partitions):
+class FlappingPartitions(Partitions):
     """An intermittent partition. Only the first cut is verified."""
 
     kind = FLAPPING
 
-    def __init__(self, place: Place, nodes: Sequence[str], cuts: Cuts) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], cuts: CutLinks) -> None:
         super().__init__(place, nodes, cuts)
         self._background = Background()
 
@@ -90,9 +90,9 @@ class Flappings(Partitions):
         spec, links = fault.explicit, links_of(fault.detail["cuts"])
         draws = random.Random(f"{fault.id}/{spec}")
         while True:
-            await rest(spec.span_ms("down"), draws)
+            await sleep_random(spec.span_ms("down"), draws)
             await self._cuts.drop(fault.id)
-            await rest(spec.span_ms("up"), draws)
+            await sleep_random(spec.span_ms("up"), draws)
             await self._cuts.add(fault.id, links, _port(spec))
 
     async def undo(self, fault: Fault) -> None:

@@ -18,17 +18,17 @@ from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
 from cluster.systems.server import answers_probes
-from nemesis.faults.background_tasks import Background, rest
+from nemesis.faults.background_tasks import Background, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
 from nemesis.schedule import Planned
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 #: How long a node must stay silent to prove a pause. A running node replies in milliseconds.
 SILENCE_TIMEOUT_S = 0.3
 
 
-class Holds:
+class ProcessOwners:
     """Tracks which fault last acted on each node's process, and so must heal it. Shared by all injectors."""
 
     def __init__(self) -> None:
@@ -57,7 +57,7 @@ class ProcessFaults(ABC):
     kind: str
     _changes: frozenset[ProcessState]
 
-    def __init__(self, place: Place, nodes: Sequence[str], holds: Holds) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], holds: ProcessOwners) -> None:
         self._place = place
         self._nodes = tuple(nodes)
         self._holds = holds
@@ -72,7 +72,7 @@ class ProcessFaults(ABC):
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
         states = await self._states(self._nodes)
         candidates = [node for node, state in states.items() if state in self._changes]
-        candidates = [*await playing(self._place, target, candidates)]
+        candidates = [*await nodes_in_role(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
         except NoTargetError as problem:
@@ -143,7 +143,7 @@ class Kills(ProcessFaults):
         draws = random.Random(f"{fault.id}/{fault.explicit}")
         for position, node in enumerate(draws.sample(nodes, len(nodes))):
             if position > 0:
-                await rest(fault.explicit.span_ms("stagger"), draws)
+                await sleep_random(fault.explicit.span_ms("stagger"), draws)
             await self._heal_node(node)
 
     async def _heal_node(self, node: str) -> None:
@@ -171,7 +171,7 @@ class CrashLoops(Kills):
 
     kind = CRASH_LOOP
 
-    def __init__(self, place: Place, nodes: Sequence[str], holds: Holds) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], holds: ProcessOwners) -> None:
         super().__init__(place, nodes, holds)
         self._background = Background()
         self._deaths: dict[str, int] = {}
@@ -186,11 +186,11 @@ class CrashLoops(Kills):
     async def _crash(self, fault: Fault, node: str) -> None:
         draws = random.Random(f"{fault.id}/{node}/{fault.explicit}")
         while True:
-            await rest(fault.explicit.span_ms("down"), draws)
+            await sleep_random(fault.explicit.span_ms("down"), draws)
             if node not in self._holds.of(fault):
                 return  # another fault has taken it over
             await self._place.start_node(node)
-            await rest(fault.explicit.span_ms("up"), draws)
+            await sleep_random(fault.explicit.span_ms("up"), draws)
             if node not in self._holds.of(fault):
                 return
             await self._place.kill_node(node)

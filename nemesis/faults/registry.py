@@ -6,16 +6,16 @@ from cluster.places.base import Place
 from nemesis import kinds
 from nemesis.faults.clients import ClientPartitions
 from nemesis.faults.clocks import ClockBound, Clocks
-from nemesis.faults.cut_links import Cuts
+from nemesis.faults.cut_links import CutLinks
 from nemesis.faults.disks import MODES, Disks
-from nemesis.faults.file_corruption import Cuts as FileCuts
-from nemesis.faults.file_corruption import Files, Flips, Restores, Wipes
+from nemesis.faults.file_corruption import BitFlips, Files, Rollbacks, Wipes
+from nemesis.faults.file_corruption import Truncations as FileCuts
 from nemesis.faults.leader_transfers import Transfers
-from nemesis.faults.link_shaping import Resets, ShapedLinks, Shapings
-from nemesis.faults.membership import Memberships
-from nemesis.faults.partition import Flappings, Partitions
-from nemesis.faults.processes import CrashLoops, Holds, Kills, Pauses, Stops
-from nemesis.faults.starvation import Starvations
+from nemesis.faults.link_shaping import ActiveShaping, Resets, ShapedLinks
+from nemesis.faults.membership import MembershipChanges
+from nemesis.faults.partition import FlappingPartitions, Partitions
+from nemesis.faults.processes import CrashLoops, Kills, Pauses, ProcessOwners, Stops
+from nemesis.faults.starvation import ResourceStarvation
 from nemesis.injector import FaultInjector
 
 SHAPED = (
@@ -32,12 +32,12 @@ SHAPED = (
 
 def built_in(place: Place, clock_bound: ClockBound) -> list[FaultInjector]:
     """Return one injector per kind. Validation has already rejected faults that the place does not support."""
-    nodes, cuts, holds, shapings = place.nodes, Cuts(place), Holds(), Shapings(place)
+    nodes, cuts, holds, shapings = place.nodes, CutLinks(place), ProcessOwners(), ActiveShaping(place)
     broken_disks: dict[str, str] = {}
     undamaged: dict[str, Files] = {}
     return [
         Partitions(place, nodes, cuts),
-        Flappings(place, nodes, cuts),
+        FlappingPartitions(place, nodes, cuts),
         *(ShapedLinks(kind, place, nodes, shapings, cuts) for kind in SHAPED),
         Resets(place, nodes, cuts),
         Kills(place, nodes, holds),
@@ -47,11 +47,11 @@ def built_in(place: Place, clock_bound: ClockBound) -> list[FaultInjector]:
         ClientPartitions(place, nodes),
         Clocks(place, nodes, clock_bound),
         *(Disks(kind, place, nodes, holds, broken_disks) for kind in MODES),
-        Flips(place, nodes, holds, undamaged),
+        BitFlips(place, nodes, holds, undamaged),
         FileCuts(place, nodes, holds, undamaged),
-        Restores(place, nodes, holds, undamaged),
+        Rollbacks(place, nodes, holds, undamaged),
         Wipes(place, nodes, holds),
         Transfers(place, nodes),
-        Starvations(place, nodes, holds),
-        Memberships(place, nodes, holds),
+        ResourceStarvation(place, nodes, holds),
+        MembershipChanges(place, nodes, holds),
     ]

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from cluster.wire.proxy import HeldMessage, Trap, WireProxy
-from nemesis.faults.clients import ClientFaults, Freezer, client_number
+from nemesis.faults.clients import ClientControl, ClientFaults, client_number
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, HOLD_REPLY
 from nemesis.named_events import Signals
@@ -22,7 +22,7 @@ POLL_S = 0.05
 class _ProxyFaults(ClientFaults):
     patient = True
 
-    def __init__(self, clients: Freezer, proxies: Mapping[str, WireProxy]) -> None:
+    def __init__(self, clients: ClientControl, proxies: Mapping[str, WireProxy]) -> None:
         super().__init__(clients)
         self._proxies = proxies
 
@@ -36,7 +36,7 @@ class _ProxyFaults(ClientFaults):
 class MessageFaults(_ProxyFaults):
     """Drops or delays one request or reply. `prepare` waits for it, so the fault starts when it is intercepted."""
 
-    def __init__(self, kind: str, clients: Freezer, proxies: Mapping[str, WireProxy], signals: Signals) -> None:
+    def __init__(self, kind: str, clients: ClientControl, proxies: Mapping[str, WireProxy], signals: Signals) -> None:
         super().__init__(clients, proxies)
         self.kind = kind
         self._reply = kind in (DROP_REPLY, HOLD_REPLY)
@@ -101,7 +101,7 @@ class ClientDisconnects(_ProxyFaults):
 
     kind = CLIENT_DISCONNECT
 
-    def __init__(self, clients: Freezer, proxies: Mapping[str, WireProxy]) -> None:
+    def __init__(self, clients: ClientControl, proxies: Mapping[str, WireProxy]) -> None:
         super().__init__(clients, proxies)
         self._active: dict[str, Fault] = {}
 

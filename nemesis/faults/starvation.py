@@ -13,12 +13,12 @@ from dataclasses import replace
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.places.base import Limits, Place, ProcessState, SupportsResourceLimits, Usage
-from nemesis.faults.processes import Holds
+from nemesis.faults.processes import ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import STARVE
 from nemesis.schedule import Planned
 from nemesis.spec import FaultSpec
-from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, playing
+from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 #: The measurement windows before and after the limit. They span several quota periods, as the quota is an average.
 BEFORE_S = 0.3
@@ -28,12 +28,12 @@ EXCESS = 1.5
 EXCESS_S = 0.03
 
 
-class Starvations:
+class ResourceStarvation:
     """Limits node resources. If faults overlap, the lowest limit on each resource applies."""
 
     kind = STARVE
 
-    def __init__(self, place: Place, nodes: Sequence[str], holds: Holds) -> None:
+    def __init__(self, place: Place, nodes: Sequence[str], holds: ProcessOwners) -> None:
         self._place = place
         self._nodes = tuple(nodes)
         self._holds = holds
@@ -45,7 +45,7 @@ class Starvations:
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
         states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
         candidates = [node for node, state in states.items() if state is ProcessState.RUNNING]
-        candidates = [*await playing(self._place, target, candidates)]
+        candidates = [*await nodes_in_role(self._place, target, candidates)]
         try:
             chosen = choose(target, self._nodes, candidates, leader.node if leader else None, planned.draws())
         except NoTargetError as problem:

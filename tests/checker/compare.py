@@ -32,7 +32,7 @@ from checker.claims import fencing
 from checker.columns import sweep as column_sweep
 from checker.columns.cross_key_tokens import Locks
 from checker.columns.table import Columns
-from checker.explain.finding_messages import Narrator
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import Event, History
 from checker.live import safety_monitor
 from checker.lock import cross_grant_constraints as together
@@ -40,7 +40,7 @@ from checker.lock import dense_tokens, precedence
 from checker.lock.grant_intervals import Terms, by_time, reentries
 from checker.lock.lease_constraints import Timed
 from checker.lock.ordered_exclusion import Undecided
-from checker.lock.overlaps import clashes, succession
+from checker.lock.overlaps import find_overlaps, succession
 from checker.lock.sweep import decide
 from checker.operations import operation_of
 from checker.timeline import Timeline
@@ -78,7 +78,7 @@ class Agreement:
         for name in self.__dataclass_fields__:
             setattr(self, name, getattr(self, name) + getattr(other, name))
 
-    def words(self) -> str:
+    def describe(self) -> str:
         unknown = self.unknown / max(1, self.operations)
         return (
             f"{self.valid + self.invalid} histories ({self.valid} valid, {self.invalid} invalid;"
@@ -113,7 +113,7 @@ def waiting_history_of(seed: int, number: int, operations: int = 9) -> tuple[lis
 
 
 def holders_accept(history: History, clock_error: float) -> bool | None:
-    found = [clashes(of_key, Terms(clock_error)) for of_key in history.by_key.values()]
+    found = [find_overlaps(of_key, Terms(clock_error)) for of_key in history.by_key.values()]
     return None if any(isinstance(one, Undecided) for one in found) else not any(found)
 
 
@@ -203,7 +203,7 @@ class _Case:
                 yield f"{self.name} {way}"
 
 
-_NARRATOR = Narrator(Timeline.of([]))
+_NARRATOR = FindingBuilder(Timeline.of([]))
 
 
 def fencing_differences(name: str, history: History) -> Iterator[str]:
@@ -234,7 +234,7 @@ def _compare_graph(agreement: Agreement, name: str, history: History, terms: Ter
     agreement.graph_cycles += cyclic
     if (decided and cyclic is right) or cyclic is not bool(precedence.overlaps(*part)):
         agreement.disagreements.append(f"{name} waiting, graph")
-    if clashes(operations, terms, prefilter=True) != clashes(operations, terms):
+    if find_overlaps(operations, terms, prefilter=True) != find_overlaps(operations, terms):
         agreement.disagreements.append(f"{name} waiting, prefiltered")
 
 
@@ -388,10 +388,10 @@ def main() -> int:
     with ProcessPoolExecutor(arguments.jobs) as pool:
         for first, agreement, seconds in pool.map(decide_slice, range(arguments.first, last, SLICE)):
             total.add(agreement)
-            print(f"from {first}, {seconds:.0f} s: {agreement.words()}", flush=True)
+            print(f"from {first}, {seconds:.0f} s: {agreement.describe()}", flush=True)
             for which in agreement.disagreements:
                 print(f"  {which}", flush=True)
-    print(f"all, {time.perf_counter() - started:.0f} s: {total.words()}")
+    print(f"all, {time.perf_counter() - started:.0f} s: {total.describe()}")
     for which in total.disagreements[:5]:
         seed, _, number = which.split()[0].partition("/")
         print(f"\n{which}:")

@@ -28,7 +28,7 @@ def watch(events: list[Event], *, spans: bool = False, clock_error: float = 0.0)
 
 @pytest.mark.parametrize("news", [1, 4, 1000])
 def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int) -> None:
-    monkeypatch.setattr(safety_monitor, "NEWS_MIN", news)
+    monkeypatch.setattr(safety_monitor, "NEW_COMPLETIONS_MIN", news)
     alarms: dict[str, int] = {}
     missed = 0
     for number in range(SAMPLE):
@@ -57,7 +57,7 @@ def test_it_says_what_the_check_says(monkeypatch: pytest.MonkeyPatch, news: int)
 
 
 def test_the_incremental_sweep_is_exact(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(safety_monitor, "NEWS_MIN", 1)
+    monkeypatch.setattr(safety_monitor, "NEW_COMPLETIONS_MIN", 1)
     verdicts = [0, 0]
     for number in range(2 * SAMPLE):
         events = history_of(32, number, operations=[10, 25, 80, 12][number % 4])
@@ -88,4 +88,4 @@ def test_a_broken_clock_silences_what_rests_on_it() -> None:
 
 
 def test_words() -> None:
-    assert Alarm("fencing", 7, "a").words() == "fencing of key 'a' is violated, as of event 7"
+    assert Alarm("fencing", 7, "a").describe() == "fencing of key 'a' is violated, as of event 7"

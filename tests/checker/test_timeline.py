@@ -46,7 +46,7 @@ def test_a_fault_lasts_from_its_injection_to_the_end_of_its_healing() -> None:
     assert (pause.kind, pause.targets, pause.start, pause.end) == ("pause", ("n1", "n2"), 0, 4)
     assert (pause.took_effect, pause.evidence) == (True, "state T")
     assert (kill.end, kill.took_effect) == (None, False)
-    assert kill.words() == "kill of n3 (f2, 0.002 s not healed)"
+    assert kill.describe() == "kill of n3 (f2, 0.002 s not healed)"
     assert [fault.id for fault in timeline.active(0, 1)] == ["f1"]
     assert [fault.id for fault in timeline.active(3, 4)] == ["f1", "f2"]
     assert [fault.id for fault in timeline.active(5, 9)] == ["f2"]

@@ -70,7 +70,7 @@ def path(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def test_modules_are_found_where_they_are_looked_for_and_hide_nothing(tmp_path: Path) -> None:
     (tmp_path / "cluster.py").write_text("raise SystemExit('ours is hidden')")
     (tmp_path / "registry_test_locks.py").write_text("class Locks: tokens_span_keys = True")
-    registry.look_in(tmp_path)
+    registry.extend_import_path(tmp_path)
     assert systems.create("registry_test_locks:Locks").tokens_span_keys
     assert registry.home("registry_test_locks") == tmp_path.resolve()
     assert isinstance(systems.create("lockd"), Lockd)
@@ -79,7 +79,7 @@ def test_modules_are_found_where_they_are_looked_for_and_hide_nothing(tmp_path: 
 @pytest.mark.usefixtures("path")
 def test_a_module_that_needs_another_one_says_which(tmp_path: Path) -> None:
     (tmp_path / "registry_test_needy.py").write_text("import nowhere_to_be_found")
-    registry.look_in(tmp_path)
+    registry.extend_import_path(tmp_path)
     with pytest.raises(UnknownNameError, match="module registry_test_needy needs nowhere_to_be_found"):
         systems.create("registry_test_needy:Locks")
 
@@ -88,7 +88,7 @@ def test_a_module_that_needs_another_one_says_which(tmp_path: Path) -> None:
 def test_a_module_that_is_hidden_by_one_of_the_same_name_is_told(tmp_path: Path) -> None:
     for name in ("one", "two", "three"):
         (tmp_path / name).mkdir()
-        registry.look_in(tmp_path / name)
+        registry.extend_import_path(tmp_path / name)
     for name in ("one", "two"):
         (tmp_path / name / "registry_test_twin.py").write_text("class Locks: pass")
     systems.create("registry_test_twin:Locks")

@@ -12,7 +12,7 @@ from http.server import HTTPServer, SimpleHTTPRequestHandler
 import pytest
 
 from cluster import venvs
-from cluster.pip_requirements import located
+from cluster.pip_requirements import with_absolute_path
 from cluster.venvs import installer, interpreters, resolution
 from tests.wheels import offline, project, wheel
 
@@ -120,10 +120,10 @@ def test_errors_name_the_package(tmp_path):
 
 def test_local_requirements_are_recognized_however_they_are_written(tmp_path):
     for written in ("a.whl", "./a.whl", "dist/../a.whl", f"a @ file://{tmp_path}/a.whl", f"file://{tmp_path}/a.whl"):
-        assert located(written, tmp_path) == f"{tmp_path}/a.whl"
-    assert located("..[redis]", tmp_path / "chaos") == f"{tmp_path}[redis]"
+        assert with_absolute_path(written, tmp_path) == f"{tmp_path}/a.whl"
+    assert with_absolute_path("..[redis]", tmp_path / "chaos") == f"{tmp_path}[redis]"
     for written in ("redis[hiredis]", "redis==5", "a @ https://example.org/a.whl"):
-        assert located(written, tmp_path) == written
+        assert with_absolute_path(written, tmp_path) == written
 
 
 def test_a_private_index_configured_for_pip_is_used(tmp_path, monkeypatch):

@@ -22,8 +22,8 @@ from fencepost.scenario import fault_plan, suite_file
 from fencepost.scenario.nemesis import FAULT_FIELDS, MOMENT_FIELDS
 from fencepost.scenario.reader import FIELDS
 from fencepost.scenario.workload import RESOURCE_FIELDS, WORKLOAD_FIELDS
-from fencepost.search.kill_matrix import SUITED
-from nemesis.kinds import KINDS, Aim, Form, Value
+from fencepost.search.kill_matrix import TARGETED_SCENARIOS
+from nemesis.kinds import KINDS, Form, TargetType, Value
 from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS
 from tests.docs.markdown import DOCS, ROOT, Block, blocks, first_column, names_in, table
 from workloads import kinds
@@ -77,15 +77,15 @@ def test_the_suite_can_be_loaded(tmp_path: Path) -> None:
         (GUIDE, "Workload", WORKLOAD_FIELDS + RESOURCE_FIELDS),
         (GUIDE, "Workload kinds", kinds.names()),
         (FAULTS, "Faults", FAULT_FIELDS),
-        (FAULTS, "Node faults", [name for name, kind in KINDS.items() if kind.aims is Aim.NODES]),
-        (FAULTS, "Link faults", [name for name, kind in KINDS.items() if kind.aims is Aim.LINKS]),
-        (FAULTS, "Client faults", [name for name, kind in KINDS.items() if kind.aims is Aim.CLIENTS]),
+        (FAULTS, "Node faults", [name for name, kind in KINDS.items() if kind.aims is TargetType.NODES]),
+        (FAULTS, "Link faults", [name for name, kind in KINDS.items() if kind.aims is TargetType.LINKS]),
+        (FAULTS, "Client faults", [name for name, kind in KINDS.items() if kind.aims is TargetType.CLIENTS]),
         (FAULTS, "Targets", [*TARGETS, *CLIENT_TARGETS]),
         (FAULTS, "Shapes", SHAPES),
         (FAULTS, "Triggers", MOMENT_FIELDS),
         (GUIDE, "Checks", CLAIMS),
         (GUIDE, "Coverage", MINIMUM_KEYS),
-        (DOCS / "kill-matrix.md", "The kill matrix", [*SUITED]),
+        (DOCS / "kill-matrix.md", "The kill matrix", [*TARGETED_SCENARIOS]),
         (PYTHON, "`checker`", checker.__all__),
         (PYTHON, "`checker.search`", search.__all__),
         (PLACES, "Places", places.names()),
@@ -132,7 +132,7 @@ def test_every_assumption_is_there(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("place", places.names())
 def test_what_a_place_cannot_do_is_there(place: str) -> None:
-    able = usable(places.load(place).capabilities, Lockd()) | fault_plan.by_testbed(place, library=True)
+    able = usable(places.load(place).capabilities, Lockd()) | fault_plan.harness_capabilities(place, library=True)
     unable = sorted(name for name, kind in KINDS.items() if kind.needs is not None and kind.needs not in able)
     told = {row[0].strip("`"): row[2] for row in table(PLACES, "Places")}
     assert sorted(name for name in KINDS if f"`{name}`" in told[place]) == unable

@@ -19,13 +19,13 @@ from cluster.places.base import Capability, Link, Place
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
 from cluster.systems.base import System
-from nemesis.fault_journal import Ledger
+from nemesis.fault_ledger import Ledger
 from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.injector import FaultInjector, SupportsLateEvidence
 from nemesis.kinds import Value
 from nemesis.nemesis import Nemesis
 from nemesis.schedule import plan
-from nemesis.spec import FaultSpec, Moment
+from nemesis.spec import FaultSpec, Trigger
 from tests.cluster.standin import Standin
 from tests.patience import PATIENCE_S
 
@@ -47,7 +47,7 @@ def fault(
     at: int = 0,
     lasts: int = 600,
     cuts: tuple[tuple[str, str], ...] | None = None,
-    when: Moment | None = None,
+    when: Trigger | None = None,
     **options: Value,
 ) -> FaultSpec:
     """`at` and `lasts` in milliseconds."""
@@ -76,7 +76,7 @@ class Clock:
             self._stopped_ns = time.monotonic_ns()
         self._stopped_by.add(who)
 
-    def go_on(self, who: str) -> None:
+    def resume(self, who: str) -> None:
         if self._stopped_by == {who}:
             self._behind_ns += time.monotonic_ns() - self._stopped_ns
         self._stopped_by.discard(who)
@@ -98,12 +98,12 @@ class Unhurried(Nemesis):
         try:
             return await super()._heal_one(fault)
         finally:
-            self._clock.go_on(f"the end of {fault.id}")
+            self._clock.resume(f"the end of {fault.id}")
 
     async def _sleep_until(self, moment_ns):
         alarm_ns = max(self._clock(), self._started_ns + moment_ns)
         self._clock.alarms.append(alarm_ns)
-        self._clock.go_on(START)
+        self._clock.resume(START)
         try:
             await super()._sleep_until(moment_ns)
         finally:
@@ -132,7 +132,7 @@ class Arena:
             case str(fault), "inject" if not self._patient:
                 self.clock.stop(fault)
             case str(fault), _:
-                self.clock.go_on(fault)
+                self.clock.resume(fault)
 
     def nemesis(
         self,
@@ -180,7 +180,7 @@ class Arena:
             yield event
         finally:
             self._awaited = None
-            self.clock.go_on(TEST)
+            self.clock.resume(TEST)
 
     def ledger(self) -> list[tuple[str, str]]:
         lines = (self.folder / "ledger.jsonl").read_text().splitlines()

@@ -8,7 +8,7 @@ from cluster.faulty.control import DiskMode
 from cluster.places.base import ProcessState
 from cluster.places.sim.loop import VirtualLoop
 from nemesis.faults.disks import Disks
-from nemesis.faults.processes import Holds
+from nemesis.faults.processes import ProcessOwners
 from nemesis.kinds import DISK_LOSE_UNSYNCED
 from nemesis.schedule import plan
 from tests.nemesis.arena import LIMIT_NS, fault
@@ -23,7 +23,7 @@ class Running:
 
 async def slow_ms(seed: int, **options: Any) -> int:
     place: Any = Running()
-    disks = Disks(DISK_LOSE_UNSYNCED, place, ["n1", "n2"], Holds(), {})
+    disks = Disks(DISK_LOSE_UNSYNCED, place, ["n1", "n2"], ProcessOwners(), {})
     (planned,) = plan([fault(DISK_LOSE_UNSYNCED, ("n1",), **options)], seed, LIMIT_NS)
     prepared = await disks.prepare(planned)
     low, high = prepared.explicit.span_ms("slow")
@@ -55,7 +55,7 @@ class SlowToHold(Running):
 
 def test_the_first_node_to_be_killed_is_no_straggler() -> None:
     async def evidence() -> str:
-        disks = Disks(DISK_LOSE_UNSYNCED, SlowToHold(), ["n1"], Holds(), {})
+        disks = Disks(DISK_LOSE_UNSYNCED, SlowToHold(), ["n1"], ProcessOwners(), {})
         (planned,) = plan([fault(DISK_LOSE_UNSYNCED, ("n1",))], 1, LIMIT_NS)
         return await disks.apply(await disks.prepare(planned))
 

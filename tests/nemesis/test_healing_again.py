@@ -10,10 +10,10 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.places.base import Limits, Link, Place, Shaping
 from nemesis.faults.clients import ClientPartitions
-from nemesis.faults.cut_links import Cuts
-from nemesis.faults.link_shaping import Shapings
-from nemesis.faults.processes import Holds
-from nemesis.faults.starvation import Starvations
+from nemesis.faults.cut_links import CutLinks
+from nemesis.faults.link_shaping import ActiveShaping
+from nemesis.faults.processes import ProcessOwners
+from nemesis.faults.starvation import ResourceStarvation
 from nemesis.injector import Fault
 from nemesis.spec import FaultSpec
 
@@ -58,13 +58,13 @@ class Stubborn:
 
 
 def partition(place: Place) -> Callable[[], Awaitable[None]]:
-    cuts = Cuts(place)
+    cuts = CutLinks(place)
     cuts._active["f1"] = LINKS, None
     return lambda: cuts.drop("f1")
 
 
 def shaping(place: Place) -> Callable[[], Awaitable[None]]:
-    shapings = Shapings(place)
+    shapings = ActiveShaping(place)
     shapings._active["f1"] = LINKS, Shaping(stall=True)
     return lambda: shapings.drop("f1")
 
@@ -76,7 +76,7 @@ def clients(place: Place) -> Callable[[], Awaitable[None]]:
 
 
 def starvation(place: Place) -> Callable[[], Awaitable[None]]:
-    injector = Starvations(place, place.nodes, Holds())
+    injector = ResourceStarvation(place, place.nodes, ProcessOwners())
     injector._active["f1"] = ("n1",), Limits(cpu=0.1)
     return lambda: injector.undo(FAULT)
 

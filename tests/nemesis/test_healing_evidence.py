@@ -10,7 +10,7 @@ import pytest
 from cluster.places.base import Link, ProcessState
 from nemesis.faults import link_probes
 from nemesis.faults.client_processes import ClientKills
-from nemesis.faults.cut_links import Cuts
+from nemesis.faults.cut_links import CutLinks
 from nemesis.injector import Fault
 from nemesis.spec import FaultSpec
 
@@ -37,7 +37,7 @@ class HalfSilent:
 @pytest.mark.parametrize("meanwhile", [ProcessState.DEAD, ProcessState.PAUSED, "cut"])
 async def test_the_silence_of_the_next_fault_is_not_held_against_the_last(meanwhile):
     place = HalfSilent()
-    cuts = Cuts(place)
+    cuts = CutLinks(place)
     said = asyncio.create_task(link_probes.Probes(place, ("n1", "n2"), cuts).confirm_healed([WHOLE, SILENT]))
     await place.probed.wait()
     if meanwhile == "cut":
@@ -50,7 +50,7 @@ async def test_the_silence_of_the_next_fault_is_not_held_against_the_last(meanwh
 async def test_a_silence_without_a_reason_is_told(monkeypatch):
     monkeypatch.setattr(link_probes, "HEAL_BUDGET_S", 0.3)
     place = HalfSilent()
-    said = await link_probes.Probes(place, ("n1", "n2"), Cuts(place)).confirm_healed([SILENT])
+    said = await link_probes.Probes(place, ("n1", "n2"), CutLinks(place)).confirm_healed([SILENT])
     assert said == "healed, but no probe passed n1->n2 within 0.3 s"
 
 

@@ -16,7 +16,7 @@ from cluster.places.sim import SimPlace
 from cluster.places.sim.loop import VirtualLoop
 from cluster.readiness import await_ready
 from cluster.systems.lockd import Lockd
-from nemesis.fault_journal import Ledger
+from nemesis.fault_ledger import Ledger
 from nemesis.faults.membership import configuration
 from nemesis.nemesis import Nemesis
 from nemesis.schedule import plan

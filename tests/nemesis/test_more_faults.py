@@ -13,7 +13,7 @@ import pytest
 from cluster.places.base import Capability, Link, ProcessState
 from nemesis.faults import processes
 from nemesis.faults.clients import ClientPauses
-from nemesis.spec import Moment, validate
+from nemesis.spec import Trigger, validate
 from nemesis.targets import ask_all
 from tests.nemesis.arena import LIMIT_NS, Arena, fault, open_arena
 from tests.patience import PATIENCE_S, eventually
@@ -148,7 +148,7 @@ async def test_a_crash_loop_kills_again_and_again_and_leaves_the_node_running(ar
 
 
 async def test_a_kill_in_a_crash_loop_takes_the_node_over(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:
-    up, rest = asyncio.Event(), processes.rest
+    up, rest = asyncio.Event(), processes.sleep_random
 
     async def up_until_it_is_killed(span_ms, draws):
         if span_ms == (700, 700):
@@ -156,7 +156,7 @@ async def test_a_kill_in_a_crash_loop_takes_the_node_over(arena: Arena, monkeypa
             await arena.until("f2", "injected")
         await rest(span_ms, draws)
 
-    monkeypatch.setattr(processes, "rest", up_until_it_is_killed)
+    monkeypatch.setattr(processes, "sleep_random", up_until_it_is_killed)
     specs = [
         fault("crash-loop", ("n3",), lasts=3000, down=(50, 50), up=(700, 700)),
         fault("kill", ("n3",), at=400, lasts=1500),
@@ -266,7 +266,7 @@ async def test_a_kill_waits_for_its_counter_and_still_lasts_as_long(
 
     monkeypatch.setattr("nemesis.triggers.ask_all", noted)
     arena.lead("n1", 1, **{name: {"counters": {"grants": 7}} for name in NODES})
-    spec = fault("kill", ("n2",), lasts=600, when=Moment(counter="grants", grows=2))
+    spec = fault("kill", ("n2",), lasts=600, when=Trigger(counter="grants", grows=2))
     nemesis = arena.nemesis([spec])
     running = asyncio.create_task(nemesis.run())
     await eventually(lambda: 7 in seen, "it knows where the counter began")
@@ -288,7 +288,7 @@ async def test_a_kill_waits_for_its_counter_and_still_lasts_as_long(
 
 async def test_a_kill_waits_for_a_line_in_a_log(arena: Arena) -> None:
     specs = [
-        fault("kill", ("n2",), when=Moment(log=r"n1 listens as \d+", after_ns=300_000_000)),
+        fault("kill", ("n2",), when=Trigger(log=r"n1 listens as \d+", after_ns=300_000_000)),
         fault("kill", ("n1",), at=500, lasts=500),
     ]
     nemesis = arena.nemesis(specs)
@@ -302,5 +302,5 @@ async def test_a_kill_waits_for_a_line_in_a_log(arena: Arena) -> None:
 
 async def test_a_counter_that_there_is_not_is_said(arena: Arena) -> None:
     arena.lead("n1", 1, **{name: {"counters": {"grants": 7}} for name in NODES})
-    await arena.nemesis([fault("kill", ("n2",), when=Moment(counter="grunts"))]).run()
+    await arena.nemesis([fault("kill", ("n2",), when=Trigger(counter="grunts"))]).run()
     assert "no counter grunts; it counts grants" in arena.event("f1", "skipped")["reason"]

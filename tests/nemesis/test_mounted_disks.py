@@ -42,7 +42,7 @@ def log(arena: Arena) -> Path:
 
 def written(arena: Arena) -> int:
     """Past the file system, where nobody waits."""
-    return len(lines(arena.folder / "nodes" / "n1" / fuse_mount.BEHIND / "log"))
+    return len(lines(arena.folder / "nodes" / "n1" / fuse_mount.BACKING_DIRECTORY / "log"))
 
 
 @mounts

@@ -10,7 +10,7 @@ import pytest
 from cluster.places.base import Place, ProcessState
 from cluster.systems.base import Address, NodeStatus, NodeUnreachable
 from nemesis.spec import FaultSpec, validate
-from nemesis.targets import playing
+from nemesis.targets import nodes_in_role
 
 ROLES = {"n1": "replica", "n2": "primary", "n3": None, "n4": "replica"}
 
@@ -37,7 +37,7 @@ class Asked:
     [("replica", ["n1", "n4"]), ("primary", ["n2"]), ("sentinel", []), ("all", [*ROLES]), (("n3",), [*ROLES])],
 )
 async def test_who_has_a_role_is_asked_for(target: str | Sequence[str], found: list[str]) -> None:
-    assert [*await playing(cast(Place, Asked()), target, [*ROLES], budget_s=0)] == found
+    assert [*await nodes_in_role(cast(Place, Asked()), target, [*ROLES], budget_s=0)] == found
 
 
 def test_a_role_that_the_system_lacks_is_refused() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.places.base import ProcessState
 from cluster.systems.base import NodeStatus, NodeUnreachable
-from nemesis.targets import Leader, find_leader, playing
+from nemesis.targets import Leader, find_leader, nodes_in_role
 
 NODES = ("n1", "n2", "paused")
 
@@ -33,4 +33,4 @@ async def test_a_slow_leader_is_found():
 
 
 async def test_a_slow_primary_is_found():
-    assert await playing(SlowLeader(), "primary", NODES) == ["n2"]
+    assert await nodes_in_role(SlowLeader(), "primary", NODES) == ["n2"]

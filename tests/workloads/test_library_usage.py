@@ -28,9 +28,9 @@ def test_a_release_that_raised_is_tried_again_and_not_for_ever() -> None:
     agenda = worker.react(seed, agenda, answered(agenda, grant=5))
     assert (agenda[-1].f, agenda[-1].value) == ("release", {"grant": 5})
     for _ in range(RELEASES_MAX - 1):
-        agenda = worker.persist(agenda)
+        agenda = worker.resume_after_unknown(agenda)
         assert calls(agenda) == [("release", agenda[0].key)]
-    assert worker.persist(agenda) == ()
+    assert worker.resume_after_unknown(agenda) == ()
 
 
 def test_who_can_be_asked_is_and_an_exception_does_not_end_the_work() -> None:
@@ -42,7 +42,7 @@ def test_who_can_be_asked_is_and_an_exception_does_not_end_the_work() -> None:
         agenda = worker.react(seed, agenda, answered(agenda, grant=5))
         if len(agenda) == 2:
             asked.add(agenda[0].f)
-            assert calls(worker.persist(agenda)) == [("release", agenda[1].key)]
+            assert calls(worker.resume_after_unknown(agenda)) == [("release", agenda[1].key)]
     assert asked == {"lost", "renew"}
 
 

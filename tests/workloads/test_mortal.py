@@ -40,7 +40,7 @@ async def test_a_lock_whose_holder_is_killed_is_given_up_before(tmp_path: Path) 
     run = asyncio.create_task(interpreter.run(client(Holder(), Seed(0))))
     while not interpreter.holding():
         await asyncio.sleep(0.001)
-    interpreter.bury([0])
+    interpreter.mark_killed([0])
     assert not interpreter.holding()
     await run
     told = [(event.process, event.type, event.f, event.value, event.error) for event in cluster.events]
@@ -62,7 +62,7 @@ class Forgetful:
 
 
 class Surviving(Process):
-    def doom(self) -> None:
+    def kill_on_close(self) -> None:
         self.gone = True
 
 

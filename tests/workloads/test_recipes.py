@@ -10,7 +10,7 @@ import pytest
 
 from cluster.mutants import MUTANTS
 from fencepost.scenario import load
-from fencepost.search.kill_matrix import SUITED
+from fencepost.search.kill_matrix import TARGETED_SCENARIOS
 from fencepost.search.simulated_run import simulate
 from tests.docs.markdown import DOCS, ROOT, table
 
@@ -65,4 +65,4 @@ def test_the_guide_names_these_recipes_and_their_mutants() -> None:
         assert mutants <= set(MUTANTS)
     for name, mutant, _, _ in FOUND:
         assert mutant in told[name]
-        assert name in SUITED[mutant], "so that the kill matrix looks there"
+        assert name in TARGETED_SCENARIOS[mutant], "so that the kill matrix looks there"

@@ -87,7 +87,7 @@ class Wildcard:
 
 
 @dataclass(frozen=True, slots=True)
-class Meaning:
+class FieldMap:
     """A field map: which fields of a log line give its time, event, lock and process.
 
     `events` has the rules that the field `event` is matched against. `docs/guides/logs.md` describes every field.

@@ -28,7 +28,7 @@ from checker.recordings.logs.field_map import (
     REFUSED,
     RELEASED,
     RELEASES,
-    Meaning,
+    FieldMap,
     Regex,
     Wildcard,
 )
@@ -96,7 +96,7 @@ class _Client:
 
 
 class _Log:
-    def __init__(self, meaning: Meaning, leases: bool) -> None:
+    def __init__(self, meaning: FieldMap, leases: bool) -> None:
         self._late_ns, self._reentrant, self._leases = meaning.late_ns, meaning.reentrant, leases
         self.calls: list[Call] = []
         self.doubts: dict[str, str] = {}
@@ -250,7 +250,7 @@ def _with_keys(lines: Sequence[Line], doubts: dict[str, str]) -> Sequence[Line]:
     return [line for line in lines if line.key != NO_KEY]
 
 
-def recording_of(lines: Sequence[Line], meaning: Meaning, gaps: Sequence[int], *, leases: bool) -> Recording:
+def recording_of(lines: Sequence[Line], meaning: FieldMap, gaps: Sequence[int], *, leases: bool) -> Recording:
     """Return the recording of lines that are in order of time. No hold lasts across `gaps`, where lines are missing.
 
     Raises HistoryError.
@@ -279,10 +279,10 @@ def recording_of(lines: Sequence[Line], meaning: Meaning, gaps: Sequence[int], *
     warnings = [f"the rule {rule.name} only repeats during holds, so it was read as `holds`" for rule in heartbeats]
     if count := log.unproven.total():
         warnings.append(f"apparent overlaps within `late` or the timestamps' resolution were not counted: {count:,}")
-    return Recording(writers, log.calls, clocks, tuple(warnings), doubts=tuple(_doubts(log, list(clients))))
+    return Recording(writers, log.calls, clocks, tuple(warnings), doubts=tuple(_warnings(log, list(clients))))
 
 
-def _doubts(log: _Log, clients: Sequence[tuple[str, str, str]]) -> Iterator[str]:
+def _warnings(log: _Log, clients: Sequence[tuple[str, str, str]]) -> Iterator[str]:
     if len({key for *_, key in clients}) == len(clients):
         yield "no lock was used by two processes, so no overlap could show. Add logs, or check `process` and `key`"
     yield from log.doubts.values()

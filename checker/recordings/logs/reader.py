@@ -26,7 +26,7 @@ from checker.recordings.logs.field_map import (
     RELEASES,
     TEXT,
     Constant,
-    Meaning,
+    FieldMap,
     Source,
     Wildcard,
 )
@@ -49,7 +49,7 @@ _MINUTE_NS = 60 * NANOSECONDS
 _Stamped = list[tuple[timestamps.Timestamp, Line]]
 
 
-def read(paths: Sequence[Path], meaning: Meaning) -> Recording:
+def read(paths: Sequence[Path], meaning: FieldMap) -> Recording:
     """Read logs, given in any order. Raises HistoryError."""
     if all(isinstance(source, Constant) for source in meaning.process):
         meaning = replace(meaning, process=(FILE_NAME,))
@@ -77,7 +77,7 @@ def read(paths: Sequence[Path], meaning: Meaning) -> Recording:
 
 
 class _Matcher:
-    def __init__(self, meaning: Meaning) -> None:
+    def __init__(self, meaning: FieldMap) -> None:
         self._meaning = meaning
         self.rules = [
             Rule(event, Wildcard(text) if isinstance(text, str) else text)
@@ -186,7 +186,7 @@ def _lease_s(text: str) -> float:
     return float(found[1]) * _UNITS_S[found[2]]
 
 
-def _set_times(files: Sequence[_Stamped], meaning: Meaning) -> list[str]:
+def _set_times(files: Sequence[_Stamped], meaning: FieldMap) -> list[str]:
     """Set each line's time, completing timestamps from their neighbours. Return warnings about what was guessed."""
     anchor = next((stamp.moment for lines in files for stamp, _ in lines if stamp.missing is None), None)
     warnings: dict[str, str] = {}

@@ -20,7 +20,7 @@ from checker.search.models import Model, hashable
 from checker.search.rules.contradiction import Contradiction
 
 
-class _Stay(NamedTuple):
+class _QueuedInterval(NamedTuple):
     """The interval in which a value is certainly in the queue: from the end of its enqueue to the start of its
     dequeue."""
 
@@ -59,7 +59,7 @@ def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
         taken = dequeues.get(value)
         since = enqueue.end if taken is None else min(enqueue.end, taken.end)
         if since < OPEN:
-            stays.append(_Stay(since, OPEN if taken is None else taken.start, enqueue, taken))
+            stays.append(_QueuedInterval(since, OPEN if taken is None else taken.start, enqueue, taken))
     stays.sort()
     found = _overtaken(stays, enqueues, dequeues)
     if found is None:
@@ -73,9 +73,11 @@ def _stayed(enqueue: Call, dequeues: dict[Any, Call]) -> bool:
     return hashable(enqueue.value) not in dequeues
 
 
-def _overtaken(stays: Sequence[_Stay], enqueues: dict[Any, Call], dequeues: dict[Any, Call]) -> Contradiction | None:
+def _overtaken(
+    stays: Sequence[_QueuedInterval], enqueues: dict[Any, Call], dequeues: dict[Any, Call]
+) -> Contradiction | None:
     """Return a contradiction if a value was enqueued strictly before another but dequeued after it, or never."""
-    last: _Stay | None = None
+    last: _QueuedInterval | None = None
     place = 0
     for value, dequeue in sorted(dequeues.items(), key=lambda item: enqueues[item[0]].start):
         while place < len(stays) and stays[place].since < enqueues[value].start:
@@ -87,10 +89,10 @@ def _overtaken(stays: Sequence[_Stay], enqueues: dict[Any, Call], dequeues: dict
     return None
 
 
-def _never_empty(stays: Sequence[_Stay], empty: Sequence[Call]) -> Contradiction | None:
+def _never_empty(stays: Sequence[_QueuedInterval], empty: Sequence[Call]) -> Contradiction | None:
     """Return a contradiction if a dequeue found the queue empty although it held a value throughout that call."""
     place, since, until = 0, OPEN, -1
-    covering: list[_Stay] = []
+    covering: list[_QueuedInterval] = []
     for call in sorted(empty, key=_start):
         while place < len(stays) and stays[place].since < call.start:
             stay = stays[place]

@@ -8,7 +8,7 @@ from typing import Any
 from checker.search.calls import Call
 from checker.search.models import Model, Register, hashable
 from checker.search.rules.contradiction import Contradiction
-from checker.search.rules.value_periods import Reign, judge
+from checker.search.rules.value_periods import ValuePeriod, judge
 
 
 def decide(calls: Sequence[Call], model: Model) -> bool | Contradiction | None:
@@ -69,7 +69,7 @@ def _decide(makers: dict[Any, Call], reads: dict[Any, list[Call]], model: Regist
     placed = 0
     for value, maker in present.items():
         if maker is None or maker.f == "write":
-            reign = Reign(repr(value), initial=maker is None)
+            reign = ValuePeriod(repr(value), initial=maker is None)
             at: Any = value
             while True:
                 made = present[at]
@@ -83,7 +83,7 @@ def _decide(makers: dict[Any, Call], reads: dict[Any, list[Call]], model: Regist
     if placed < len(present):
         # The remaining values form a cycle of cas operations.
         circle = next(iter(present.keys() - _placed(reigns, present)))
-        return _circle(circle, next_of, proofs)
+        return _cycle(circle, next_of, proofs)
     return judge(reigns)
 
 
@@ -95,12 +95,12 @@ def _proof(value: Any, proofs: dict[Any, Call]) -> list[Call]:
     return found
 
 
-def _placed(reigns: Sequence[Reign], present: dict[Any, Call | None]) -> set[Any]:
+def _placed(reigns: Sequence[ValuePeriod], present: dict[Any, Call | None]) -> set[Any]:
     made = {id(call) for reign in reigns for block in reign.blocks for call in block}
     return {value for value, maker in present.items() if maker is None or id(maker) in made}
 
 
-def _circle(value: Any, next_of: dict[Any, Call], proofs: dict[Any, Call]) -> Contradiction:
+def _cycle(value: Any, next_of: dict[Any, Call], proofs: dict[Any, Call]) -> Contradiction:
     calls: dict[Any, Call] = {}
     while value not in calls:
         calls[value] = next_of[value]

@@ -19,10 +19,10 @@ from math import perm
 from checker.search.calls import Call
 from checker.search.models import Model
 from checker.search.rules.contradiction import Contradiction
-from checker.search.rules.value_periods import Reign, judge
+from checker.search.rules.value_periods import ValuePeriod, judge
 
 #: The most assignments of writers to equal pieces that are tried, for one piece and for all together.
-WAYS_MAX = 64
+ASSIGNMENTS_MAX = 64
 
 #: Characters of a piece that a reason shows.
 SHOWN_MAX = 40
@@ -61,7 +61,7 @@ def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
     found = texts.decide(reads)
     if isinstance(found, Contradiction) and texts.doubtful:
         # A first piece may be an append to the empty string instead of an equal put. Mixed cases are not tried.
-        others = islice(_subsets(sorted(texts.doubtful)), 1, WAYS_MAX)
+        others = islice(_subsets(sorted(texts.doubtful)), 1, ASSIGNMENTS_MAX)
         return True if any(_Texts(writers, some).decide(reads) is True for some in others) else None
     return found
 
@@ -180,7 +180,7 @@ class _Texts:
             return found
         ways = []
         for piece in doubtful:
-            if perm(len(self._writers[piece]), len(self._places[piece])) > WAYS_MAX:
+            if perm(len(self._writers[piece]), len(self._places[piece])) > ASSIGNMENTS_MAX:
                 return None
             fitting, refused = [], []
             for way in self._ways(piece):
@@ -193,7 +193,7 @@ class _Texts:
                 return _all_of(refused, self._writers[piece])
             ways.append(fitting)
         for number, chosen in enumerate(product(*ways)):
-            if number == WAYS_MAX:
+            if number == ASSIGNMENTS_MAX:
                 return None
             together = {place: call for way in chosen for place, call in way[0].items()}
             if self._judge({**known, **together}, [*unseen, *(call for way in chosen for call in way[1])]) is True:
@@ -221,9 +221,9 @@ class _Texts:
             if growth.root is not None:
                 name = f"the text that began with {str(growth.root.value)[:SHOWN_MAX]!r}"
             witness = growth.reads[-1] if growth.reads else None
-            reigns.append(Reign(name, [block for block in blocks if block], growth.root is None, witness))
+            reigns.append(ValuePeriod(name, [block for block in blocks if block], growth.root is None, witness))
         # An unobserved append of unknown outcome need not have happened.
-        reigns += [Reign(call.brief(), [[call]], unseen=True) for call in unseen if call.outcome == "ok"]
+        reigns += [ValuePeriod(call.brief(), [[call]], unseen=True) for call in unseen if call.outcome == "ok"]
         return judge(reigns)
 
 

@@ -31,7 +31,7 @@ START = -1
 
 
 @dataclass(slots=True)
-class Reign:
+class ValuePeriod:
     """The period from one overwriting write to the next.
 
     `blocks` are its calls in order; the calls within a block are unordered. `initial`: it began with the history.
@@ -52,15 +52,15 @@ class Reign:
 
 @dataclass(slots=True)
 class _Span:
-    """The interval between the earliest end and latest start of a `Reign`'s calls. `fills`: it occupies all of it."""
+    """The interval between the earliest end and latest start of a period's calls. `fills`: it occupies all of it."""
 
-    reign: Reign
+    reign: ValuePeriod
     low: int
     high: int
     fills: bool
 
 
-def judge(reigns: Sequence[Reign]) -> bool | Contradiction:
+def judge(reigns: Sequence[ValuePeriod]) -> bool | Contradiction:
     """Return True if the periods between overwriting writes can follow one another, or else the contradiction."""
     spans = []
     for reign in reigns:
@@ -89,7 +89,7 @@ def _low(span: _Span) -> int:
     return span.low
 
 
-def _disorder(reign: Reign) -> Contradiction | None:
+def _disorder(reign: ValuePeriod) -> Contradiction | None:
     latest: Call | None = None
     for block in reign.blocks:
         for call in block:
@@ -102,7 +102,7 @@ def _disorder(reign: Reign) -> Contradiction | None:
     return None
 
 
-def _overlap(one: Reign, other: Reign) -> Contradiction:
+def _overlap(one: ValuePeriod, other: ValuePeriod) -> Contradiction:
     """Return the contradiction for two values' periods that overlap, citing the fewest calls and preferring reads."""
     if other.initial:
         one, other = other, one
@@ -124,7 +124,7 @@ def _overlap(one: Reign, other: Reign) -> Contradiction:
     return Contradiction.of(_words(one, other), *calls)
 
 
-def _words(around: Reign, between: Reign) -> str:
+def _words(around: ValuePeriod, between: ValuePeriod) -> str:
     if between.unseen:
         return f"{between.name} took effect, but a later read doesn't show it"
     since = "there at the start" if around.initial else "written once"

@@ -30,7 +30,7 @@ POLL_S = 0.01
 _INNER = '#!/bin/sh\nexec 9<"${0%/*}/stop" 8>"${0%/*}/running"\necho "TOKEN" >&8\nread -r _ <&9\nexit 0\n'
 
 
-def say(answer: str) -> None:
+def reply(answer: str) -> None:
     os.write(1, f"@fencepost {answer}\n".encode())
 
 
@@ -69,7 +69,7 @@ class Attempt:
                 # Named pipes would get in the way of whoever copies the run directory.
                 (self._folder / "running").unlink()
                 (self._folder / "stop").unlink()
-                say(f"yes {token.decode().strip()}")
+                reply(f"yes {token.decode().strip()}")
                 threading.Thread(target=self._watch, daemon=True).start()
                 return True
             if time.monotonic() > deadline:
@@ -79,19 +79,19 @@ class Attempt:
         code, errors = self._finish()
         os.close(self._running)
         refused = code in self._options.refused if self._options.refused else code > 0 and not errors
-        say("no" if gave_up or refused else f"error exit code {code} without running the command: {errors}")
+        reply("no" if gave_up or refused else f"error exit code {code} without running the command: {errors}")
         return False
 
     def _watch(self) -> None:
         select.select([self._running], [], [])
         os.close(self._running)
         if not self._releasing:
-            say(f"lost {self._grant}")
+            reply(f"lost {self._grant}")
 
     def release(self) -> None:
         self._releasing = True
         code, errors = self._finish()
-        say("yes" if code == 0 else f"error exit code {code}: {errors}")
+        reply("yes" if code == 0 else f"error exit code {code}: {errors}")
 
     def _finish(self) -> tuple[int, str]:
         """End the command inside the lock, even if it starts only now.
@@ -114,7 +114,7 @@ def main() -> None:
     parser.add_argument("command")
     options = parser.parse_args()
     holding: dict[str, Attempt] = {}
-    say("ready")
+    reply("ready")
     for line in sys.stdin:
         call, grant, *arguments = line.rstrip("\n").split(" ", 4)
         try:
@@ -125,7 +125,7 @@ def main() -> None:
             else:
                 holding.pop(grant).release()
         except OSError as error:
-            say(f"error {error}")
+            reply(f"error {error}")
 
 
 if __name__ == "__main__":

@@ -221,12 +221,12 @@ class Agent:
     ) -> None:
         host, port = request["host"], int(request["port"])
         if self._links is None or len(set(request["link"])) == 1:  # no proxy stands between a node and itself
-            await self._lead_to(host, port, reader, writer)
+            await self._forward_to(host, port, reader, writer)
             return
 
         async def lead_on(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             with contextlib.suppress(OSError, AgentError):
-                await self._lead_to(host, port, reader, writer, greet=False)
+                await self._forward_to(host, port, reader, writer, greet=False)
             writer.close()
 
         # Route through the shaping proxy first, then out from a probe port.
@@ -240,7 +240,7 @@ class Agent:
         finally:
             behind.close()
 
-    async def _lead_to(
+    async def _forward_to(
         self,
         host: str,
         port: int,

@@ -143,7 +143,7 @@ class Nft:
         return [Step(("nft", "-f", "-"), self._empty() + _nft_table(self._table, self._node_port, self._probes))]
 
     def replace(self, blocked: Blocked, seconds: float | None) -> Sequence[Step]:
-        lines = list(self._thin(blocked.thinned))
+        lines = list(self._loss_rules(blocked.thinned))
         lasts = "" if seconds is None else f" timeout {round(seconds * 1000)}ms"
         for kind, who in {**asdict(blocked), "thinned": {address for address, _ in blocked.thinned}}.items():
             by_family = _by_family(one if isinstance(one, str) else f"{one[0]} . {one[1]}" for one in who)
@@ -155,7 +155,7 @@ class Nft:
                     lines.append(f"add element {name} {{ {elements} }}")
         return [Step(("nft", "-f", "-"), "\n".join(lines) + "\n")]
 
-    def _thin(self, thinned: Iterable[tuple[str, int]]) -> Iterator[str]:
+    def _loss_rules(self, thinned: Iterable[tuple[str, int]]) -> Iterator[str]:
         """Yield the rules for the loss rates. The sets select the addresses and hold the timeouts. Named counters
         survive when the chain is flushed."""
         chain = f"inet {self._table} thin"

@@ -103,7 +103,7 @@ def granted(config: Mapping[str, Any], memory_bytes: int | None = None) -> Limit
     )
 
 
-def fate(state: Mapping[str, Any], memory_bytes: int = NODE_MEMORY_BYTES) -> str:
+def describe_state(state: Mapping[str, Any], memory_bytes: int = NODE_MEMORY_BYTES) -> str:
     """Describe the state of a container that ran with a limit of `memory_bytes`."""
     if state["Paused"]:
         return "is frozen"

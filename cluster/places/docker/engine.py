@@ -59,7 +59,7 @@ def connect() -> docker.DockerClient:
         client.ping()
     except Exception as problem:  # a malformed address and ssh:// raise unrelated types
         raise PlaceError(
-            f"Docker can't be reached: {words(problem)}. Start its engine (Docker Desktop, or dockerd); this user"
+            f"Docker can't be reached: {error_text(problem)}. Start its engine (Docker Desktop, or dockerd); this user"
             " needs access to its socket; DOCKER_HOST or a Docker context says where it is, if not at the usual place"
         ) from problem
     return client
@@ -71,10 +71,10 @@ def explained(what: str) -> Iterator[None]:
     try:
         yield
     except (DockerException, requests.RequestException) as problem:
-        raise PlaceError(f"{what}: {words(problem)}") from problem
+        raise PlaceError(f"{what}: {error_text(problem)}") from problem
 
 
-def words(problem: Exception) -> str:
+def error_text(problem: Exception) -> str:
     """Return the engine's explanation without the request URL."""
     if isinstance(problem, APIError) and problem.explanation:
         return " ".join(str(problem.explanation).split())
@@ -225,7 +225,7 @@ def _problem(work: Callable[[], object]) -> str | None:
     except NotFound:
         return None
     except (DockerException, requests.RequestException) as problem:
-        return words(problem)
+        return error_text(problem)
     return None
 
 

@@ -25,7 +25,7 @@ from docker.errors import BuildError, DockerException
 from cluster.errors import PlaceError
 from cluster.image import content
 from cluster.image.content import Target
-from cluster.places.docker.engine import explained, has_image, words
+from cluster.places.docker.engine import error_text, explained, has_image
 from cluster.venvs import cache
 
 REPOSITORY = "fencepost/lockd"
@@ -38,12 +38,12 @@ PACKAGES = ("python3", "iproute2", "iptables", "nftables")
 
 #: Making a base from packages takes about a minute; a mirror that doesn't answer must not take forever.
 MMDEBSTRAP_BUDGET_S = 900.0
-LINES_OF_COMPLAINT_MAX = 15
+ERROR_LINES_MAX = 15
 
 #: The package versions in an image, as JSON.
 VERSIONS_LABEL = "fencepost.packages"
 
-Say = Callable[[str], object]
+Notify = Callable[[str], object]
 
 
 def name() -> str:
@@ -51,7 +51,7 @@ def name() -> str:
     return f"{REPOSITORY}:{content.read().digest()}"
 
 
-def ensure(client: docker.DockerClient, say: Say) -> str:
+def ensure(client: docker.DockerClient, say: Notify) -> str:
     """Build the image if it is missing, and return its name. `say` reports slow steps.
     Raises PlaceError."""
     image = name()
@@ -72,7 +72,7 @@ def _one_builder(image: str) -> Iterator[None]:
         yield
 
 
-def build(client: docker.DockerClient, say: Say, *, from_packages: bool = False) -> str:
+def build(client: docker.DockerClient, say: Notify, *, from_packages: bool = False) -> str:
     """Build the image, on a base from Debian packages if requested or if no other is available.
     Returns its name. Raises PlaceError."""
     parts = content.read()
@@ -94,10 +94,10 @@ def build(client: docker.DockerClient, say: Say, *, from_packages: bool = False)
             )
         except BuildError as problem:
             log = [line for entry in problem.build_log for line in str(entry.get("stream", "")).splitlines() if line]
-            tail = "\n".join(f"  {line}" for line in log[-LINES_OF_COMPLAINT_MAX:])
+            tail = "\n".join(f"  {line}" for line in log[-ERROR_LINES_MAX:])
             raise PlaceError(f"the image could not be built: {problem.msg}\n{tail}") from problem
         except (DockerException, requests.RequestException) as problem:
-            raise PlaceError(f"the image could not be built: {words(problem)}") from problem
+            raise PlaceError(f"the image could not be built: {error_text(problem)}") from problem
     say(f"built {image}")
     return image
 
@@ -115,7 +115,7 @@ def bases(client: docker.DockerClient) -> list[str]:
     return [base for base in (_official(), _from_packages()) if has_image(client, base)]
 
 
-def _base(client: docker.DockerClient, say: Say, from_packages: bool) -> tuple[str, tuple[int, int]]:
+def _base(client: docker.DockerClient, say: Notify, from_packages: bool) -> tuple[str, tuple[int, int]]:
     """Obtain a base image, and return its name and Python version."""
     official = _official()
     here = Target.here().python
@@ -126,7 +126,7 @@ def _base(client: docker.DockerClient, say: Say, from_packages: bool) -> tuple[s
         try:
             client.images.pull(official)
         except (DockerException, requests.RequestException) as problem:
-            say(f"{official} can't be pulled ({words(problem)}): the base is made from Debian packages instead")
+            say(f"{official} can't be pulled ({error_text(problem)}): the base is made from Debian packages instead")
         else:
             return official, here
     return from_packages_only(client, say, PACKAGES), DEBIAN_PYTHON
@@ -141,7 +141,7 @@ def _from_packages(packages: Sequence[str] = PACKAGES, release: str = DEBIAN) ->
     return f"{BASE_REPOSITORY}:{release}-{hashlib.sha256(' '.join(packages).encode()).hexdigest()[:8]}"
 
 
-def from_packages_only(client: docker.DockerClient, say: Say, packages: Sequence[str], release: str = DEBIAN) -> str:
+def from_packages_only(client: docker.DockerClient, say: Notify, packages: Sequence[str], release: str = DEBIAN) -> str:
     """Build an image of these Debian packages if it is missing, and return its name.
     Raises PlaceError."""
     base = _from_packages(packages, release)
@@ -151,7 +151,9 @@ def from_packages_only(client: docker.DockerClient, say: Say, packages: Sequence
     return base
 
 
-def _import_packages(client: docker.DockerClient, say: Say, base: str, packages: Sequence[str], release: str) -> None:
+def _import_packages(
+    client: docker.DockerClient, say: Notify, base: str, packages: Sequence[str], release: str
+) -> None:
     if shutil.which("mmdebstrap") is None:
         raise PlaceError(
             "the image's base can be made from Debian packages only with mmdebstrap, which is not here:"
@@ -169,7 +171,7 @@ def _import_packages(client: docker.DockerClient, say: Say, base: str, packages:
         except subprocess.TimeoutExpired as problem:
             raise PlaceError(f"mmdebstrap was not done within {MMDEBSTRAP_BUDGET_S:.0f} s") from problem
         if done.returncode != 0:
-            tail = "\n".join(f"  {line}" for line in done.stderr.splitlines()[-LINES_OF_COMPLAINT_MAX:])
+            tail = "\n".join(f"  {line}" for line in done.stderr.splitlines()[-ERROR_LINES_MAX:])
             raise PlaceError(f"mmdebstrap failed:\n{tail}")
         with explained("the base could not be imported"):
             told = json.dumps(_installed(archive, packages))

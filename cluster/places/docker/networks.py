@@ -24,7 +24,7 @@ from cluster.errors import PlaceError
 from cluster.places.agents.agent import AGENT_PORT, PORT_VARIABLE, SECRET_VARIABLE
 from cluster.places.agents.agent_client import Agents
 from cluster.places.base import LOOPBACK
-from cluster.places.docker.container_settings import Containers, fate
+from cluster.places.docker.container_settings import Containers, describe_state
 from cluster.places.docker.engine import AGENT_ROLE
 from cluster.systems.base import Address
 
@@ -165,7 +165,7 @@ async def _await_agent(containers: Containers, agents: Agents, node: str, contai
             state = await containers.inspect(container)
             if not state["Running"] or time.monotonic() > deadline:
                 log = await containers.engine.call("the log of an agent", container.logs, tail=LOG_TAIL_LINES)
-                raise PlaceError(f"the agent of {node} {fate(state)}: {problem}; {log.decode()}") from problem
+                raise PlaceError(f"the agent of {node} {describe_state(state)}: {problem}; {log.decode()}") from problem
             await asyncio.sleep(AGENT_POLL_S)
         else:
             return

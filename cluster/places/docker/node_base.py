@@ -13,7 +13,7 @@ from docker.models.containers import Container
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset, ClockSetting, ProcessState
 from cluster.places.docker.clock import HelperClock, open_clock
-from cluster.places.docker.container_settings import Containers, fate
+from cluster.places.docker.container_settings import Containers, describe_state
 from cluster.places.docker.log_follower import LogFollower
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.process_tree_clock import TreeClock, patching
@@ -113,7 +113,7 @@ class ContainerNode:
         if not state["Running"]:
             await self.drain_log()
         config = await self._containers.inspect(self._container, "HostConfig")
-        return f"{self._name} {fate(state, config['Memory'])}; {self.log.tail()}"
+        return f"{self._name} {describe_state(state, config['Memory'])}; {self.log.tail()}"
 
     async def unhealthy(self) -> str | None:
         """Return the health check's status and last output; None if it passes or there is none."""

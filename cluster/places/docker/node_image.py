@@ -15,7 +15,7 @@ from cluster.code_identity import Subject
 from cluster.container_spec import split_reference
 from cluster.errors import PlaceError
 from cluster.places.docker import image_build
-from cluster.places.docker.engine import explained, has_image, words
+from cluster.places.docker.engine import error_text, explained, has_image
 from cluster.systems import versions
 from cluster.systems.base import System, image, packages
 from cluster.systems.server import Server
@@ -54,7 +54,7 @@ def pull_if_missing(client: docker.DockerClient, reference: str, say: Callable[[
     try:
         client.images.pull(reference)
     except (DockerException, requests.RequestException) as problem:
-        raise PlaceError(f"the image {reference} is not here and can't be pulled: {words(problem)}") from problem
+        raise PlaceError(f"the image {reference} is not here and can't be pulled: {error_text(problem)}") from problem
 
 
 def subject(reference: str, found: Image) -> Subject:

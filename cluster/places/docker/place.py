@@ -35,7 +35,7 @@ from cluster.places.docker.node import HOME, DockerNode
 from cluster.places.docker.place_base import ContainerPlace
 from cluster.places.fuse_mount import Mount
 from cluster.places.processes import data_folder
-from cluster.places.processes.control_files import DISK_NAME, Controls
+from cluster.places.processes.control_files import DISK_NAME, ControlFiles
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports
 
 logger = logging.getLogger(__name__)
@@ -68,7 +68,7 @@ class DockerPlace(ContainerPlace[DockerNode]):
     def __init__(self, system: System, nodes: Sequence[str], folder: Path, *, packet_filter: str | None = None) -> None:
         super().__init__(system, nodes, folder)
         self._agent_arguments = [packet_filter] if packet_filter else []
-        self._controls = Controls()
+        self._controls = ControlFiles()
         self._mounts: dict[str, Mount] = {}
         self._subjects: list[Subject] | None = None
 

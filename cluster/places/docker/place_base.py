@@ -30,7 +30,7 @@ from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.engine import Engine
 from cluster.places.docker.networks import Networks
 from cluster.places.docker.node_base import ContainerNode
-from cluster.places.links import Linked
+from cluster.places.links import LinkDelegation
 from cluster.places.processes import vdso
 from cluster.places.processes.reaper import Reaper
 from cluster.systems.base import Address, System
@@ -42,7 +42,7 @@ N = TypeVar("N", bound=ContainerNode)
 logger = logging.getLogger(__name__)
 
 
-class ContainerPlace(Linked, ABC, Generic[N]):
+class ContainerPlace(LinkDelegation, ABC, Generic[N]):
     """The base of the Docker places (`cluster.places.base.Place`). A subclass creates the networks and containers."""
 
     name = "docker"

@@ -8,7 +8,7 @@ from typing import Any, ParamSpec, Protocol, TypeVar
 
 from cluster.places.base import Link, Process
 from cluster.places.links import Links
-from cluster.places.networks.host_process import TalkingProcess
+from cluster.places.networks.host_process import PipedProcess
 from cluster.systems.base import MAIN_PORT, Address, Port
 
 T = TypeVar("T")
@@ -35,7 +35,7 @@ class Network(Protocol):
     async def start(self, host: str, *argv: str, **options: Any) -> Process:
         """Start a process on the host; `options` are those of `subprocess.Popen`."""
 
-    async def mounter(self, host: str, *argv: str, **options: Any) -> TalkingProcess:
+    async def mounter(self, host: str, *argv: str, **options: Any) -> PipedProcess:
         """Start a process that mounts a file system on the host. When its stdin closes, it restores the files and
         exits."""
 

@@ -25,7 +25,7 @@ from cluster.systems.base import Address
 _OURS = ipaddress.ip_network((NETWORK.format(0, 0), PREFIX))
 
 
-class Outside:
+class EgressProxies:
     """The egress proxies. Create this before the hosts, while in the machine's network. Raises PlaceError."""
 
     def __init__(self, servers: Collection[Address]) -> None:
@@ -40,7 +40,7 @@ class Outside:
         """The IP address of each external server that was given by host name."""
         return {server.host: found.host for server, found in self._found.items() if server.host != found.host}
 
-    async def lead_from(self, host: Host) -> None:
+    async def expose_to(self, host: Host) -> None:
         """Make the servers reachable from `host`."""
         for server, found in self._found.items():
             address = ipaddress.ip_address(found.host)

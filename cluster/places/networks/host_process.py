@@ -36,7 +36,7 @@ class HostProcess:
         return code
 
 
-class TalkingProcess(HostProcess):
+class PipedProcess(HostProcess):
     """A process whose stdin and stdout are connected to `writer` and `reader`."""
 
     def __init__(
@@ -47,7 +47,7 @@ class TalkingProcess(HostProcess):
         self.writer = writer
 
     @staticmethod
-    async def start(popen: Callable[..., Awaitable[subprocess.Popen[bytes]]], **options: Any) -> TalkingProcess:
+    async def start(popen: Callable[..., Awaitable[subprocess.Popen[bytes]]], **options: Any) -> PipedProcess:
         """Start a process by calling `popen` with `options` and the connected stdin and stdout. Raises OSError."""
         ours, theirs = socket.socketpair()
         with theirs:
@@ -56,9 +56,9 @@ class TalkingProcess(HostProcess):
             except BaseException:
                 ours.close()
                 raise
-        return TalkingProcess(process, *await asyncio.open_connection(sock=ours))
+        return PipedProcess(process, *await asyncio.open_connection(sock=ours))
 
 
-async def talking_process(*argv: str, **options: Any) -> TalkingProcess:
-    """Start a `TalkingProcess` directly on this machine. Raises OSError."""
-    return await TalkingProcess.start(partial(asyncio.to_thread, subprocess.Popen, argv), **options)
+async def start_piped_process(*argv: str, **options: Any) -> PipedProcess:
+    """Start a `PipedProcess` directly on this machine. Raises OSError."""
+    return await PipedProcess.start(partial(asyncio.to_thread, subprocess.Popen, argv), **options)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from functools import partial
 
-from cluster.concurrency import all_of, to_its_end
+from cluster.concurrency import all_of, uncancellable
 from cluster.errors import PlaceError
 from cluster.places.agents.agent import AgentError, run_step
 from cluster.places.agents.packet_filter import Blocked, Nft, Step
@@ -67,7 +67,7 @@ class HostLinks:
 
     async def _apply(self) -> None:
         """Apply the cuts, finishing even if cancelled, so that a stale update cannot overwrite a later one."""
-        await to_its_end(self._apply_now())
+        await uncancellable(self._apply_now())
 
     async def _apply_now(self) -> None:
         async with self._changing:
@@ -87,7 +87,7 @@ class HostLinks:
     async def shape_links(self, shapings: Mapping[Link, Shaping]) -> None:
         """Shape exactly these links."""
         self._cuts.set_losses({link: shaping.loss for link, shaping in shapings.items() if shaping.loss})
-        await to_its_end(self._shape(shapings))
+        await uncancellable(self._shape(shapings))
 
     async def _shape(self, shapings: Mapping[Link, Shaping]) -> None:
         await self._apply_now()

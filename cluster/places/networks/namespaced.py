@@ -10,8 +10,8 @@ from typing import Any, ParamSpec, TypeVar
 from cluster.errors import PlaceError
 from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.base import Capability, Link, Process
-from cluster.places.networks.egress import Outside
-from cluster.places.networks.host_process import TalkingProcess
+from cluster.places.networks.egress import EgressProxies
+from cluster.places.networks.host_process import PipedProcess
 from cluster.places.networks.links import HostLinks
 from cluster.places.networks.virtual_hosts import HostError, Hosts
 from cluster.systems.base import MAIN_PORT, Address, Port
@@ -31,7 +31,7 @@ class HostNetwork:
     ) -> None:
         self._numbers = {name: NODE_PORT + position for position, name in enumerate((MAIN_PORT, *ports))}
         self._equipment = equipment
-        self._outside = Outside(outside)
+        self._outside = EgressProxies(outside)
         self._hosts = Hosts(self._outside.names)
         self.links = HostLinks(self._hosts, NODE_PORT)
         self._nodes: tuple[str, ...] = ()
@@ -46,7 +46,7 @@ class HostNetwork:
             raise PlaceError(str(problem)) from problem
         for node in nodes:
             self.links.add(node, {name: self._listen(node, name) for name in self._numbers})
-            await self._outside.lead_from(self._hosts[node])
+            await self._outside.expose_to(self._hosts[node])
         if Capability.CUT_CLIENTS in self._equipment:
             # Connections from a node's own host bypass client partitions.
             for node in nodes:
@@ -61,7 +61,7 @@ class HostNetwork:
         except HostError as problem:
             raise PlaceError(str(problem)) from problem
         self.links.add(client, {MAIN_PORT: self._listen(client)}, node=False)
-        await self._outside.lead_from(self._hosts[client])
+        await self._outside.expose_to(self._hosts[client])
         return {node: self._listen(node) for node in self._nodes}
 
     def port(self, node: str, name: str = MAIN_PORT) -> Port:
@@ -76,8 +76,8 @@ class HostNetwork:
     async def start(self, host: str, *argv: str, **options: Any) -> Process:
         return await self._hosts[host].start(*argv, **options)
 
-    async def mounter(self, host: str, *argv: str, **options: Any) -> TalkingProcess:
-        return await self._hosts[host].converse(*argv, mounts=True, **options)
+    async def mounter(self, host: str, *argv: str, **options: Any) -> PipedProcess:
+        return await self._hosts[host].start_piped(*argv, mounts=True, **options)
 
     async def do(self, host: str, work: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
         return await self._hosts[host].do(work, *arguments, **options)

@@ -49,7 +49,7 @@ def network() -> int:
     return os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
 
-def leave_users() -> None:
+def unshare_user_namespace() -> None:
     """Move this single-threaded process into a new user namespace, keeping its uid. It and its children get all
     capabilities there. Raises OSError."""
     user, group = os.geteuid(), os.getegid()
@@ -66,7 +66,7 @@ def leave_users() -> None:
         _call("prctl", _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, right, 0, 0)
 
 
-def end_with(parent: int) -> None:
+def die_with_parent(parent: int) -> None:
     """Have the kernel kill this process when its parent ends, in whatever way. Raises OSError."""
     _call("prctl", _PR_SET_PDEATHSIG, signal.SIGKILL.value, 0, 0, 0)
     if os.getppid() != parent:  # the parent has already exited

@@ -98,5 +98,5 @@ def _explained(complaint: str) -> str:
 
 def take() -> None:
     """Gain the privileges by entering a user namespace. The process must be single-threaded. Raises OSError."""
-    namespaces.leave_users()
+    namespaces.unshare_user_namespace()
     os.environ["PATH"] = _path()

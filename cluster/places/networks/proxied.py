@@ -17,7 +17,7 @@ import psutil
 
 from cluster.errors import PlaceError
 from cluster.places.base import LOOPBACK, Capability, Link, LinkCounts, PortCut, Process, Shaping
-from cluster.places.networks.host_process import TalkingProcess, talking_process
+from cluster.places.networks.host_process import PipedProcess, start_piped_process
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import MAIN_PORT, Address, Port
@@ -105,8 +105,8 @@ class ProxiedNetwork:
             raise
         return process
 
-    async def mounter(self, host: str, *argv: str, **options: Any) -> TalkingProcess:
-        return await talking_process(*argv, **options)
+    async def mounter(self, host: str, *argv: str, **options: Any) -> PipedProcess:
+        return await start_piped_process(*argv, **options)
 
     async def do(self, host: str, work: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
         return await asyncio.to_thread(work, *arguments, **options)
@@ -131,7 +131,7 @@ class ProxiedNetwork:
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         try:
-            self.proxies.shut_doors(nodes)
+            self.proxies.cut_clients(nodes)
         except KeyError as problem:
             raise PlaceError(f"cannot partition the clients of {problem}: they have no separate route") from None
 

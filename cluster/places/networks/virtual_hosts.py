@@ -34,7 +34,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from cluster.concurrency import all_of
 from cluster.places.networks import namespaces
-from cluster.places.networks.host_process import HostProcess, TalkingProcess
+from cluster.places.networks.host_process import HostProcess, PipedProcess
 from cluster.places.networks.namespaces import Kind
 
 T = TypeVar("T")
@@ -89,11 +89,11 @@ class Host:
         """Start a process on the host; `options` are those of `subprocess.Popen`. Raises OSError."""
         return HostProcess(await self.do(self._popen, argv, **options))
 
-    async def converse(self, *argv: str, mounts: bool = False, **options: Any) -> TalkingProcess:
+    async def start_piped(self, *argv: str, mounts: bool = False, **options: Any) -> PipedProcess:
         """Start a process with its stdin and stdout connected to us. With `mounts`, it may mount file systems. Raises
         OSError."""
         start = self._popen_privileged if mounts else self._popen
-        return await TalkingProcess.start(partial(self.do, start, argv), **options)
+        return await PipedProcess.start(partial(self.do, start, argv), **options)
 
     def _popen(self, argv: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
         process = subprocess.Popen(argv, **options)

@@ -39,7 +39,7 @@ def paths(wanted: Collection[str], seen_as: PurePath) -> ControlPaths:
     return ControlPaths(clock, disk)
 
 
-class Controls:
+class ControlFiles:
     """The control files of one run's nodes."""
 
     def __init__(self) -> None:

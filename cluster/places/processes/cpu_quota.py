@@ -25,7 +25,7 @@ def cpu_time_ns(pid: int) -> int:
 class CpuQuota:
     """Limits the process that `pid()` returns, if any, to `share` of one core.
 
-    It calls `stop` to pause the process and `go_on` to resume it. Both must be idempotent.
+    It calls `stop` to pause the process and `resume` to resume it. Both must be idempotent.
     """
 
     def __init__(

@@ -79,7 +79,7 @@ def _environment(path: Path) -> dict[str, str]:
 class FaketimeClock:
     """One node's wall clock under libfaketime, initially correct.
 
-    `turn` shifts it and `right` restores it, as in `cluster.places.processes.vdso.VdsoClock`, but they raise
+    `shift` and `restore` work as in `cluster.places.processes.vdso.VdsoClock`, but they raise
     PlaceError.
     """
 
@@ -87,14 +87,14 @@ class FaketimeClock:
         self._library = library
         self._file = file
         self._ahead_ns = 0
-        self.right()
+        self.restore()
 
     @property
     def environment(self) -> Mapping[str, str]:
         """The environment variables that the process must be started with."""
         return {**_environment(self._library), "FAKETIME_TIMESTAMP_FILE": str(self._file)}
 
-    def turn(self, step_ns: int, rate: float = 1.0) -> None:
+    def shift(self, step_ns: int, rate: float = 1.0) -> None:
         """Shift the clock by `step_ns`."""
         if rate != 1.0:
             raise PlaceError(
@@ -102,7 +102,7 @@ class FaketimeClock:
             )
         self._set(self._ahead_ns + step_ns)
 
-    def right(self) -> None:
+    def restore(self) -> None:
         self._set(0)
 
     def _set(self, ahead_ns: int) -> None:

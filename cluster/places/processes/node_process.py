@@ -17,7 +17,7 @@ from typing import Any
 
 import psutil
 
-from cluster.concurrency import to_its_end
+from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset, ClockSetting, Limits, Process, ProcessState, Usage
 from cluster.places.processes.cpu_quota import CpuQuota, cpu_time_ns
@@ -89,14 +89,14 @@ class NodeProcess:
             command = launch()
             preload: Mapping[str, str] = {}
             if self._faketime is not None:
-                self._faketime.right()
+                self._faketime.restore()
                 preload = self._faketime.environment
             self.log.begin()
             with self.log.path.open("ab") as log:
                 self._terminating, self._wall, self._paused, self._halted = False, None, False, False
                 self._limits, self._address_space = replace(self._limits, memory=None), None
                 try:
-                    await to_its_end(
+                    await uncancellable(
                         self._begin(
                             started,
                             *command.argv,
@@ -159,7 +159,7 @@ class NodeProcess:
             await self._until(lambda: self.state() is not ProcessState.PAUSED, "did not resume on SIGCONT")
 
     @contextlib.asynccontextmanager
-    async def kept_down(self) -> AsyncIterator[None]:
+    async def prevent_start(self) -> AsyncIterator[None]:
         """Prevent the node from starting while its data is modified. Raises PlaceError if it is running."""
         async with self._lock:
             if self.state() is not ProcessState.DEAD:
@@ -206,12 +206,12 @@ class NodeProcess:
             with contextlib.suppress(psutil.Error):
                 self._detached.pop().send_signal(number)
 
-    async def turn_wall_clock(self, setting: ClockSetting) -> None:
+    async def skew_wall_clock(self, setting: ClockSetting) -> None:
         async with self._lock:
             if self._process is None or self.state() is ProcessState.DEAD:
                 raise PlaceError(f"{self._node} is dead, and has no clock")
             if self._faketime is not None:
-                self._faketime.turn(setting.step_ns, setting.rate)
+                self._faketime.shift(setting.step_ns, setting.rate)
                 return
             self._wall = self._wall or TreeClock(self._process.pid)
             await patching(partial(self._wall.shift, setting.step_ns, setting.rate))
@@ -223,11 +223,11 @@ class NodeProcess:
                 raise PlaceError(f"{self._node} is dead, and has no clock")
             return None if self._faketime is not None else await patching(TreeClock(self._process.pid).offset)
 
-    async def true_wall_clock(self) -> None:
+    async def restore_wall_clock(self) -> None:
         async with self._lock:
             # A restarted process already has the correct time.
             if self._faketime is not None:
-                self._faketime.right()
+                self._faketime.restore()
             if self._wall is not None and self.state() is not ProcessState.DEAD:
                 await patching(self._wall.reset)
 

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
-from cluster.concurrency import to_its_end
+from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset
 from cluster.places.processes import vdso
@@ -92,7 +92,7 @@ def _unless_exited(pid: int, work: Callable[[VdsoClock], object]) -> None:
 async def patching(step: Callable[[], T]) -> T:
     """Run a clock operation in a thread, to completion even if cancelled. Raises PlaceError."""
     try:
-        return await to_its_end(asyncio.to_thread(step))
+        return await uncancellable(asyncio.to_thread(step))
     except VdsoError as problem:
         raise PlaceError(str(problem)) from problem
 

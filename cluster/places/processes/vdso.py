@@ -103,7 +103,7 @@ def refusal() -> str | None:
     assert child.stdout is not None
     child.stdout.readline()  # it may have no vDSO until it has started
     try:
-        VdsoClock(child.pid).turn(0)
+        VdsoClock(child.pid).shift(0)
     except VdsoError as problem:
         return str(problem)
     else:
@@ -158,12 +158,12 @@ class VdsoClock:
             raise VdsoError(f"the vDSO of process {pid} is patched already")
         self.skew = Skew(*_VARIABLES.unpack_from(image, room + _VARIABLES_AT)[1:]) if self._installed else Skew()
 
-    def turn(self, step_ns: int, rate: float = 1.0) -> None:
+    def shift(self, step_ns: int, rate: float = 1.0) -> None:
         """Add `step_ns` to the clock, and let it run at `rate` from now on."""
         self._install()
         self.apply(self.skew.changed(step_ns, rate))
 
-    def right(self) -> None:
+    def restore(self) -> None:
         """Restore the true time. Idempotent."""
         self.apply(Skew())
 
@@ -197,13 +197,13 @@ class VdsoClock:
         stopped stays stopped afterwards.
         """
         if _states(self.pid) <= {"T", "t"}:
-            if _standing_in(self.pid, clear_of):
+            if _may_execute_in(self.pid, clear_of):
                 raise VdsoError(f"process {self.pid} was stopped in the middle of reading its clock; try again")
             yield
             return
         for _ in range(ATTEMPTS_MAX):
             with _traced(self.pid) if self.pid == 1 else self._signalled():
-                if not _standing_in(self.pid, clear_of):
+                if not _may_execute_in(self.pid, clear_of):
                     yield
                     return
             time.sleep(STOP_POLL_S)
@@ -358,7 +358,7 @@ def _states(pid: int) -> set[str]:
     return states
 
 
-def _standing_in(pid: int, addresses: Sequence[int]) -> bool:
+def _may_execute_in(pid: int, addresses: Sequence[int]) -> bool:
     """Return whether a thread of the stopped process may be executing inside the 8 bytes at any of the addresses."""
     if not addresses:
         return False

@@ -26,9 +26,9 @@ class ClientProxies:
         assert found is not None, "open() must be called first"
         return found
 
-    def shut(self, nodes: Collection[str]) -> None:
+    def cut(self, nodes: Collection[str]) -> None:
         """Cut clients off from exactly these nodes, in both directions."""
-        self._links.shut_doors(nodes)
+        self._links.cut_clients(nodes)
 
     def lose_reply(self, node: str, lose: bool = True) -> None:
         """Set whether to drop the node's next reply to a client and reset that connection."""

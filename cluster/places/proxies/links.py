@@ -81,7 +81,7 @@ class Links:
         """Return the address of the node's client proxy, or None if it has none."""
         return self._client_proxy_addresses.get(node)
 
-    def shut_doors(self, nodes: Collection[str]) -> None:
+    def cut_clients(self, nodes: Collection[str]) -> None:
         """Cut clients off from exactly these nodes, in both directions. Raises KeyError if one has no client proxy."""
         shut = {node: self._client_proxies[node] for node in nodes}
         for node, proxy in self._client_proxies.items():

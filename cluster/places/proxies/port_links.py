@@ -89,9 +89,9 @@ class PortLinks:
         """Return the address of the node's client proxy, or None if it has none."""
         return self.main.client_proxy(node)
 
-    def shut_doors(self, nodes: Collection[str]) -> None:
+    def cut_clients(self, nodes: Collection[str]) -> None:
         """Cut clients off from exactly these nodes, in both directions. Raises KeyError if one has no client proxy."""
-        self.main.shut_doors(nodes)
+        self.main.cut_clients(nodes)
 
     def close(self) -> None:
         for links in self._ports.values():

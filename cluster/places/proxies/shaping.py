@@ -40,7 +40,7 @@ _LENGTH = struct.Struct(">I")
 
 
 @dataclass(slots=True)
-class Tally:
+class LinkCounters:
     """A link's counters of forwarded bytes and injected faults."""
 
     forwarded_bytes: int = 0
@@ -90,7 +90,7 @@ class Frames:
 class Flow:
     """The queue for one direction of one connection. `framed` means that the stream consists of frames."""
 
-    def __init__(self, draws: random.Random, tally: Tally, *, framed: bool) -> None:
+    def __init__(self, draws: random.Random, tally: LinkCounters, *, framed: bool) -> None:
         self._draws = draws
         self._tally = tally
         self._frames = Frames() if framed else None
@@ -141,7 +141,7 @@ class Flow:
         self.waiting_bytes -= sum(map(len, pieces))
         return pieces
 
-    def hurry(self, now: float) -> None:
+    def make_all_due(self, now: float) -> None:
         """Make all queued chunks due now, because the link's shaping has changed."""
         self.stuck = False
         self._queue = deque((now, piece) for _, piece in self._queue)

@@ -39,7 +39,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from cluster.places.base import LOOPBACK, Shaping
-from cluster.places.proxies.shaping import PLAIN, Flow, Tally
+from cluster.places.proxies.shaping import PLAIN, Flow, LinkCounters
 from cluster.systems.base import Address
 
 with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it
@@ -86,7 +86,7 @@ class Gate:
     #: Whether to drop the next chunk and reset its connection.
     loses_next: bool = False
     shaping: Shaping = PLAIN
-    tally: Tally = field(default_factory=Tally)
+    tally: LinkCounters = field(default_factory=LinkCounters)
     readers: set[_End] = field(default_factory=set)
     waiting: dict[Connection, None] = field(default_factory=dict)
 
@@ -246,7 +246,7 @@ class _End(asyncio.Protocol):
 
     def shaping_changed(self, *, stalls: bool) -> None:
         self._stalled = stalls or (self._stalled and self._gate.shaping.stall)
-        self._flow.hurry(_now())
+        self._flow.make_all_due(_now())
         self.gate_changed()
 
     def _leave(self) -> None:

@@ -44,11 +44,11 @@ class SimClock:
             return now + missing
         return now + int(missing / self._rate) + 1
 
-    def turn(self, setting: ClockSetting, now: int) -> None:
+    def shift(self, setting: ClockSetting, now: int) -> None:
         self._offset = self.read(now) + setting.step_ns - now
         self._base, self._rate = now, setting.rate
 
-    def make_true(self, now: int) -> None:
+    def remove_skew(self, now: int) -> None:
         """Remove all skew. A monotonic clock keeps any time that it has gained."""
         ahead = self.read(now) - now
         self._offset = max(ahead, self._started_ahead) if self._monotonic else self._started_ahead

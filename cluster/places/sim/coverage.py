@@ -46,7 +46,7 @@ def state(core: Core) -> State:
     return raft.role, raft.term, raft.commit, raft.log.last_index
 
 
-class Reached:
+class Coverage:
     """The coverage of all nodes in a run, across restarts."""
 
     __slots__ = ("_restored", "_states", "_transitions")

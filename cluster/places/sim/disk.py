@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.node.messages import Batch, HardState
-from cluster.node.raft import Persistent
-from cluster.node.storage import FORMAT, LOG_NAME, MARK, ZEROS_BEHIND, Identity, Storage, pack, rewritten_log
+from cluster.node.raft import PersistentState
+from cluster.node.storage import FORMAT, LOG_NAME, MARK, TRAILING_ZEROS, Identity, Storage, pack, rewritten_log
 
 #: The maximum bytes of noise or zeros after a torn write.
 TAIL_MAX = 64
@@ -41,12 +41,12 @@ class SimDisk:
         self._truncated = False
         self.torn_bytes = 0
 
-    def recover(self) -> Persistent:
+    def recover(self) -> PersistentState:
         """Return the state that a starting node recovers. Raises StorageError."""
         data = self.read()
         contents, end = self._storage_type.recover(data, Path(self._node) / LOG_NAME)
         self.torn_bytes = len(data[end:].rstrip(b"\0"))
-        del self._image[self._storage_type.goes_on_at(data, end) :]
+        del self._image[self._storage_type.append_offset(data, end) :]
         if not self._image:
             self._image += pack(Identity(FORMAT, self._node))
         self._hard_state = contents.hard_state
@@ -91,13 +91,13 @@ class SimDisk:
     def read(self) -> bytes:
         """Return the log file's bytes, with the minimum of trailing zeros."""
         self._encode_pending()
-        return bytes(self._image) + bytes(0 if self._truncated or not self._image else ZEROS_BEHIND)
+        return bytes(self._image) + bytes(0 if self._truncated or not self._image else TRAILING_ZEROS)
 
     def replace(self, data: bytes) -> None:
         """Replace the log with arbitrary bytes."""
         self._pending.clear()
-        self._truncated = data != b"" and not data.endswith(bytes(ZEROS_BEHIND))
-        self._image = bytearray(data if self._truncated else data[:-ZEROS_BEHIND])
+        self._truncated = data != b"" and not data.endswith(bytes(TRAILING_ZEROS))
+        self._image = bytearray(data if self._truncated else data[:-TRAILING_ZEROS])
         self._unsynced.clear()
 
     def crash(self, *, keep_nothing: bool = False) -> None:

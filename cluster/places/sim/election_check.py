@@ -21,7 +21,7 @@ class Elections:
         self._leaders: dict[int, str] = {}
         self._votes: dict[tuple[str, int], set[str]] = {}
 
-    def says(self, node: str, messages: Iterable[tuple[str, Any]]) -> None:
+    def record_votes(self, node: str, messages: Iterable[tuple[str, Any]]) -> None:
         """Record the votes among a node's outgoing messages, whether or not they arrive."""
         for candidate, message in messages:
             if type(message) is VoteReply and message.granted and not message.pre:

@@ -77,7 +77,7 @@ class Latency:
 
 
 @dataclass(frozen=True, slots=True)
-class Copies:
+class Duplication:
     """Duplicates a fraction `share` of the messages, excluding heartbeats, for late delivery (rule 5 above)."""
 
     share: float
@@ -112,7 +112,7 @@ class SimLink:
         target: Receiver,
         latency: Latency,
         draws: random.Random,
-        copies: Copies | None = None,
+        copies: Duplication | None = None,
     ) -> None:
         self._loop, self.source, self._target, self._copies = loop, source, target, copies
         self._latency, self._draws = latency, draws
@@ -335,7 +335,7 @@ class Connection(asyncio.Transport):
 
     def answer(self, message: ToClient) -> None:
         if self._served:
-            self._to_client(self._tell, message)
+            self._to_client(self._deliver, message)
 
     def drop(self) -> None:
         """Close the connection from the node's side."""
@@ -366,7 +366,7 @@ class Connection(asyncio.Transport):
             self._served = False
             self._node.client_gone(self)
 
-    def _tell(self, message: ToClient) -> None:
+    def _deliver(self, message: ToClient) -> None:
         if self._open:
             self._protocol.data_received(frame(message))
 

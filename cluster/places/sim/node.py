@@ -16,7 +16,7 @@ from typing import Any
 
 from cluster.faulty.control import FORGETFUL, DiskMode
 from cluster.node.core import Applied, Core
-from cluster.node.follower_progress import USUAL_SIZES, Sizes
+from cluster.node.follower_progress import DEFAULT_SIZES, Sizes
 from cluster.node.members import Members
 from cluster.node.messages import Batch
 from cluster.node.protocol import LockRequest, Ping, Pong, StatusReply, StatusRequest
@@ -25,13 +25,13 @@ from cluster.node.request_handler import Proposed
 from cluster.node.storage import LOG_NAME, DamageError, Storage, StorageError
 from cluster.places.base import Clock, ClockSetting, DiskReport, Limits, ProcessState, Usage
 from cluster.places.sim.clocks import START_MAX_NS, SimClock
-from cluster.places.sim.coverage import Reached, idle, state
+from cluster.places.sim.coverage import Coverage, idle, state
 from cluster.places.sim.disk import SimDisk
 from cluster.places.sim.election_check import Elections
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, Connection, Latency, SimLink
 from cluster.places.sim.random_streams import stream
-from cluster.places.simulation_options import USUAL, SimulationOptions
+from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.systems.base import Member, NodeStatus
 
 #: A function and its extra arguments. It is called with the core and the clock reading first.
@@ -65,7 +65,7 @@ class SimNode:
         fsync: Latency,
         snapshot_every: int,
         elections: Elections,
-        odd: SimulationOptions = USUAL,
+        odd: SimulationOptions = DEFAULT_OPTIONS,
     ) -> None:
         self.id, self.life = id, 0
         self.links: dict[str, SimLink] = {}
@@ -75,7 +75,7 @@ class SimNode:
         self.proposed: list[Proposed] = []
         self.failures: list[str] = []
         #: Coverage, collected only on request.
-        self.reached: Reached | None = None
+        self.reached: Coverage | None = None
         #: The number of times that the core has run.
         self.steps = 0
         self.log: list[str] = []
@@ -366,7 +366,7 @@ class SimNode:
             if connection is not None:
                 connection.answer(answer)
         if out.after_persist:
-            self._elections.says(self.id, out.after_persist)
+            self._elections.record_votes(self.id, out.after_persist)
         if out.persist is not None or (out.after_persist and self._writing):
             self._writing.append((out.persist, out.after_persist))
             if not self._in_fsync:
@@ -470,11 +470,11 @@ class SimNode:
     # ---- clocks
 
     def skew_clock(self, clock: Clock, setting: ClockSetting) -> None:
-        self._clocks[clock].turn(setting, self._loop.now)
+        self._clocks[clock].shift(setting, self._loop.now)
         self._clock_changed()
 
     def reset_clock(self, clock: Clock) -> None:
-        self._clocks[clock].make_true(self._loop.now)
+        self._clocks[clock].remove_skew(self._loop.now)
         self._clock_changed()
 
     def _clock_changed(self) -> None:
@@ -510,7 +510,7 @@ def _timing(odd: SimulationOptions) -> Timing:
 
 
 def _sizes(odd: SimulationOptions) -> Sizes:
-    return Sizes(odd.append_entries or USUAL_SIZES.append_entries, odd.chunk_bytes or USUAL_SIZES.chunk_bytes)
+    return Sizes(odd.append_entries or DEFAULT_SIZES.append_entries, odd.chunk_bytes or DEFAULT_SIZES.chunk_bytes)
 
 
 @functools.cache

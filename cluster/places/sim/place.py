@@ -33,14 +33,14 @@ from cluster.places.base import (
     Shaping,
     Usage,
 )
-from cluster.places.sim.coverage import Reached
+from cluster.places.sim.coverage import Coverage
 from cluster.places.sim.election_check import Elections
 from cluster.places.sim.lock_table_check import differences
 from cluster.places.sim.loop import VirtualLoop
-from cluster.places.sim.network import MS, PLAIN, US, Connection, Copies, Gateway, Latency, SimLink, connect
+from cluster.places.sim.network import MS, PLAIN, US, Connection, Duplication, Gateway, Latency, SimLink, connect
 from cluster.places.sim.node import SimNode
 from cluster.places.sim.random_streams import SplitMix64, stream
-from cluster.places.simulation_options import USUAL
+from cluster.places.simulation_options import DEFAULT_OPTIONS
 from cluster.systems.base import Address, NodeStatus, System, TakesSnapshots
 
 #: Clients and the monitor use different ports, so that client faults do not affect the monitor.
@@ -103,8 +103,8 @@ class SimPlace:
         self._connections = 0
         self._closed = False
         self._differences: tuple[str, ...] = ()
-        self._reached: Reached | None = None
-        self.oddities = USUAL
+        self._reached: Coverage | None = None
+        self.oddities = DEFAULT_OPTIONS
         self._elections = Elections()
 
     @staticmethod
@@ -133,7 +133,7 @@ class SimPlace:
                 if source != target:
                     link = Link(source, target)
                     draws = stream(self._seed, "link", source, target)
-                    late = Copies(odd.late, stream(self._seed, "copies", source, target)) if odd.late else None
+                    late = Duplication(odd.late, stream(self._seed, "copies", source, target)) if odd.late else None
                     self._links[link] = SimLink(loop, source, self._nodes[target], conditions.latency, draws, late)
                     self._nodes[source].links[target] = self._links[link]
         for made in self._nodes.values():
@@ -292,7 +292,7 @@ class SimPlace:
 
     def note_edges(self) -> None:
         """Enable coverage collection for `edges`. Call this before `start`."""
-        self._reached = Reached()
+        self._reached = Coverage()
 
     def edges(self) -> frozenset[int]:
         """Return the coverage edges reached (see `cluster.places.sim.coverage`)."""

@@ -43,7 +43,7 @@ from cluster.places.base import LOOPBACK, Clock, ClockSetting, Limits
 from cluster.places.fuse_mount import Mount
 from cluster.places.host_script import RUN_VARIABLE
 from cluster.places.processes import data_folder
-from cluster.places.processes.control_files import CLOCK_NAME, DISK_NAME, Controls
+from cluster.places.processes.control_files import CLOCK_NAME, DISK_NAME, ControlFiles
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.places.ssh.agent_config import AgentConfig
@@ -77,7 +77,7 @@ class HostAgent(Agent):
             options |= {"user": config.user, "group": user.pw_gid, "extra_groups": groups}
         self._process = NodeProcess(config.node, NodeLog(self._home / LOG_NAME), **options)
         self._mount = Mount(self._home / "data", self._home / DISK_NAME, **options) if config.mounts else None
-        self._data = self._home / (fuse_mount.BEHIND if config.mounts else "data")
+        self._data = self._home / (fuse_mount.BACKING_DIRECTORY if config.mounts else "data")
         self._environment = {
             "PATH": os.environ.get("PATH", os.defpath),
             "HOME": user.pw_dir,
@@ -85,7 +85,7 @@ class HostAgent(Agent):
             "LOGNAME": user.pw_name,
             RUN_VARIABLE: config.run,
         }
-        self._controls = Controls()
+        self._controls = ControlFiles()
         self._controls.lay_out_files(config.node, self._home, config.controls)
         if os.geteuid() == 0:
             for name in (CLOCK_NAME, DISK_NAME):
@@ -166,14 +166,14 @@ class HostAgent(Agent):
                 if request["clock"] == Clock.LEASE:
                     self._controls.skew_clock(node, setting)
                 else:
-                    await process.turn_wall_clock(setting)
+                    await process.skew_wall_clock(setting)
             case "offset":
                 return await process.wall_clock_offset()
             case "right":
                 if request["clock"] == Clock.LEASE:
                     self._controls.reset_clock(node)
                 else:
-                    await process.true_wall_clock()
+                    await process.restore_wall_clock()
             case "disk":
                 mode = None if request["mode"] is None else DiskMode(request["mode"])
                 self._controls.break_disk(node, mode, int(request["slow_ms"]))
@@ -206,7 +206,7 @@ class HostAgent(Agent):
 
     async def _fill(self, files: dict[str, bytes]) -> None:
         folder = self._data
-        async with self._process.kept_down():
+        async with self._process.prevent_start():
             await asyncio.to_thread(data_folder.replace, folder, files)
             if os.geteuid() == 0:
                 group = pwd.getpwuid(self._config.user).pw_gid
@@ -235,7 +235,7 @@ def _in_background(config: AgentConfig, status_fd: int) -> None:
     for number, file in enumerate((os.open(os.devnull, os.O_RDONLY), log, log)):
         os.dup2(file, number)
 
-    def tell(answer: dict[str, Any]) -> None:
+    def reply(answer: dict[str, Any]) -> None:
         nonlocal status_fd
         if status_fd >= 0:
             os.write(status_fd, json.dumps(answer).encode() + b"\n")
@@ -243,11 +243,11 @@ def _in_background(config: AgentConfig, status_fd: int) -> None:
             status_fd = -1
 
     try:
-        asyncio.run(HostAgent(config).run(lambda port: tell({"ok": port})))
+        asyncio.run(HostAgent(config).run(lambda port: reply({"ok": port})))
     except (AgentError, PlaceError, OSError) as problem:
-        tell({"error": str(problem)})
+        reply({"error": str(problem)})
     except Exception as problem:
-        tell({"error": f"{type(problem).__name__}: {problem}"})
+        reply({"error": f"{type(problem).__name__}: {problem}"})
         traceback.print_exc()
 
 

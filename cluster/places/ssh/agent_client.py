@@ -12,8 +12,8 @@ from cluster.places.processes.data_folder import ENCODED_BYTES_MAX
 from cluster.systems.base import MAIN_PORT
 
 #: How long to retry while the connection is down. Shorter than the nemesis's timeout for a step.
-AGAIN_BUDGET_S = 9.0
-AGAIN_POLL_S = 0.1
+RETRY_BUDGET_S = 9.0
+RETRY_INTERVAL_S = 0.1
 
 
 class HostAgents(Agents):
@@ -40,11 +40,11 @@ class HostAgents(Agents):
 
     async def _ask(self, name: str, request: Mapping[str, Any]) -> Any:
         clock = asyncio.get_running_loop().time
-        deadline = clock() + AGAIN_BUDGET_S
+        deadline = clock() + RETRY_BUDGET_S
         while True:
             try:
                 return await super()._ask(name, request)
             except AgentUnreachableError:
                 if clock() > deadline:
                     raise
-                await asyncio.sleep(AGAIN_POLL_S)
+                await asyncio.sleep(RETRY_INTERVAL_S)

@@ -21,7 +21,7 @@ from cluster.places.ownership_markers import Harness
 from cluster.places.ssh.host_config import Host
 
 if TYPE_CHECKING:
-    from cluster.places.ssh.host_commands import Remote
+    from cluster.places.ssh.host_commands import RemoteHost
 
 #: The record's name in the run directory.
 RECORD = "hosts.json"
@@ -125,18 +125,18 @@ def remove(left: RunResources) -> list[str]:
 def _remove(left: RunResources, node: str, host: Host) -> tuple[list[str], list[str]]:
     """Clean up one host. Return what could not be collected and what could not be removed."""
     from cluster.places.ssh.connection import Connection
-    from cluster.places.ssh.host_commands import Remote
+    from cluster.places.ssh.host_commands import RemoteHost
 
     connection = Connection(host)
     try:
-        return clear(Remote(connection), left, node)
+        return clear(RemoteHost(connection), left, node)
     except PlaceError as problem:
         return [], [f"{node}: {problem}"]
     finally:
         connection.close()
 
 
-def clear(remote: Remote, left: RunResources, node: str, folder: str | None = None) -> tuple[list[str], list[str]]:
+def clear(remote: RemoteHost, left: RunResources, node: str, folder: str | None = None) -> tuple[list[str], list[str]]:
     """Clean up one host over an existing connection. Raises PlaceError.
 
     Return what could not be collected and what could not be removed. `folder` is the remote working directory, if
@@ -153,7 +153,7 @@ def clear(remote: Remote, left: RunResources, node: str, folder: str | None = No
     return unsaved, [f"{node}: {problem}" for problem in [*problems, *remote.clear(left.run, folder)]]
 
 
-def remote_folder(remote: Remote) -> str:
+def remote_folder(remote: RemoteHost) -> str:
     """Return the host's working directory for runs. Raises PlaceError."""
     home = remote.connection.output(["sh", "-c", 'cd && pwd -P || echo "$HOME"'], budget_s=30.0, again=True)
     return remote.folder(home.decode().strip())
@@ -178,11 +178,11 @@ def left_on(hosts: Sequence[Host]) -> tuple[list[RunResources], list[str]]:
 
 def _ask(_: str, host: Host) -> tuple[list[dict[str, Any]], list[str]]:
     from cluster.places.ssh.connection import Connection
-    from cluster.places.ssh.host_commands import Remote
+    from cluster.places.ssh.host_commands import RemoteHost
 
     connection = Connection(host)
     try:
-        remote = Remote(connection)
+        remote = RemoteHost(connection)
         return remote.runs(remote_folder(remote)), []
     except PlaceError as problem:
         return [], [str(problem)]

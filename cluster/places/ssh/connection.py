@@ -39,9 +39,9 @@ KEEPALIVE_S = 3
 EXIT_POLL_S = 0.02
 
 PIECE_BYTES = 256 * 1024
-COMPLAINT_LINES_MAX = 8
+ERROR_LINES_MAX = 8
 
-Say = Callable[[str], object]
+Notify = Callable[[str], object]
 
 logger = logging.getLogger(__name__)
 
@@ -53,7 +53,7 @@ class ConnectionLostError(PlaceError):
     """The connection dropped during a command. The caller decides whether a retry is safe."""
 
 
-class Done(NamedTuple):
+class CommandResult(NamedTuple):
     code: int
     output: bytes
     complaint: str
@@ -62,9 +62,9 @@ class Done(NamedTuple):
 class Connection:
     """A reconnecting SSH client. It reports each reconnect to `say`, in the reconnecting thread. Raises PlaceError."""
 
-    def __init__(self, host: Host, say: Say = lambda _: None, *, accept_new: bool = False) -> None:
+    def __init__(self, host: Host, say: Notify = lambda _: None, *, accept_new: bool = False) -> None:
         self.host = host
-        self._say = say
+        self._notify = say
         self._accept_new = accept_new
         self._client: paramiko.SSHClient | None = None
         self._lock = threading.Lock()
@@ -77,7 +77,7 @@ class Connection:
 
     def run(
         self, command: Sequence[str], *, stdin: bytes = b"", budget_s: float, sudo: bool = False, again: bool = False
-    ) -> Done:
+    ) -> CommandResult:
         """Run a command on the host and wait for it. With `again`, retry once if the connection drops."""
         argv = ["sudo", "-n", *command] if sudo else list(command)
         try:
@@ -93,7 +93,7 @@ class Connection:
         """Run a command and return its stdout. Raises PlaceError if it fails."""
         done = self.run(command, stdin=stdin, budget_s=budget_s, sudo=sudo, again=again)
         if done.code != 0:
-            lines = done.complaint.strip().splitlines()[-COMPLAINT_LINES_MAX:]
+            lines = done.complaint.strip().splitlines()[-ERROR_LINES_MAX:]
             raise PlaceError(f"{self.host}: {'; '.join(lines) or f'exit code {done.code}'} ({command[0]})")
         return done.output
 
@@ -112,7 +112,7 @@ class Connection:
                 raise ConnectionRefusedError(str(problem)) from problem
             except (paramiko.SSHException, EOFError, OSError) as problem:
                 if transport.is_active() or time.monotonic() > deadline:
-                    raise PlaceError(f"{self.host}: no channel could be opened: {_words(problem)}") from problem
+                    raise PlaceError(f"{self.host}: no channel could be opened: {_error_text(problem)}") from problem
 
     def close(self) -> None:
         with self._lock:
@@ -144,7 +144,7 @@ class Connection:
                 time.sleep(RECONNECT_POLL_S)
         if self._lost:
             self._lost = False
-            self._say(
+            self._notify(
                 f"the SSH connection to {self.host} was lost, and restored within {time.monotonic() - began:.1f} s"
             )
         transport = self._client.get_transport()
@@ -153,7 +153,7 @@ class Connection:
 
     def _unreachable(self, problem: OSError) -> str:
         what = "can't be reached any more" if self._lost else "can't be reached"
-        return f"{self.host} {what}: {_words(problem)}"
+        return f"{self.host} {what}: {_error_text(problem)}"
 
     def _connect(self) -> paramiko.SSHClient:
         """Connect once. Raises OSError for possibly transient network failures and PlaceError for permanent ones."""
@@ -199,7 +199,7 @@ class Connection:
         except (paramiko.SSHException, EOFError) as problem:
             if "No authentication methods" in str(problem):
                 raise PlaceError(self._refused(problem, locked)) from problem
-            raise OSError(f"no SSH: {_words(problem)}") from problem
+            raise OSError(f"no SSH: {_error_text(problem)}") from problem
 
     def _refused(self, problem: Exception, locked: str) -> str:
         host = self.host
@@ -219,7 +219,7 @@ class Connection:
             with contextlib.suppress(Exception):
                 client.close()
 
-    def _run(self, command: Sequence[str], stdin: bytes, budget_s: float) -> Done:
+    def _run(self, command: Sequence[str], stdin: bytes, budget_s: float) -> CommandResult:
         deadline = time.monotonic() + budget_s
         transport = self._transport()
         try:
@@ -230,7 +230,7 @@ class Connection:
                 return self._finish(channel, command, budget_s, deadline)
         except (paramiko.SSHException, EOFError, OSError) as problem:
             raise ConnectionLostError(
-                f"the SSH connection to {self.host} was lost in the middle of {command[0]}: {_words(problem)}"
+                f"the SSH connection to {self.host} was lost in the middle of {command[0]}: {_error_text(problem)}"
             ) from problem
 
     @staticmethod
@@ -244,7 +244,9 @@ class Connection:
             if not channel.exit_status_ready():
                 raise
 
-    def _finish(self, channel: paramiko.Channel, command: Sequence[str], budget_s: float, deadline: float) -> Done:
+    def _finish(
+        self, channel: paramiko.Channel, command: Sequence[str], budget_s: float, deadline: float
+    ) -> CommandResult:
         output, complaint = bytearray(), bytearray()
         readable = select.poll()
         readable.register(channel, select.POLLIN)
@@ -267,10 +269,10 @@ class Connection:
             output += piece
         while piece := channel.recv_stderr(PIECE_BYTES):
             complaint += piece
-        return Done(channel.recv_exit_status(), bytes(output), complaint.decode(errors="replace"))
+        return CommandResult(channel.recv_exit_status(), bytes(output), complaint.decode(errors="replace"))
 
 
-def _words(problem: BaseException) -> str:
+def _error_text(problem: BaseException) -> str:
     if isinstance(problem, OSError) and problem.strerror:
         return problem.strerror
     return str(problem) or type(problem).__name__

@@ -18,7 +18,7 @@ from cluster.places.ssh.host_config import PYTHON_MIN, Host
 from cluster.places.ssh.host_info import HostInfo
 
 #: The timeout for an inspection. Python takes a second or two to start on a loaded host.
-LOOK_BUDGET_S = 30.0
+INSPECTION_BUDGET_S = 30.0
 #: Enough for five megabytes over a slow connection.
 UPLOAD_BUDGET_S = 60.0
 AGENT_BUDGET_S = 30.0
@@ -35,7 +35,7 @@ _FIRST_PART = "import sys; stdin = sys.stdin.buffer; exec(stdin.read(int(stdin.r
 _NOT_FOUND = 127
 
 
-class Remote:
+class RemoteHost:
     """The operations on one host. Every method may raise PlaceError."""
 
     def __init__(self, connection: Connection) -> None:
@@ -49,7 +49,7 @@ class Remote:
         done = self.connection.run(
             [host.python, "-", "look", str(host.node_port), "no" if host.sudo is False else "yes"],
             stdin=_SCRIPT.read_bytes(),
-            budget_s=LOOK_BUDGET_S,
+            budget_s=INSPECTION_BUDGET_S,
             again=True,
         )
         wanted = ".".join(map(str, PYTHON_MIN))
@@ -144,7 +144,7 @@ class Remote:
         found: Collection[str] = json.loads(self._script(*arguments, budget_s=END_BUDGET_S))
         return [f"{self.host}: {problem}" for problem in found]
 
-    def _script(self, *arguments: str, budget_s: float = LOOK_BUDGET_S) -> bytes:
+    def _script(self, *arguments: str, budget_s: float = INSPECTION_BUDGET_S) -> bytes:
         return self.connection.output(
             [self.host.python, "-", *arguments],
             stdin=_SCRIPT.read_bytes(),

@@ -56,7 +56,7 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
             return
         if self._known.keys:
             raise self._changed(shown)
-        name = known_hosts.called(self._host.address, self._host.port)
+        name = known_hosts.entry_name(self._host.address, self._host.port)
         entry = f"{name} {key.get_name()} {key.get_base64()}"
         if not self._accept_new:
             why = "is unknown"
@@ -73,7 +73,7 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
 
     def _changed(self, shown: bytes) -> PlaceError:
         line = min(self._known.keys, key=lambda line: line.type != _type(shown))
-        name = known_hosts.called(self._host.address, self._host.port)
+        name = known_hosts.entry_name(self._host.address, self._host.port)
         return PlaceError(
             f"the host key of {self._host} has changed: expected {fingerprint(line.key)} ({line}), got "
             f"{fingerprint(shown)}. This could be a man-in-the-middle attack. If the host was reinstalled, remove the "

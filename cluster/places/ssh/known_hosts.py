@@ -46,7 +46,7 @@ class Line:
 
 
 @dataclass(frozen=True, slots=True)
-class Known:
+class HostEntries:
     """The entries for one host: its keys, certificate authorities and revoked keys. `nearly` holds the keys for the
     same host on the standard port."""
 
@@ -65,18 +65,18 @@ class Known:
         return any(line.key == key for line in self.keys or self.nearly)
 
 
-def called(address: str, port: int) -> str:
+def entry_name(address: str, port: int) -> str:
     """Return the host's name as written in known_hosts."""
     return address.lower() if port == SSH_PORT else f"[{address.lower()}]:{port}"
 
 
-def look_up(address: str, port: int, files: Iterable[Path]) -> Known:
+def look_up(address: str, port: int, files: Iterable[Path]) -> HostEntries:
     """Return the host's entries, skipping missing files. Raises OSError for unreadable ones."""
-    name, plain = called(address, port), called(address, SSH_PORT)
+    name, plain = entry_name(address, port), entry_name(address, SSH_PORT)
     lines = [line for path in files for line in _read(path)]
     here = [line for line in lines if line.about(name)]
     nearly = [line for line in lines if line not in here and line.about(plain)]
-    return Known(
+    return HostEntries(
         tuple(line for line in here if not line.marker),
         tuple(line for line in nearly if not line.marker),
         tuple(line for line in here + nearly if line.marker == AUTHORITY),

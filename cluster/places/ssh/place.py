@@ -43,7 +43,7 @@ from cluster.places.base import (
     mounts_disks,
     usable,
 )
-from cluster.places.links import Linked
+from cluster.places.links import LinkDelegation
 from cluster.places.ownership_markers import Harness
 from cluster.places.processes import control_files, data_folder
 from cluster.places.ssh import cleanup_records, preflight
@@ -52,7 +52,7 @@ from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.cleanup_records import RunResources
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.forward import Forward
-from cluster.places.ssh.host_commands import Remote
+from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.host_info import HostInfo
 from cluster.systems.base import MAIN_PORT, Address, NodeView, Port, PythonLauncher, System, other_ports, packages
@@ -87,7 +87,7 @@ class _Node:
 
     name: str
     connection: Connection
-    remote: Remote
+    remote: RemoteHost
     look: HostInfo
     folder: str
     ways: dict[str, Forward]
@@ -95,7 +95,7 @@ class _Node:
     view: NodeView | None = None
 
 
-class SshPlace(Linked):
+class SshPlace(LinkDelegation):
     """Runs a cluster on hosts; see `cluster.places.base.Place`. `packet_filter` names the filter to use; the default is
     the first that works."""
 
@@ -197,7 +197,7 @@ class SshPlace(Linked):
         problems = []
         ours = {node.look.harness for node in self._nodes.values()}
         for name, node in self._nodes.items():
-            problems += preflight.lacks(node.remote.host, node.look, root=bool(self._equipment & FOR_ROOT))
+            problems += preflight.unmet_requirements(node.remote.host, node.look, root=bool(self._equipment & FOR_ROOT))
             if Capability.CUT_LINKS in self._equipment and self._hosts[name].node_address in ours:
                 problems.append(
                     f"{node.remote.host} is this machine: partitions would also cut off the harness; use another host"
@@ -457,9 +457,9 @@ class SshPlace(Linked):
             raise PlaceError(f"there is no node {node}; the place has {', '.join(self._nodes) or 'none yet'}") from None
 
 
-def _connect(host: Host, heard: Callable[[str], object]) -> tuple[Connection, Remote]:
+def _connect(host: Host, heard: Callable[[str], object]) -> tuple[Connection, RemoteHost]:
     connection = Connection(host, heard)
-    return connection, Remote(connection)
+    return connection, RemoteHost(connection)
 
 
 def _any_address(host: Host) -> str:

@@ -9,20 +9,20 @@ from cluster.errors import PlaceError
 from cluster.image import wheel
 from cluster.places.processes import vdso
 from cluster.places.ssh.connection import Connection
-from cluster.places.ssh.host_commands import Remote
+from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.host_info import HostInfo
 
 THREADS = 32
 
 
-def look(hosts: Sequence[Host], *, accept_new: bool = False) -> list[HostInfo | str]:
+def inspect_hosts(hosts: Sequence[Host], *, accept_new: bool = False) -> list[HostInfo | str]:
     """Inspect all hosts in parallel. Return each host's properties or an error message."""
 
     def look_at(host: Host) -> HostInfo | str:
         connection = Connection(host, accept_new=accept_new)
         try:
-            return Remote(connection).look()
+            return RemoteHost(connection).look()
         except PlaceError as problem:
             return str(problem)
         finally:
@@ -33,7 +33,7 @@ def look(hosts: Sequence[Host], *, accept_new: bool = False) -> list[HostInfo | 
         return list(threads.map(look_at, hosts))
 
 
-def lacks(host: Host, found: HostInfo, *, root: bool = False) -> list[str]:
+def unmet_requirements(host: Host, found: HostInfo, *, root: bool = False) -> list[str]:
     """Return the host's unmet requirements, with remedies. `root` means that the run needs root privileges."""
     problems = []
     if not found.free:
@@ -73,13 +73,13 @@ def prepare(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: 
     """Check that every host is reachable and meets the basic requirements, and build its wheel. Raises PlaceError
     listing all problems."""
     problems: list[str] = []
-    looks = look(hosts, accept_new=accept_new)
+    looks = inspect_hosts(hosts, accept_new=accept_new)
     for host, found in zip(hosts, looks, strict=True):
         if isinstance(found, str):
             problems.append(found)
         else:
             say(f"{host}: {describe(found)}")
-            problems += lacks(host, found)
+            problems += unmet_requirements(host, found)
     if problems:
         raise PlaceError("\n".join(problems))
     for target in dict.fromkeys(found.target for found in looks if not isinstance(found, str)):

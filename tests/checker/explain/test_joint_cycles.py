@@ -18,7 +18,7 @@ from checker.lock import cross_grant_constraints as together
 from checker.lock import sweep
 from checker.operations import Operation
 from checker.verifier import cross_key_cycles, cycles
-from checker.verifier.cycles import NEVER, InvalidEdgeError, Point, Reach, Step
+from checker.verifier.cycles import NEVER, InvalidEdgeError, Point, PositionBounds, Step
 from checker.verifier.reference_sweep import Lock, count
 from tests.checker import exhaustive, generate, script
 from tests.checker.compare import history_of
@@ -59,7 +59,7 @@ def refused(events: Sequence[Event]) -> together.Refused | None:
     return joint if isinstance(joint, together.Refused) else None
 
 
-def counted(keys: Mapping[str, Sequence[Operation]]) -> dict[str, list[Reach]]:
+def counted(keys: Mapping[str, Sequence[Operation]]) -> dict[str, list[PositionBounds]]:
     return count({name: Lock(operations) for name, operations in keys.items()}, one_order=True)
 
 

@@ -292,7 +292,7 @@ class TestLint:
     def test_suspicions(self, tmp_path: Path, text: str, line: int, problem: str) -> None:
         (suspicion,) = lint(read_records(write(tmp_path, text)))
         assert suspicion.line == line
-        assert problem in suspicion.words()
+        assert problem in suspicion.describe()
 
     def test_nothing_suspicious(self, tmp_path: Path) -> None:
         assert lint(read_records(write(tmp_path, HAZELCAST))) == []
@@ -300,7 +300,7 @@ class TestLint:
     def test_many_of_a_kind_are_counted(self, tmp_path: Path) -> None:
         found = lint(read_records(write(tmp_path, "{:type :ok :f :a :process 1}\n" * 10)))
         assert len(found) == 4
-        assert found[-1].words() == "line 4: and 7 more of the kind of line 1"
+        assert found[-1].describe() == "line 4: and 7 more of the kind of line 1"
 
 
 RUN = """

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 import checker
 from checker import Verdict
 from checker.claims import linearizable
-from checker.explain.finding_messages import Narrator
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import Event, History
 from checker.lock import sweep
 from checker.lock.operation_index import NEVER_LEFT, Observations
@@ -152,7 +152,7 @@ def test_every_explanation_is_a_contradiction(seed: int) -> None:
     if not events:
         return
     history = History.of(events)
-    for finding in linearizable.check(history, Narrator(Timeline.of(events))).findings:
+    for finding in linearizable.check(history, FindingBuilder(Timeline.of(events))).findings:
         assert finding.operations
         if finding.data["kind"] == "duplicate":
             first, second = finding.operations

@@ -14,7 +14,7 @@ import checker
 from checker import verifier
 from checker.certificates.write import seal
 from checker.columns import claims as column_claims
-from checker.explain.finding_messages import Narrator
+from checker.explain.finding_messages import FindingBuilder
 from checker.history import Event, History
 from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens
@@ -93,7 +93,7 @@ def test_columns_find_the_same_in_the_same_words() -> None:
     for number in range(2 * SAMPLE):
         events = history_of(51, number)
         if events:
-            narrator = Narrator(Timeline.of(events))
+            narrator = FindingBuilder(Timeline.of(events))
             found = column_claims.check_linearizable(columns_of(events), narrator, tokens_span_keys=True)
             assert found == judge(events), number
             refused += "together" in str(found.findings)

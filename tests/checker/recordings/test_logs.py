@@ -11,9 +11,9 @@ import pytest
 
 from checker import HistoryError
 from checker.recordings.check import Assumptions, check
-from checker.recordings.logs import Constant, Meaning, read
+from checker.recordings.logs import Constant, FieldMap, read
 
-MEANING = Meaning(
+MEANING = FieldMap(
     time="ts",
     event="msg",
     events={"granted": ("lock acquired",), "released": ("lock released", "lock dropped*")},
@@ -34,7 +34,7 @@ def line(second: float, message: str, pid: int = 1, **more: object) -> str:
     return json.dumps(said | more) + "\n"
 
 
-def exit_code(path: Path, meaning: Meaning = MEANING, apart_ns: int | None = None) -> int:
+def exit_code(path: Path, meaning: FieldMap = MEANING, apart_ns: int | None = None) -> int:
     return check(read([path], meaning), None, Assumptions(apart_ns))[0].exit_code
 
 

@@ -6,7 +6,7 @@ from datetime import datetime
 import pytest
 
 from checker.recordings.check import Assumptions, check
-from checker.recordings.logs import Constant, Meaning, read
+from checker.recordings.logs import Constant, FieldMap, read
 from checker.recordings.logs.entries import fields_of
 from checker.recordings.logs.timestamps import parse
 
@@ -58,5 +58,5 @@ def test_a_correct_lock_is_valid_at_any_resolution(tmp_path, seed):
     (tmp_path / "log").write_text("".join(lines))
     events = ["granted", chance.choice(["releases", "released"]), *chance.sample(["asks", "holds", "released"], 2)]
     rules = {event: [event] for event in events}
-    meaning = Meaning("date", "text", rules, Constant("k"), ["pid"], Constant("h"), Constant("30s"))
+    meaning = FieldMap("date", "text", rules, Constant("k"), ["pid"], Constant("h"), Constant("30s"))
     assert check(read([tmp_path / "log"], meaning), None, Assumptions())[0].verdict == "valid"

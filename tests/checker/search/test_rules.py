@@ -116,7 +116,7 @@ def test_rules_agree_with_trying_everything(name: str, again: float) -> None:
     for _ in range(PER_MODEL):
         calls = history(rng, name, again=again)
         fits = rules.decide(calls, model)
-        told = [call.words() for call in calls]
+        told = [call.describe() for call in calls]
         if fits is not None:
             assert (fits is True) is try_everything(calls, model), (fits, told)
         if isinstance(fits, Contradiction) and name != "fifo-queue":

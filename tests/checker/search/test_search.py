@@ -89,7 +89,7 @@ def test_the_search_agrees_with_trying_everything(name: str) -> None:
         calls = random_calls(rng, name, rng.randint(2, 8))
         expected = try_everything(calls, model)
         found = wgl.search(calls, model)
-        assert found.fits is expected, (number, [call.words() for call in calls])
+        assert found.fits is expected, (number, [call.describe() for call in calls])
         verdicts[expected] += 1
         assert not (expected and any(refuse(calls, model, last) for last in range(len(calls))))
         if found.fits:
@@ -116,13 +116,13 @@ def crowd() -> list[Call]:
 
 def test_a_state_is_not_left_while_somebody_needs_it() -> None:
     """Else all orders of the writes would be tried."""
-    found = wgl.Search(crowd(), create("register")).go_on(200)
+    found = wgl.Search(crowd(), create("register")).resume(200)
     assert found.fits is True
 
 
 @pytest.mark.parametrize("at_once_s", [60, -1], ids=["here", "in a process"])
 def test_the_last_calls_refuse_a_history_whatever_was_before(monkeypatch: pytest.MonkeyPatch, at_once_s: float) -> None:
-    monkeypatch.setattr("checker.search.budget.AT_ONCE_S", at_once_s)
+    monkeypatch.setattr("checker.search.budget.IN_PROCESS_S", at_once_s)
     calls = [
         *crowd(),
         Call(61, "write", 3, None, "ok", 404, 405),

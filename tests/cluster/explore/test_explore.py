@@ -55,7 +55,7 @@ def test_grants_crashes_and_ended_leases_are_valid_as_far_as_is_said() -> None:
     ],
 )
 def test_a_mutant_is_found_with_the_shortest_trace(mutant: str, claim: str, events: int) -> None:
-    space, begin, explored = model_checking.run(model_checking.SHOWS[mutant], mutant, depth=17, for_s=None)
+    space, begin, explored = model_checking.run(model_checking.MUTANT_SETTINGS[mutant], mutant, depth=17, for_s=None)
     assert explored.violation is not None
     assert explored.violation.claim == claim
     assert len(explored.trace) - len(begin) == events
@@ -64,9 +64,9 @@ def test_a_mutant_is_found_with_the_shortest_trace(mutant: str, claim: str, even
     assert mermaid(told).count("\n") == len(told) + 1
 
 
-@pytest.mark.parametrize("mutant", sorted(model_checking.SHOWS))
+@pytest.mark.parametrize("mutant", sorted(model_checking.MUTANT_SETTINGS))
 def test_the_true_node_is_valid_where_a_mutant_is_not(mutant: str) -> None:
-    _, _, explored = model_checking.run(model_checking.SHOWS[mutant], None, depth=7, for_s=None)
+    _, _, explored = model_checking.run(model_checking.MUTANT_SETTINGS[mutant], None, depth=7, for_s=None)
     assert explored.violation is None
 
 
@@ -113,4 +113,4 @@ def test_the_same_is_explored_every_time() -> None:
 
 
 def test_mutants_that_show_exist() -> None:
-    assert model_checking.SHOWS.keys() <= MUTANTS.keys()
+    assert model_checking.MUTANT_SETTINGS.keys() <= MUTANTS.keys()

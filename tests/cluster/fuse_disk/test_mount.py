@@ -116,7 +116,7 @@ print(sorted(os.listdir(".")), os.listdir("sub"))
 os.unlink("sub/f"); os.unlink("soft"); os.rmdir("sub")
 """
     assert await says(script, disk.data) == "['old', 'soft', 'sub'] ['f']"
-    assert sorted(path.name for path in (disk.home / fuse_mount.BEHIND).iterdir()) == ["old"]
+    assert sorted(path.name for path in (disk.home / fuse_mount.BACKING_DIRECTORY).iterdir()) == ["old"]
 
 
 WRITE_AND_SYNC = """
@@ -189,7 +189,7 @@ async def test_what_was_not_synced_when_the_fault_ends_stays(disk: Disk) -> None
     disk.order(None)
     assert await says(WRITE_AND_SYNC, disk.data / "old") == "synced"
     assert await disk.mount.lose() == 0
-    assert (disk.home / fuse_mount.BEHIND / "f").read_text() == "12345"
+    assert (disk.home / fuse_mount.BACKING_DIRECTORY / "f").read_text() == "12345"
 
 
 async def test_the_files_are_in_their_place_in_the_end(tmp_path: Path) -> None:
@@ -199,18 +199,18 @@ async def test_the_files_are_in_their_place_in_the_end(tmp_path: Path) -> None:
     await disk.mount.end()
     await disk.mount.end()
     assert sorted(path.name for path in disk.data.iterdir()) == ["new", "old"]
-    assert not (disk.home / fuse_mount.BEHIND).exists()
+    assert not (disk.home / fuse_mount.BACKING_DIRECTORY).exists()
     with pytest.raises(PlaceError, match="not mounted"):
         await disk.mount.lose()
 
 
 def test_files_are_put_back_whoever_was_at_it_before(tmp_path: Path) -> None:
     disk = Disk(tmp_path)
-    disk.data.rename(disk.home / fuse_mount.BEHIND)
+    disk.data.rename(disk.home / fuse_mount.BACKING_DIRECTORY)
     fuse_mount.restore(disk.data)
     assert (disk.data / "old").read_text() == "was there"
     fuse_mount.restore(disk.data)
-    disk.data.rename(disk.home / fuse_mount.BEHIND)
+    disk.data.rename(disk.home / fuse_mount.BACKING_DIRECTORY)
     disk.data.mkdir()
     with ThreadPoolExecutor(8) as several:
         list(several.map(fuse_mount.restore, [disk.data] * 8))
@@ -223,7 +223,7 @@ def test_a_user_who_may_not_mount_is_told(monkeypatch: pytest.MonkeyPatch, tmp_p
     helper = tmp_path / "fusermount3"
     helper.touch()
     rights = {"CapEff": 0, "CapBnd": fuse_mount.SYS_ADMIN, "NoNewPrivs": 0}
-    monkeypatch.setattr(fuse_mount, "_rights", lambda: rights)
+    monkeypatch.setattr(fuse_mount, "_privileges", lambda: rights)
     monkeypatch.setattr(shutil, "which", lambda _: str(helper))
     assert "chmod u+s" in (fuse_mount.unsupported() or "")
     helper.chmod(0o4755)
@@ -266,7 +266,7 @@ async def test_nothing_is_mounted_any_more_when_the_harness_is_killed(tmp_path: 
     process, _ = await harness(tmp_path)
     process.kill()
     await process.wait()
-    await eventually(lambda: not (disk.home / fuse_mount.BEHIND).exists(), "the folder is where it was")
+    await eventually(lambda: not (disk.home / fuse_mount.BACKING_DIRECTORY).exists(), "the folder is where it was")
     assert (disk.data / "old").read_text() == "was there"
     assert [one for one in fuse_mount.mounts() if one.run == tmp_path] == []
 

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.fuse_disk.unsynced_writes import Unsynced
+from cluster.fuse_disk.unsynced_writes import UndoLog
 
 steps = st.lists(
     st.one_of(
@@ -42,7 +42,7 @@ def torn(before: bytes, data: bytes, offset: int) -> list[bytes]:
 def test_what_is_left_is_the_file_at_a_moment_since_the_last_sync(script: list[Any], seed: int) -> None:
     with tempfile.TemporaryDirectory() as folder:
         file = os.open(Path(folder) / "f", os.O_CREAT | os.O_RDWR)
-        unsynced = Unsynced()
+        unsynced = UndoLog()
         possible, written = [b""], 0
         for step in script:
             now = possible[-1]
@@ -70,7 +70,7 @@ def test_all_of_it_can_be_lost_and_parts_of_it(tmp_path: Path) -> None:
     left = set()
     for seed in range(60):
         file = os.open(tmp_path / str(seed), os.O_CREAT | os.O_RDWR)
-        unsynced = Unsynced()
+        unsynced = UndoLog()
         unsynced.write(file, b"synced", 0)
         unsynced.synced(file)
         unsynced.write(file, b"lost!", 6)
@@ -84,7 +84,7 @@ def test_all_of_it_can_be_lost_and_parts_of_it(tmp_path: Path) -> None:
 
 def test_a_file_that_has_no_name_any_more(tmp_path: Path) -> None:
     file = os.open(tmp_path / "f", os.O_CREAT | os.O_RDWR)
-    unsynced = Unsynced()
+    unsynced = UndoLog()
     unsynced.write(file, b"12345", 0)
     os.unlink(tmp_path / "f")
     os.close(file)
@@ -94,7 +94,7 @@ def test_a_file_that_has_no_name_any_more(tmp_path: Path) -> None:
 
 def test_what_is_kept_is_not_lost(tmp_path: Path) -> None:
     file = os.open(tmp_path / "f", os.O_CREAT | os.O_RDWR)
-    unsynced = Unsynced()
+    unsynced = UndoLog()
     unsynced.write(file, b"12345", 0)
     unsynced.keep()
     assert unsynced.lose(random.Random(1)) == 0
@@ -103,7 +103,7 @@ def test_what_is_kept_is_not_lost(tmp_path: Path) -> None:
 
 
 def test_descriptors_are_given_back(tmp_path: Path) -> None:
-    unsynced = Unsynced()
+    unsynced = UndoLog()
     for name in "abc":
         file = os.open(tmp_path / name, os.O_CREAT | os.O_RDWR)
         unsynced.write(file, b"1", 0)
@@ -115,5 +115,5 @@ def test_descriptors_are_given_back(tmp_path: Path) -> None:
 def test_errors_are_the_files(tmp_path: Path) -> None:
     file = os.open(tmp_path, os.O_RDONLY)
     with pytest.raises(IsADirectoryError):
-        Unsynced().write(file, b"1", 0)
+        UndoLog().write(file, b"1", 0)
     os.close(file)

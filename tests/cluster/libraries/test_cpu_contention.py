@@ -12,8 +12,8 @@ from tests.patience import PATIENCE_S
 
 
 def told(*looks: dict[int, float]) -> list[float]:
-    waits = cpu_contention.Waits()
-    return [waits.busy_s(place * cpu_contention.LOOK_S, look) for place, look in enumerate(looks)]
+    waits = cpu_contention.RunQueueSamples()
+    return [waits.busy_s(place * cpu_contention.SAMPLE_INTERVAL_S, look) for place, look in enumerate(looks)]
 
 
 def test_short_waits_add_up_within_a_second_only() -> None:
@@ -31,7 +31,7 @@ def test_what_a_client_waited_while_it_started_does_not_count() -> None:
 
 @pytest.mark.skipif(not Path("/proc/self/schedstat").exists(), reason="this kernel counts no waits")
 def test_the_kernel_tells_of_processes_that_are_there() -> None:
-    assert os.getpid() in cpu_contention.waited([1 << 30, os.getpid()])
+    assert os.getpid() in cpu_contention.run_queue_seconds([1 << 30, os.getpid()])
 
 
 async def test_a_testbed_that_stood_still_says_so() -> None:

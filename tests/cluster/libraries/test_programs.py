@@ -128,7 +128,7 @@ async def test_a_clock_shift_reaches_a_child_but_not_programs_started_later(star
         "    'spawn' in line and os.system('true')\n    print('@fencepost yes', int(time.time()))"
     )
     one, client = await start(f"command: timeout 600 {sys.executable} -u clock.py\ncalls: token")
-    assert await one.turn_clock(ClockSetting(3600 * 10**9)) == 3600 * 10**9
+    assert await one.shift_clock(ClockSetting(3600 * 10**9)) == 3600 * 10**9
     assert (await client.acquire("k", 1000, 0)).value["token"] > time.time() + 3000
     assert not one.starts_programs
     await one.reset_clock()

@@ -54,11 +54,11 @@ class ScriptedNode(FakeTransport):
             self.asked.append(request)
             if isinstance(request, Acquire | ReleaseToken | Inspect) and self._answers:
                 after_s, answer = self._answers.popleft()
-                self._say(after_s, answer(request.id))
+                self._notify(after_s, answer(request.id))
             elif isinstance(request, Ack) and request.token != UNCONFIRMED:
-                self._say(0.0, Confirmed(request.id))
+                self._notify(0.0, Confirmed(request.id))
 
-    def _say(self, after_s: float, answer: Answer) -> None:
+    def _notify(self, after_s: float, answer: Answer) -> None:
         asyncio.get_running_loop().call_later(after_s, self.client.data_received, frame(answer))
 
 

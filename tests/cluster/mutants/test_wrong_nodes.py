@@ -15,7 +15,7 @@ from cluster.node.log_commands import Grant, Noop
 from cluster.node.members import Members
 from cluster.node.messages import Append, HardState, Snapshot, SnapshotChunk, SnapshotReply, VoteReply
 from cluster.node.protocol import Acquire, Forward, encode
-from cluster.node.raft import Persistent, Raft, Role, Timing
+from cluster.node.raft import PersistentState, Raft, Role, Timing
 from cluster.node.raftlog import Entry
 from cluster.node.request_origins import Owners, Session
 from cluster.node.snapshots import pack_state
@@ -214,7 +214,7 @@ class Rafts:
     def __init__(self, raft_type: type[Raft], size: int) -> None:
         self.now = 0
         members = Members.of_voters({f"n{number}": "" for number in range(1, size + 1)})
-        self.all = {id: raft_type(id, members, lambda _: 0, 0, Persistent(), Timing()) for id in members.voters}
+        self.all = {id: raft_type(id, members, lambda _: 0, 0, PersistentState(), Timing()) for id in members.voters}
 
     def talk(self, *ids: str, deaf: str = "") -> None:
         """Let these nodes talk until they have nothing to say; the one that is `deaf` hears of no entries."""

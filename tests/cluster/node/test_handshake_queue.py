@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.handshake_queue import AT_ONCE
+from cluster.node.handshake_queue import BATCH_SIZE
 from cluster.node.inbound_connections import SILENT_S_MIN, Connection
 from cluster.node.protocol import Ping
 from cluster.node.wire import frame
@@ -70,8 +70,8 @@ def test_a_crowd_of_newcomers_makes_nobody_else_wait(server: TurnedByHand) -> No
         assert known.answered, "without waiting for a turn"
         server.turn()
         before, served = served, sum(guest.answered for guest in crowd)
-        assert served - before <= AT_ONCE
-        if served == AT_ONCE:
+        assert served - before <= BATCH_SIZE
+        if served == BATCH_SIZE:
             late = Guest(server, 2 + CROWD)
             late.speak()
             server.turn()

@@ -6,7 +6,7 @@ from cluster.node.log_commands import Configure, Grant
 from cluster.node.members import Member, Members
 from cluster.node.messages import Append, AppendReply, HardState, TimeoutNow, VoteRequest
 from cluster.node.protocol import AddMember, MoveLeadership, Refused, RemoveMember
-from cluster.node.raft import Persistent, Raft, Role, Timing
+from cluster.node.raft import PersistentState, Raft, Role, Timing
 from cluster.node.raftlog import Entry
 from tests.cluster.node.scripted import Script, cluster, followers
 from tests.cluster.node.simulated import SimulatedCluster, SimulatedNode
@@ -201,7 +201,7 @@ def test_the_last_voter_stays() -> None:
 
 
 def test_one_change_at_a_time_and_none_before_the_term_has_a_commit() -> None:
-    raft = Raft("n1", VOTERS, lambda _: 0, 0, Persistent(HardState(1, None)), Timing())
+    raft = Raft("n1", VOTERS, lambda _: 0, 0, PersistentState(HardState(1, None)), Timing())
     raft._become_leader()
     assert raft.propose_members(VOTERS.without("n3")) is None, "the no-op isn't committed"
     batch = raft.collect().persist
@@ -215,7 +215,7 @@ def test_one_change_at_a_time_and_none_before_the_term_has_a_commit() -> None:
 
 
 def test_a_change_that_is_cut_from_the_log_never_was() -> None:
-    raft = Raft("n1", VOTERS, lambda _: 0, 0, Persistent(HardState(1, None)), Timing())
+    raft = Raft("n1", VOTERS, lambda _: 0, 0, PersistentState(HardState(1, None)), Timing())
     fewer = VOTERS.without("n3")
     raft.receive(0, "n2", Append(1, 0, 0, (Entry(1, 1, Configure(fewer)),), 0, 0))
     assert raft.members == fewer
@@ -260,7 +260,7 @@ def test_a_transfer_to_a_node_that_does_not_answer_is_given_up() -> None:
 
 
 def test_3_10_a_vote_that_the_leader_asked_for_is_not_refused_for_its_sake() -> None:
-    raft = Raft("n1", VOTERS, lambda _: 0, 0, Persistent(HardState(1, None)), Timing())
+    raft = Raft("n1", VOTERS, lambda _: 0, 0, PersistentState(HardState(1, None)), Timing())
     raft.receive(0, "n2", Append(1, 0, 0, (), 0, 0))
     raft.receive(0, "n3", VoteRequest(2, 0, 0, pre=False, transfer=True))
     assert raft.hard_state == HardState(2, "n3")

@@ -273,7 +273,7 @@ async def test_who_comes_at_the_limit_knows_that_nothing_was_served(tmp_path: Pa
 
 
 async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    monkeypatch.setattr(inbound_connections, "INTRODUCTION_S_MAX", 0.2)
+    monkeypatch.setattr(inbound_connections, "FIRST_MESSAGE_S_MAX", 0.2)
     monkeypatch.setattr(QuietServer, "call_later", Server.call_later)
     quiet = QuietServer(tmp_path, None)
     connection, transport = inbound_connections.Connection(quiet, 1), FakeTransport()

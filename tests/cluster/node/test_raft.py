@@ -6,7 +6,7 @@ from cluster.node.leases import MS
 from cluster.node.log_commands import Grant, Noop
 from cluster.node.members import Members
 from cluster.node.messages import Append, AppendReply, Batch, HardState, VoteReply, VoteRequest
-from cluster.node.raft import Persistent, Raft, Role, Timing
+from cluster.node.raft import PersistentState, Raft, Role, Timing
 from cluster.node.raftlog import Entry
 
 GRANT = Grant("a", 1000)
@@ -15,7 +15,7 @@ GRANT = Grant("a", 1000)
 def node(
     *, others: tuple[str, ...] = ("n2", "n3"), term: int = 0, vote: str | None = None, terms: tuple[int, ...] = ()
 ) -> Raft:
-    found = Persistent(HardState(term, vote), entries=[Entry(i, term, GRANT) for i, term in enumerate(terms, 1)])
+    found = PersistentState(HardState(term, vote), entries=[Entry(i, term, GRANT) for i, term in enumerate(terms, 1)])
     members = Members.of_voters(dict.fromkeys(("n1", *others), ""))
     return Raft("n1", members, lambda n: n // 2, 0, found, Timing())
 
@@ -44,7 +44,7 @@ def test_9_6_pre_vote_changes_no_term_until_a_majority_would_vote() -> None:
 @pytest.mark.parametrize(("term", "asked"), [(0, ["n2", "n3"]), (1, [])])
 def test_only_the_first_election_can_be_hastened(term: int, asked: list[str]) -> None:
     raft = node(term=term)
-    raft.hasten(MS)
+    raft.campaign_early(MS)
     raft.tick(MS)
     assert raft.collect().after_persist == [(peer, VoteRequest(1, 0, 0, True)) for peer in asked]
     assert raft.term == term

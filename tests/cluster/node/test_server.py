@@ -16,7 +16,7 @@ import pytest
 
 from cluster.node.client import Client, Reply
 from cluster.node.messages import Append
-from cluster.node.protocol import Acquire, Hello, Ping, Pong, spoken_in
+from cluster.node.protocol import Acquire, Hello, Ping, Pong, versioned_cluster_name
 from cluster.node.wire import FrameReader, frame
 from tests.cluster.node.real import RealCluster, lockd
 from tests.patience import HOUR_MS, PATIENCE_S
@@ -120,7 +120,7 @@ async def test_a_node_of_an_earlier_lockd_is_told_to_be_upgraded(one: tuple[Real
     async with asyncio.timeout(PATIENCE_S):
         assert b"node n9 runs an earlier lockd" in await reader.read()
     writer.close()
-    assert spoken_in("lockd") != "lockd"
+    assert versioned_cluster_name("lockd") != "lockd"
 
 
 async def test_a_client_that_sends_its_frame_byte_by_byte_is_served(one: tuple[RealCluster, Client]) -> None:

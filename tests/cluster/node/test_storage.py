@@ -11,7 +11,7 @@ from cluster.node.log_commands import Grant
 from cluster.node.members import Members
 from cluster.node.messages import Batch, Compaction, HardState, Snapshot
 from cluster.node.raftlog import Entry
-from cluster.node.storage import ALLOCATE_BYTES, MARK, ZEROS_BEHIND, DamageError, Storage, StorageError
+from cluster.node.storage import ALLOCATE_BYTES, MARK, TRAILING_ZEROS, DamageError, Storage, StorageError
 
 
 def entry(index: int, term: int = 1) -> Entry:
@@ -70,7 +70,7 @@ def test_whatever_the_tail_holds_only_whole_records_count(
     log = folder / "log"
     whole = log.read_bytes().rstrip(b"\0")
     cut = data.draw(st.integers(40, len(whole)))
-    log.write_bytes(whole[:cut] + data.draw(st.binary(max_size=64)) + bytes(ZEROS_BEHIND))
+    log.write_bytes(whole[:cut] + data.draw(st.binary(max_size=64)) + bytes(TRAILING_ZEROS))
     state, entries = reopen(folder)
     assert entries == [entry(i) for i in range(1, len(entries) + 1)]
     assert state in (HardState(2, "n3"), HardState(0, None))

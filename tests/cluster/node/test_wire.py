@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.node.follower_progress import USUAL_SIZES
+from cluster.node.follower_progress import DEFAULT_SIZES
 from cluster.node.log_commands import Grant, Noop
 from cluster.node.messages import Append
 from cluster.node.protocol import Acquire, Forward, Ping, ToNode
@@ -38,6 +38,6 @@ def test_a_frame_of_a_gigabyte_is_refused_at_its_length() -> None:
 
 
 def test_the_largest_append_fits_into_a_frame() -> None:
-    count = USUAL_SIZES.append_entries
+    count = DEFAULT_SIZES.append_entries
     entries = tuple(Entry(2**40 + i, 2**40, Grant("\U0010ffff" * 128, 86_400_000)) for i in range(count))
     assert len(frame(Append(2**40, 2**40, 2**40, entries, 2**40, 2**40))) < FRAME_BYTES_MAX / 3

@@ -265,24 +265,24 @@ def test_crashes_leave_every_number_of_records_and_torn_ones() -> None:
 def test_a_clock_can_be_turned() -> None:
     clock = SimClock(1_000, monotonic=False)
     assert clock.read(5) == 1_005
-    clock.turn(ClockSetting(step_ns=500, rate=2.0), 10)
+    clock.shift(ClockSetting(step_ns=500, rate=2.0), 10)
     assert clock.read(10) == 1_510
     assert clock.read(20) == 1_530
     assert clock.read(clock.moment(1_600, 20)) >= 1_600
-    clock.turn(ClockSetting(step_ns=-1_000), 20)
+    clock.shift(ClockSetting(step_ns=-1_000), 20)
     assert clock.read(20) == 530
-    clock.make_true(20)
+    clock.remove_skew(20)
     assert clock.read(30) == 1_030
 
 
 def test_a_monotonic_clock_stands_still_and_keeps_what_it_is_ahead() -> None:
     clock = SimClock(0, monotonic=True)
     assert clock.read(100) == 100
-    clock.turn(ClockSetting(step_ns=-50), 100)
+    clock.shift(ClockSetting(step_ns=-50), 100)
     assert [clock.read(now) for now in (100, 130, 150, 160)] == [100, 100, 100, 110]
     assert clock.moment(105, 160) == 160
-    clock.turn(ClockSetting(step_ns=1_000), 160)
-    clock.make_true(160)
+    clock.shift(ClockSetting(step_ns=1_000), 160)
+    clock.remove_skew(160)
     assert clock.read(170) == 1_120
 
 

@@ -91,5 +91,5 @@ def test_a_locale_that_knows_few_letters_ends_no_run(tmp_path: Path) -> None:
 def test_nothing_is_moved_where_nothing_is_in_the_way(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     before = [str(tmp_path), *sys.path]
     monkeypatch.setattr(sys, "path", before[:])
-    startup.ours_first()
+    startup.prefer_own_packages()
     assert sys.path == before

@@ -66,7 +66,7 @@ def test_the_promise_that_fits_is_advised(
     monkeypatch.setattr(adapter_checks, "time", SimpleNamespace(monotonic=loop.time, time_ns=lambda: loop.now))
     clients = Clients(loop.time, lasts_s, outlives_s)
     clients.adapter = SimpleNamespace(unpromised=(), makes_locks=False, form="calls")
-    tried = adapter_checks.Trial(clients, Promises.of({"lease": promised}))
+    tried = adapter_checks.AdapterChecks(clients, Promises.of({"lease": promised}))
 
     async def answers() -> list[adapter_checks.Answer]:
         return [one async for one in tried.run() if one.tried.startswith("an unreleased lock")]

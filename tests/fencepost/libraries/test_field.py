@@ -14,7 +14,7 @@ from cluster.registry import UnknownNameError
 from fencepost.commands.findings_page import RUNS, TESTS, saved
 from fencepost.exits import UserError
 from fencepost.findings_page import facts, observations, page
-from fencepost.findings_page.observations import Seen
+from fencepost.findings_page.observations import RunCounts
 from fencepost.locktest.result import LockTestResult, State
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.suite_file import SuiteEntry, load
@@ -24,7 +24,7 @@ from tests.docs.markdown import DOCS
 
 FACTS = facts.read()
 PAGE = DOCS / "findings.md"
-SEEN, TESTED = saved(PAGE.with_suffix(RUNS), Seen), saved(PAGE.with_suffix(TESTS), observations.Tested)
+SEEN, TESTED = saved(PAGE.with_suffix(RUNS), RunCounts), saved(PAGE.with_suffix(TESTS), observations.LockTestSummary)
 
 
 def test_every_scenario_is_in_the_suite_and_has_facts():
@@ -141,14 +141,14 @@ def test_only_runs_of_the_newest_versions_are_counted(tmp_path):
     for day, version, violated in [(1, "0.4.0", True), (2, "0.4.1", False), (3, "0.4.1", True)]:
         record(tmp_path / file.stem / f"2026-01-0{day}T00-00-00Z", file.read_text(), version, violated=violated)
     found = observations.of(file, tmp_path, index.runs(tmp_path, keep=False))
-    assert found == Seen({"sherlock": "0.4.1", "redis": "8.2.1"}, "redis 7.0.15", runs=2, as_expected=1)
+    assert found == RunCounts({"sherlock": "0.4.1", "redis": "8.2.1"}, "redis 7.0.15", runs=2, as_expected=1)
 
 
 @pytest.mark.parametrize(("shown", "control", "published"), [(1, 2, True), (0, 2, False), (1, 0, False)])
 def test_a_bug_is_published_only_with_a_violation_and_a_passing_control(shown, control, published):
     name = "sherlock-expire-none"
     seen = {
-        one: Seen({"sherlock": "0.4.1"}, "redis 7.0.15", runs=2, as_expected=count)
+        one: RunCounts({"sherlock": "0.4.1"}, "redis 7.0.15", runs=2, as_expected=count)
         for one, count in [(name, shown), (name + facts.CONTROL, control)]
     }
     text = " ".join(page.page(FACTS, seen, {}).split())

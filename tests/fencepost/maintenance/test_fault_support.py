@@ -10,14 +10,14 @@ from cluster import places
 from cluster.places.processes import vdso
 from fencepost.maintenance import doctor, fault_support
 from fencepost.maintenance.doctor import Check
-from fencepost.maintenance.fault_support import closed, impossible, lacks
+from fencepost.maintenance.fault_support import failed_requirements, unsupported_faults, unusable_places
 from fencepost.scenario import load
 
 SCENARIOS = Path(__file__).parents[3] / "workloads" / "scenarios"
 
 
 def test_where_everything_is_there_local_nodes_and_containers_suffer_all_faults() -> None:
-    found = impossible([])
+    found = unsupported_faults([])
     assert found.keys() == set(places.names()) - {"existing"}
     assert "partition" not in {fault for faults in found.values() for fault in faults}
     if vdso.supported():
@@ -25,23 +25,23 @@ def test_where_everything_is_there_local_nodes_and_containers_suffer_all_faults(
 
 
 def test_what_is_missing_takes_the_faults_that_need_it_and_no_others() -> None:
-    found = impossible(["proc mem", "libfaketime"])
+    found = unsupported_faults(["proc mem", "libfaketime"])
     if vdso.supported():
         assert found["local"] == found["docker"] == {"clock: wall": "proc mem"}
-        assert impossible(["proc mem"])["local"] == {}, "libfaketime serves as well"
+        assert unsupported_faults(["proc mem"])["local"] == {}, "libfaketime serves as well"
         assert found["ssh"] == {}, "a host's memory is not this machine's"
     assert found["sim"].get("clock: wall") != "proc mem", "virtual time needs no memory of anybody"
 
 
 def test_a_place_that_can_have_no_nodes_has_no_faults_either() -> None:
-    assert closed([]) == closed(["fuse", "libfaketime"]) == {}
-    assert closed(["docker", "image", "paramiko"]) == {"docker": ("docker", "image"), "ssh": ("paramiko",)}
-    assert impossible(["image"]).keys() == set(places.names()) - {"docker", "existing"}
+    assert unusable_places([]) == unusable_places(["fuse", "libfaketime"]) == {}
+    assert unusable_places(["docker", "image", "paramiko"]) == {"docker": ("docker", "image"), "ssh": ("paramiko",)}
+    assert unsupported_faults(["image"]).keys() == set(places.names()) - {"docker", "existing"}
 
 
 def test_a_place_or_a_host_that_was_asked_for_decides_the_exit_code() -> None:
     def report(*checks: Check) -> doctor.Report:
-        return doctor.Report(checks, {}, 0, {}, closed([check.name for check in checks if not check.ok]))
+        return doctor.Report(checks, {}, 0, {}, unusable_places([check.name for check in checks if not check.ok]))
 
     lacking, fine = Check("paramiko", False, "not installed", ""), Check("host", True, "h1: root", "")
     assert [report(lacking).able(place) for place in (None, "local", "ssh")] == [True, True, False]
@@ -65,7 +65,9 @@ def test_a_scenario_cannot_run_where_a_fault_of_it_cannot(missing: str, can: boo
     path.write_text(text)
     if not vdso.supported():
         pytest.skip("clocks are turned on x86-64 only")
-    why = doctor._unable(path, [Check(name, False, "it is away", "", "get it") for name in (missing, "libfaketime")])
+    why = doctor._why_cannot_run(
+        path, [Check(name, False, "it is away", "", "get it") for name in (missing, "libfaketime")]
+    )
     assert why == (None if can else f"{missing}: it is away")
 
 
@@ -73,4 +75,7 @@ def test_a_shipped_scenario_that_is_simulated_needs_nothing() -> None:
     for path in sorted(SCENARIOS.glob("*.yaml")):
         scenario = load(path)
         if scenario.place == "sim":
-            assert lacks(scenario, ["docker", "fuse", "image", "libfaketime", "paramiko", "proc mem"]) == set()
+            assert (
+                failed_requirements(scenario, ["docker", "fuse", "image", "libfaketime", "paramiko", "proc mem"])
+                == set()
+            )

@@ -13,7 +13,7 @@ from cluster.places.leftovers import Leftover
 from cluster.places.ownership_markers import Harness
 from fencepost.exits import Exit, UserError
 from fencepost.maintenance import cleanup as upkeep
-from nemesis.fault_journal import Entry, Ledger, unfinished
+from nemesis.fault_ledger import Entry, Ledger, unfinished
 from tests.fencepost.started import SHORT, finish, history_has, nodes_of, start
 from tests.patience import until
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from cluster.places.docker import engine as docker_engine
-from nemesis.fault_journal import unfinished
+from nemesis.fault_ledger import unfinished
 from tests.fencepost.started import finish, start
 from tests.fencepost.traces import told
 from tests.own_engine import OwnEngine, own_engine

@@ -28,7 +28,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs.interrupts import Interrupts
 from fencepost.runs.phases import Run
 from fencepost.scenario import Scenario, fault_plan, load
-from nemesis.fault_journal import unfinished
+from nemesis.fault_ledger import unfinished
 from nemesis.faults.clients import ClientPauses
 from nemesis.kinds import KINDS, RANDOM, needs
 from nemesis.spec import FaultSpec
@@ -117,7 +117,9 @@ def possible(faults: Sequence[str], place: str) -> list[str]:
 
 
 def test_no_kind_and_no_place_is_left_out() -> None:
-    by_testbed = fault_plan.by_testbed("local", library=True)  # tried with its clients, in `test_server_scenarios`
+    by_testbed = fault_plan.harness_capabilities(
+        "local", library=True
+    )  # tried with its clients, in `test_server_scenarios`
     kinds = {name for name, kind in KINDS.items() if kind.needs not in by_testbed} - {RANDOM}
     assert {kind(line) for line in ALONE} == kinds
     assert {kind(line) for group in TOGETHER.values() for line in group.faults} == kinds

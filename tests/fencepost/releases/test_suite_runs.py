@@ -8,7 +8,7 @@ from datetime import date
 import pytest
 
 from fencepost.findings import accepted, storage
-from fencepost.findings.finding import Finding, Night, Size
+from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.signature import Signature
 from fencepost.report import explanation
 from fencepost.runs import runner
@@ -64,9 +64,11 @@ def test_the_stored_history_gives_the_same_headline(tmp_path):
 
 
 def test_a_shorter_example_does_not_replace_one_that_names_the_cause(tmp_path, monkeypatch):
-    real = explanation.tell
+    real = explanation.explain_finding
     for changes in ({"has_cause": True, "cited": [1, 2, 3], "headline": "cause"}, {"has_cause": False, "cited": [1]}):
-        monkeypatch.setattr(explanation, "tell", lambda *given, changes=changes: replace(real(*given), **changes))
+        monkeypatch.setattr(
+            explanation, "explain_finding", lambda *given, changes=changes: replace(real(*given), **changes)
+        )
         fencepost("suite", "bad.yaml")
     assert [finding.headline for finding in storage.load(tmp_path / "store/findings")] == ["cause"]
 
@@ -111,7 +113,7 @@ def test_an_acceptance_ends_if_any_run_of_the_fixed_version_shows_the_bug(tmp_pa
 def accepts(tmp_path, until, version):
     """Use the ID that the finding had before signatures included the library."""
     signature = Signature("mutual-exclusion", "overlap", (), "etcd", "latch via adapter:Adapter")
-    finding = Finding(signature, "", ("s",), (Night("t", 1, 1, version, server="etcd 3.4.23"),), Size(1, 0, 2))
+    finding = Finding(signature, "", ("s",), (SuiteRunCounts("t", 1, 1, version, server="etcd 3.4.23"),), Size(1, 0, 2))
     file = tmp_path / "accepted.yaml"
     file.write_text(f"accepted:\n- signature: {replace(signature, library='').id}\n  reason: r\n  until: {until}\n")
     return bool(accepted.of([finding], accepted.load(file), date(2026, 6, 1)))

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 import checker
 from checker.history import NEMESIS
-from fencepost.report import About, render
+from fencepost.report import RunInfo, render
 from tests.fencepost.synthetic import chaos
 from tests.fencepost.violations import two_holders
 
@@ -22,4 +22,4 @@ def long_report(operations):
     )
     mixed = sorted([*two_holders().events(), *others], key=lambda event: event.time)
     events = [replace(event, index=index) for index, event in enumerate(mixed)]
-    return render(events, checker.check(events, ["mutual-exclusion"]).to_dict(), About(title="night"))
+    return render(events, checker.check(events, ["mutual-exclusion"]).to_dict(), RunInfo(title="night"))

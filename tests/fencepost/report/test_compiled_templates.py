@@ -4,11 +4,11 @@ import sys
 
 import jinja2
 
-from fencepost.report.template_cache import Compiled
+from fencepost.report.template_cache import TemplateCache
 
 
 def page(template, folder):
-    environment = jinja2.Environment(loader=jinja2.DictLoader({"page": template}), bytecode_cache=Compiled(folder))
+    environment = jinja2.Environment(loader=jinja2.DictLoader({"page": template}), bytecode_cache=TemplateCache(folder))
     return environment.get_template("page").render()
 
 

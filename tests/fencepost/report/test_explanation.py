@@ -10,19 +10,19 @@ import pytest
 
 import checker
 from checker.promises import Promises
-from fencepost.report import About, explanation, render, sequence_diagram, timeline_drawing
+from fencepost.report import RunInfo, explanation, render, sequence_diagram, timeline_drawing
 from tests.fencepost.pages import HOSTILE, Page
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import fencepost, written
 from tests.fencepost.violations import two_holders
 
 
-def told(script: Script, *claims: str) -> explanation.Story:
+def told(script: Script, *claims: str) -> explanation.Explanation:
     events = script.events()
     results = checker.check(events, claims or ("linearizable", "mutual-exclusion", "fencing")).to_dict()
     found = explanation.chosen(results)
     assert found is not None
-    return explanation.tell(*found, events)
+    return explanation.explain_finding(*found, events)
 
 
 def test_two_holders_are_told_as_what_a_client_suffers():
@@ -57,7 +57,7 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     events = script.events()
     options = checker.Options(promises=Promises(lease="never"))
     found = explanation.chosen(checker.check(events, ("mutual-exclusion",), options).to_dict())
-    tale = explanation.tell(*found, events)
+    tale = explanation.explain_finding(*found, events)
     assert "lease" not in found[1]["message"]
     assert tale.headline == f"Two clients held lock k1 at once, for {lasts}"
     assert [step.what + step.more for step in tale.steps] == [
@@ -165,7 +165,7 @@ def test_the_first_screen_has_the_headline_both_holders_and_the_fault():
     script = two_holders()
     events = script.events()
     results = checker.check(events, ("mutual-exclusion",)).to_dict()
-    page = render(events, results, About(title="night", command="fencepost repro x", repro="name: night\n"))
+    page = render(events, results, RunInfo(title="night", command="fencepost repro x", repro="name: night\n"))
     first = page[: page.index('<section class="tiles"')]
     assert re.search("<h1>Two clients held lock k1 at once, for 0.836 s</h1>", first)
     for words in (
@@ -191,7 +191,7 @@ def test_two_leaders_of_one_term_are_drawn_side_by_side():
         script.at(at + 2, process, "ok", "acquire", {"token": 1}, key="k")
     tale = told(script)
     assert [row.name for row in tale.rows][:2] == ["leader", "other leader"]
-    data = Page(render(script.events(), {}, About())).data
+    data = Page(render(script.events(), {}, RunInfo())).data
     assert [(leader["node"], leader["row"], leader["end"]) for leader in data["leaders"]] == [
         ("n1", 0, 32),
         ("n2", 1, 32),
@@ -255,7 +255,7 @@ def test_a_client_keeps_its_number_after_an_unknown_outcome():
     script.nemesis(20, "client-pause", action="inject", fault="f1", targets=["client-1"])
     assert [row.name for row in told(script).rows] == ["fault", "client 1", "client 0"]
     results = checker.check(script.events())
-    page = Page(render(script.events(), results.to_dict(), About()))
+    page = Page(render(script.events(), results.to_dict(), RunInfo()))
     assert "- client 1 (n1) acquire" in page.text
     assert not re.search("(?i)(client|process) 3", page.text)
     assert sorted(map(str, page.data["processes"])) == ["0", "1"]

@@ -9,7 +9,7 @@ import pytest
 import checker
 from checker import History, Options, run_warnings
 from checker.history import Event
-from fencepost.report import About, render
+from fencepost.report import RunInfo, render
 from fencepost.report.call_pairing import pair
 from fencepost.report.clocks import SAMPLES_MAX, offsets
 from fencepost.report.hold_intervals import grants_of
@@ -21,14 +21,14 @@ from tests.fencepost.synthetic import FAULTS, MS, Script, chaos
 CLAIMS = ("linearizable", "mutual-exclusion", "fencing")
 
 
-def page_of(events: list[Event], about: About | None = None, **options: Any) -> str:
+def page_of(events: list[Event], about: RunInfo | None = None, **options: Any) -> str:
     results = checker.check(events, CLAIMS, checker.Options(**options))
-    return render(events, results.to_dict(), about or About())
+    return render(events, results.to_dict(), about or RunInfo())
 
 
 def test_a_page_shows_the_verdict_the_claims_and_what_the_plots_need() -> None:
     events = chaos()
-    page = Page(page_of(events, About(title="night", command="fencepost repro x.yaml"), coverage={"operations": 10}))
+    page = Page(page_of(events, RunInfo(title="night", command="fencepost repro x.yaml"), coverage={"operations": 10}))
     assert "valid" in page.text
     assert "fencepost repro x.yaml" in page.text
     for claim in CLAIMS:
@@ -61,9 +61,9 @@ def test_nothing_that_a_user_wrote_becomes_markup(field: str) -> None:
         script.at(at + 1, token, "ok", "acquire", {"token": token}, key=given["key"], node=given["node"])
     script.at(30, 7, "invoke", "acquire", {"lease_ms": 10}, key=given["key"])
     script.at(31, 7, "fail", "acquire", key=given["key"], error=given["error"])
-    about = About(title=HOSTILE if field == "title" else "run", facts={"x": HOSTILE if field == "fact" else "y"})
+    about = RunInfo(title=HOSTILE if field == "title" else "run", facts={"x": HOSTILE if field == "fact" else "y"})
     page = Page(page_of(script.events(), about))
-    assert page.tags.count("b") == Page(page_of(script.events(), About())).tags.count("b")
+    assert page.tags.count("b") == Page(page_of(script.events(), RunInfo())).tags.count("b")
     harmless = Page(page_of(chaos(operations=20)))
     assert page.tags.count("script") == harmless.tags.count("script") == 2
     assert HOSTILE in page.text or HOSTILE in json.dumps(page.data, ensure_ascii=False).replace('\\"', '"')
@@ -113,7 +113,7 @@ def test_a_release_that_surely_failed_leaves_a_grant_in_force() -> None:
 
 
 def test_an_empty_history_makes_a_page() -> None:
-    page = Page(render([], {"verdict": "unknown", "claims": {}}, About()))
+    page = Page(render([], {"verdict": "unknown", "claims": {}}, RunInfo()))
     assert "No operations were recorded" in page.text
     assert page.data["lanes"] == []
 
@@ -126,7 +126,7 @@ def test_a_damaged_history_makes_a_page() -> None:
         Event(3, 4, "nemesis", "info", "partition", value={"fault": ["odd"], "targets": 3}),
         Event(4, 5, "nemesis", "info", "leader"),
     ]
-    page = Page(render(events, {"verdict": "unknown", "claims": {}}, About()))
+    page = Page(render(events, {"verdict": "unknown", "claims": {}}, RunInfo()))
     assert page.data["calls"] == 2
 
 
@@ -135,7 +135,7 @@ def test_a_huge_history_is_thinned_out_and_says_so() -> None:
     calls = pair(events)
     assert len(calls) > POINTS_MAX
     results = {"verdict": "valid", "claims": {}, "operations": {"ok": 1}, "coverage": {}}
-    text = render(events, results, About())
+    text = render(events, results, RunInfo())
     page = Page(text)
     assert len(text.encode()) < 4_000_000
     assert f"{LANES_MAX} of 60 keys are drawn" in page.text

@@ -6,7 +6,7 @@ import pytest
 
 import checker
 from checker.history import paused_collector
-from fencepost.report import About, render
+from fencepost.report import RunInfo, render
 from tests.fencepost.report.long_run import long_report
 from tests.fencepost.violations import two_holders
 from tests.patience import until
@@ -19,7 +19,7 @@ def address(tmp_path_factory):
     events = two_holders().events()
     results = checker.check(events, CLAIMS).to_dict()
     path = tmp_path_factory.mktemp("report") / "report.html"
-    path.write_text(render(events, results, About(title="night", command="fencepost repro x", repro="name: night\n")))
+    path.write_text(render(events, results, RunInfo(title="night", command="fencepost repro x", repro="name: night\n")))
     return path.as_uri()
 
 

@@ -112,7 +112,7 @@ def test_one_that_finds_nothing_ends_with_the_run(tmp_path: Path, monkeypatch: p
 
     async def run() -> None:
         watcher = live_check.SubprocessMonitor(
-            path, lambda alarm: pytest.fail(alarm.words()), clock_error=0, tokens_span_keys=False
+            path, lambda alarm: pytest.fail(alarm.describe()), clock_error=0, tokens_span_keys=False
         )
         for event in script.events(text) if text else ():
             with path.open("ab") as file:

@@ -102,7 +102,7 @@ def test_no_call_of_a_system_is_forgotten() -> None:
 def test_a_call_outside_of_the_loop_has_a_limit_as_well(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, manner: str, call: str, place: str
 ) -> None:
-    monkeypatch.setattr(event_loop_stalls, "LOOK_S", 0.2)
+    monkeypatch.setattr(event_loop_stalls, "CHECK_INTERVAL_S", 0.2)
     outcome = run(tmp_path, f"{manner}_in_{call}", place)
     assert outcome.failure is not None
     assert call in outcome.failure
@@ -118,7 +118,7 @@ def test_shrinking_ends_whatever_a_call_does(monkeypatch: pytest.MonkeyPatch, tm
 
 
 def test_a_call_that_blocks_the_event_loop_is_interrupted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(event_loop_stalls, "LOOK_S", 0.2)
+    monkeypatch.setattr(event_loop_stalls, "CHECK_INTERVAL_S", 0.2)
     outcome = run(tmp_path, "blocks_in_inspect", "local")
     assert outcome.failure == "inspect blocked the event loop for 3 s, instead of awaiting"
 

@@ -28,9 +28,9 @@ from fencepost.scenario import (
     shipped,
     suite_file,
 )
-from nemesis.kinds import KINDS, Aim, Form, Value, parameters
+from nemesis.kinds import KINDS, Form, TargetType, Value, parameters
 from nemesis.random_faults import RANDOM_THROUGHOUT
-from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS, FaultSpec, Moment, validate
+from nemesis.spec import CLIENT_TARGETS, SHAPES, TARGETS, FaultSpec, Trigger, validate
 from workloads import kinds
 from workloads.spec import Step, WorkloadSpec
 
@@ -222,11 +222,11 @@ def options(draw: st.DrawFn, kind: str) -> tuple[tuple[str, Value], ...]:
 
 moments = st.none() | st.one_of(
     st.builds(
-        Moment,
+        Trigger,
         log=st.sampled_from(["role=leader", "a|b", "x{2}"]),
         after_ns=st.integers(0, 900).map(lambda n: n * 10**6),
     ),
-    st.builds(Moment, counter=st.just("grants"), grows=st.integers(1, 9)),
+    st.builds(Trigger, counter=st.just("grants"), grows=st.integers(1, 9)),
 )
 
 
@@ -251,7 +251,7 @@ def aimed_specs(draw: st.DrawFn, fault: str) -> FaultSpec:
         clients = st.lists(st.sampled_from(["client-0", "client-1"]), min_size=1, unique=True).map(tuple)
         target = draw(st.sampled_from(CLIENT_TARGETS) | clients)
         return FaultSpec(fault, target, at_ns=at_ns, every_ns=every_ns, for_ns=for_ns)
-    if KINDS[fault].aims is Aim.NODES or (fault != "partition" and draw(st.booleans())):
+    if KINDS[fault].aims is TargetType.NODES or (fault != "partition" and draw(st.booleans())):
         processes = draw(st.sampled_from(sorted(TARGETS)) | listed)
         return FaultSpec(fault, processes, at_ns=at_ns, every_ns=every_ns, for_ns=for_ns)
     if draw(st.booleans()):

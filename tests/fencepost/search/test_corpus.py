@@ -16,7 +16,7 @@ BASE = shipped("mutex-kills")
 
 def ran(name, facts, effort=1, verdict="valid", family=Family.CALL, **changes):
     reached = frozenset(edges(family, {(fact,): 1 for fact in facts}))
-    return fuzz.Ran(
+    return fuzz.JobResult(
         name, 0, (), verdict, 1.0, {}, edges=reached, plan=replace(BASE, name=name, **changes), effort=effort
     )
 
@@ -63,7 +63,7 @@ def test_a_corpus_replaces_the_one_before_it_and_nothing_else(tmp_path):
 def test_a_search_begins_with_the_shipped_corpus_as_it_is():
     plans = [load(file) for file in corpus.files(corpus.shipped())]
     assert [plan.mutant for plan in plans] == [None] * corpus.SIZE
-    *first, planned = islice(fuzz.Guide(fuzz.jobs([BASE], [7]), plans), corpus.SIZE + 1)
+    *first, planned = islice(fuzz.CoverageGuide(fuzz.jobs([BASE], [7]), plans), corpus.SIZE + 1)
     assert ([job.variant() for job in first], planned.seed) == (plans, 7)
     noted = simulate(plans[0], edges=True)
     assert (noted.violated, noted.failure) == ((), None)

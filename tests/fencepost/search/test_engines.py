@@ -21,7 +21,7 @@ from fencepost import executors
 from fencepost import scenario as scenarios
 from fencepost.exits import Exit
 from fencepost.search import fuzz
-from fencepost.search.fuzz import Ran, Tally
+from fencepost.search.fuzz import JobResult, Tally
 from tests.fencepost.typed import fencepost
 from tests.patience import PATIENCE_S
 
@@ -86,7 +86,7 @@ def test_a_dask_worker_that_is_killed_costs_nothing_and_nothing_is_counted_twice
                 assert time.monotonic() < deadline
                 time.sleep(0.1)
 
-        def observe(tally: Tally, ran: Ran) -> None:
+        def observe(tally: Tally, ran: JobResult) -> None:
             seen[ran.seed] += 1
             if tally.runs == 3:
                 os.kill(workers[0].pid, signal.SIGKILL)

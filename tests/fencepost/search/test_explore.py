@@ -37,14 +37,14 @@ def test_what_is_said_of_the_true_node_names_the_bound(
 def test_an_interrupt_tells_how_far_all_was_valid(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    words = Explored.words
+    words = Explored.describe
 
     def interrupted(explored: Explored) -> str:
         if explored.depth == 3:
             signal.raise_signal(signal.SIGTERM)
         return words(explored)
 
-    monkeypatch.setattr(Explored, "words", interrupted)
+    monkeypatch.setattr(Explored, "describe", interrupted)
     assert fencepost(monkeypatch, "explore", "--cold", "--bound", "clients=0") == 2
     assert "valid       in all states up to 3 events from the beginning" in capsys.readouterr().out
 

@@ -26,11 +26,11 @@ from fencepost.exits import Exit, Finished
 from fencepost.report import explanation, sequence_diagram
 from fencepost.runs import quorum_recovery, runner
 from fencepost.scenario import Expectation, Scenario
-from fencepost.scenario.validation import complaints
+from fencepost.scenario.validation import rule_violations
 from fencepost.search import fuzz, shrink
 from fencepost.search import kill_matrix as matrix
 from fencepost.search import shrink_candidates as simpler
-from fencepost.search.fuzz import Job, Ran, Tally
+from fencepost.search.fuzz import Job, JobResult, Tally
 from fencepost.search.simulated_run import Simulated, simulate
 from fencepost.search.variants import changed, seeds_of, variant
 from nemesis.spec import FaultSpec
@@ -80,7 +80,7 @@ def test_the_true_lockd_has_no_violation() -> None:
     assert (tally.exit, tally.runs, tally.twice) == (Exit.VALID, 4, 1)
     assert tally.coverage["operations"] > 500
     assert tally.simulated_s > 60
-    assert "4 seeds" in tally.words()
+    assert "4 seeds" in tally.describe()
 
 
 def test_the_first_violation_ends_it_and_keep_going_collects() -> None:
@@ -97,7 +97,7 @@ def test_a_violation_that_is_expected_is_no_finding() -> None:
     restored = shipped("backup-restore")
     tally = fuzzed(restored, range(1))
     assert (tally.found, tally.as_expected, tally.exit) == ([], 1, Exit.VALID)
-    assert "violations 0, and 1 that were expected" in tally.words()
+    assert "violations 0, and 1 that were expected" in tally.describe()
     surprised = fuzzed(replace(restored, expect=Expectation()), range(1))
     assert (len(surprised.found), surprised.as_expected, surprised.exit) == (1, 0, Exit.VIOLATED)
 
@@ -105,9 +105,9 @@ def test_a_violation_that_is_expected_is_no_finding() -> None:
 def test_a_worker_that_dies_costs_nothing_but_time(monkeypatch: pytest.MonkeyPatch) -> None:
     ran: list[int] = []
 
-    def work(job: Job) -> Ran:
+    def work(job: Job) -> JobResult:
         ran.append(job.seed)
-        return Ran("s", job.seed, (), "valid", 1.0, {})
+        return JobResult("s", job.seed, (), "valid", 1.0, {})
 
     monkeypatch.setattr(fuzz, "work", work)
     calls = itertools.count()
@@ -128,7 +128,7 @@ def test_a_worker_that_dies_of_its_seed_again_and_again_is_told() -> None:
 def test_an_interrupt_keeps_what_there_is_and_gives_no_verdict(
     monkeypatch: pytest.MonkeyPatch, calls: int, violated: tuple[str, ...], runs: int, code: Exit
 ) -> None:
-    monkeypatch.setattr(fuzz, "work", lambda job: Ran("s", job.seed, violated, "valid", 1.0, {}))
+    monkeypatch.setattr(fuzz, "work", lambda job: JobResult("s", job.seed, violated, "valid", 1.0, {}))
     tally = fuzzed(shipped("mutex-kills"), range(20), keep_going=True, executor=Here(calls=calls))
     assert (tally.interrupted, tally.runs, tally.exit) == (True, runs, code)
 
@@ -194,16 +194,16 @@ def test_a_simulation_that_differs_is_a_failure_of_the_harness(monkeypatch: pyte
 
 def test_runs_that_reach_something_new_are_kept_and_changed() -> None:
     plan = shipped("mutex-kills", time_limit_ns=2 * 10**9, nemesis=())
-    guide = fuzz.Guide(fuzz.jobs([plan], range(8)))
-    ran: list[Ran] = []
+    guide = fuzz.CoverageGuide(fuzz.jobs([plan], range(8)))
+    ran: list[JobResult] = []
     tally = fuzz.fuzz(guide, Here, lambda _: 1, keep_going=True, for_s=None, observe=lambda _, one: ran.append(one))
     planned, guided = [one for one in ran if one.seed < 8], [one for one in ran if one.seed >= 8]
     assert [one.seed for one in planned] == [*range(8)]
     assert guided
-    assert all(one.plan is not None and not list(complaints(one.plan)) for one in guided)
+    assert all(one.plan is not None and not list(rule_violations(one.plan)) for one in guided)
     assert tally.edges == set().union(*(one.edges for one in ran))
     assert tally.grown[0] == (1, len(ran[0].edges))
-    assert f"edges {len(tally.edges):,}" in tally.words()
+    assert f"edges {len(tally.edges):,}" in tally.describe()
     again = simulate(guided[0].plan or plan, edges=True)
     assert again.edges == guided[0].edges
 
@@ -212,7 +212,7 @@ def test_a_change_is_the_same_for_the_same_number() -> None:
     base = variant(shipped("mutex-partitions"), 7)
     some = [changed(base, number) for number in range(40)]
     assert some == [changed(base, number) for number in range(40)]
-    assert all(not list(complaints(one)) for one in some)
+    assert all(not list(rule_violations(one)) for one in some)
     assert len({(one.workload, one.nemesis) for one in some}) > 10
     assert {one.place for one in some} == {"sim"}
 
@@ -264,7 +264,7 @@ def test_variants_are_sound_differ_and_are_the_same_for_the_same_seed() -> None:
     base = shipped("older-term-commit")
     variants = [variant(base, seed) for seed in range(60)]
     assert variants == [variant(base, seed) for seed in range(60)]
-    assert all(not list(complaints(one)) for one in variants)
+    assert all(not list(rule_violations(one)) for one in variants)
     assert {one.nodes for one in variants} >= {3, 5}
     assert len({(one.workload.clients, one.workload.keys, one.workload.lease_ms, one.nemesis) for one in variants}) > 30
     assert variants[0].workload == base.workload
@@ -364,7 +364,7 @@ def test_nodes_that_faults_name_stay_with_them_when_others_go() -> None:
     smaller = list(simpler.fewer_nodes(Simulated(plan, (), None, ())))
     renamed = next(one for one in smaller if one.nodes == 3 and one.nemesis[0].target == ("n1",))
     assert renamed.nemesis[1].cuts == (("n1", "n2"), ("n2", "n1"))
-    assert not list(complaints(renamed))
+    assert not list(rule_violations(renamed))
 
 
 @pytest.mark.parametrize(("nodes", "answers"), [(3, ["ok", "ok", "ok"]), (1, [])])
@@ -455,8 +455,8 @@ def test_what_violates_nothing_cannot_be_shrunk(claim: str | None, says: str) ->
     ],
 )
 def test_a_mutant_is_found_by_a_claim_that_is_meant_for_it(mutant: str, claim: str) -> None:
-    hunt = matrix.hunt(mutant, matrix.scenarios_for(mutant), 5, first_seed=0)
-    assert claim in hunt.claims, hunt.words()
+    hunt = matrix.search_mutant(mutant, matrix.scenarios_for(mutant), 5, first_seed=0)
+    assert claim in hunt.claims, hunt.describe()
 
 
 @pytest.mark.slow
@@ -470,22 +470,22 @@ def test_a_mutant_is_found_by_a_claim_that_is_meant_for_it(mutant: str, claim: s
     ],
 )
 def test_a_mutant_that_shows_in_one_sequence_is_led_there(mutant: str, claim: str) -> None:
-    hunt = matrix.hunt(mutant, matrix.scenarios_for(mutant), 100, first_seed=0)
-    assert claim in hunt.claims, hunt.words()
+    hunt = matrix.search_mutant(mutant, matrix.scenarios_for(mutant), 100, first_seed=0)
+    assert claim in hunt.claims, hunt.describe()
 
 
 def test_a_mutant_is_hunted_in_the_scenarios_meant_for_it_or_in_all() -> None:
-    assert set(matrix.SUITED) <= set(matrix.all_names())
-    unassigned = next(name for name in matrix.all_names() if name not in matrix.SUITED)
+    assert set(matrix.TARGETED_SCENARIOS) <= set(matrix.all_names())
+    unassigned = next(name for name in matrix.all_names() if name not in matrix.TARGETED_SCENARIOS)
     all_of_them = [runner.load(path) for path in FOLDER.glob("*.yaml")]
     names = {one.name for one in all_of_them if not one.expect.invalid and one.library is None}
     assert {one.name for one in matrix.scenarios_for(unassigned)} == names != set()
-    assert all((FOLDER / f"{name}.yaml").exists() for names in matrix.SUITED.values() for name in names)
+    assert all((FOLDER / f"{name}.yaml").exists() for names in matrix.TARGETED_SCENARIOS.values() for name in names)
 
 
 def test_the_matrix_tells_medians_and_what_was_not_found() -> None:
-    found = matrix.Hunt("no-noop", "s", 3, 1.5, ("ghosts",))
-    missed = matrix.Hunt("no-noop", "s", 9, 4.5, ())
+    found = matrix.MutantSearch("no-noop", "s", 3, 1.5, ("ghosts",))
+    missed = matrix.MutantSearch("no-noop", "s", 9, 4.5, ())
     page = matrix.table([matrix.Row("no-noop", (found, found, missed)), matrix.Row("votes-twice", (missed,))], 9)
     assert "searched for 1 to 3 times from different seeds, for at most 9 seeds" in page
     assert "1 of 2 mutants were found, 0 of them in every search, 0 of them within 100 seeds" in page
@@ -494,7 +494,7 @@ def test_the_matrix_tells_medians_and_what_was_not_found() -> None:
 
 
 def test_a_matrix_goes_on_with_the_hunts_that_it_lacks() -> None:
-    kept = matrix.Hunt("every-node-grants", "every-node-grants", 1, 1.0, ("linearizable",), "said", 1)
+    kept = matrix.MutantSearch("every-node-grants", "every-node-grants", 1, 1.0, ("linearizable",), "said", 1)
     row = matrix.Row("every-node-grants", (kept,), matrix.Trace("every-node-grants", "election safety", 2, 6, 0.1))
     assert matrix.Row.from_dict(row.to_dict()) == row
     with ThreadPoolExecutor(1) as pool:

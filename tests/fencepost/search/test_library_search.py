@@ -12,9 +12,9 @@ from fencepost.findings_page.facts import FIELD
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from fencepost.scenario import load
-from fencepost.scenario.validation import complaints
+from fencepost.scenario.validation import rule_violations
 from fencepost.search import library_fuzz
-from fencepost.search.fuzz import Ran
+from fencepost.search.fuzz import JobResult
 from fencepost.suites.planning import Job
 from nemesis.kinds import MESSAGE_FAULTS
 
@@ -28,7 +28,7 @@ def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fau
     for seed in range(6):
         found = library_fuzz.variant(scenario, seed)
         assert found == library_fuzz.variant(scenario, seed)
-        assert not list(complaints(found))
+        assert not list(rule_violations(found))
         longest = max(found.nemesis, key=lambda fault: fault.for_ns if fault.fault == "pause" else 0)
         assert longest.for_ns >= 6_000_000_000
         assert found.nemesis[-1] is not longest
@@ -37,7 +37,7 @@ def test_each_seed_gives_a_scenario_that_can_run_and_a_few_meet_each_kind_of_fau
         leases.add(found.workload.lease_ms)
     kills = {"client-kill"} if name != "redis-acquire-retry" else set()  # such a lock stays when its client is killed
     assert kinds == {"pause", "kill", "client-pause", "lose-reply", *MESSAGE_FAULTS} | kills
-    assert leases == {work.lease_ms for work in library_fuzz.WORKS}
+    assert leases == {work.lease_ms for work in library_fuzz.PROFILES}
 
 
 def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -62,7 +62,7 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
         search = library_fuzz.Search([scenario], range(4), keep_going=keep_going, for_s=for_s)
         search.run(2, Path(), lambda ran, _: found.append((ran.seed, ran.violated)))
         assert search.tally.exit == (1 if found else 2)
-        assert f": {int(bool(found))} with a violation" in search.words()
+        assert f": {int(bool(found))} with a violation" in search.describe()
         return found
 
     assert searched(keep_going=False) == [(0, ()), (1, ("fencing",))]
@@ -72,11 +72,11 @@ def test_a_search_ends_with_the_first_violation_unless_it_is_to_go_on(monkeypatc
 
 def test_every_adapter_can_be_searched_and_readers_come_where_it_has_some(tmp_path: Path) -> None:
     drawn = {name: library_fuzz.variant(bench.entry(name, tmp_path).load(), 1) for name in bench.names()}
-    assert not [complaint for one in drawn.values() for complaint in complaints(one)]
+    assert not [complaint for one in drawn.values() for complaint in rule_violations(one)]
     assert (drawn["kazoo"].workload.kind, drawn["kazoo-read-write"].workload.kind) == ("worker", "read-write")
 
 
 def test_a_row_of_the_table_counts_no_failure_of_the_harness(tmp_path: Path) -> None:
-    runs = [Ran("", 0, ("told",), "invalid", 0, {}), Ran("", 1, (), "valid", 0, {}, failure="no server")]
+    runs = [JobResult("", 0, ("told",), "invalid", 0, {}), JobResult("", 1, (), "valid", 0, {}, failure="no server")]
     row = bench.row(bench.entry("etcd-lock", tmp_path).load(), runs)
     assert row == "| `etcd-lock` |  | 1 of 1 | `told` 1 |"

@@ -14,7 +14,7 @@ from cluster.node.members import Members
 from cluster.node.messages import VoteReply
 from cluster.places.sim.election_check import Elections
 from fencepost import scenario as scenarios
-from fencepost.scenario.validation import complaints
+from fencepost.scenario.validation import rule_violations
 from fencepost.search import fuzz, scenario_schedule
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import SHORT_FROM, changed, is_short, variant
@@ -30,7 +30,7 @@ def test_short_variants_and_their_changes_are_sound_and_survive_a_file(tmp_path)
         assert plan == variant(base, SHORT_FROM + number)
         for one in (plan, changed(plan, number)):
             assert is_short(one)
-            assert not list(complaints(one))
+            assert not list(rule_violations(one))
         if number % 10 == 0:
             file.write_text(scenarios.dump(plan), encoding="utf-8")
             assert scenarios.load(file) == plan
@@ -54,7 +54,7 @@ def test_short_variants_find_what_their_scenario_is_not_about(mutant):
 
 
 def test_work_is_shared_and_not_runs():
-    taken = list(islice(scenario_schedule.turns([shipped("demo"), shipped("mutex-kills")], 0.7), 600))
+    taken = list(islice(scenario_schedule.schedule([shipped("demo"), shipped("mutex-kills")], 0.7), 600))
     assert len({(one.name, seed) for one, seed in taken}) == len(taken)
     spent = Counter()
     for plan in (variant(*turn) for turn in taken):
@@ -64,21 +64,23 @@ def test_work_is_shared_and_not_runs():
 
 
 def test_a_violation_by_design_has_no_short_variants():
-    assert all(seed < SHORT_FROM for _, seed in islice(scenario_schedule.turns([shipped("backup-restore")], 0.1), 10))
+    assert all(
+        seed < SHORT_FROM for _, seed in islice(scenario_schedule.schedule([shipped("backup-restore")], 0.1), 10)
+    )
 
 
 def test_the_guide_changes_what_reached_rare_edges_at_a_low_cost():
     base = shipped("mutex-kills")
-    guide = fuzz.Guide(fuzz.jobs([base], range(9)))
+    guide = fuzz.CoverageGuide(fuzz.jobs([base], range(9)))
     for name, effort, edges in (("usual", 1, {1}), ("rare", 1, {1, 2, 3}), ("dear", 9, {1, 4, 5, 6})):
         plan = replace(base, name=name)
-        guide.learn(fuzz.Ran(name, 0, (), "valid", 1.0, {}, edges=frozenset(edges), plan=plan, effort=effort))
+        guide.learn(fuzz.JobResult(name, 0, (), "valid", 1.0, {}, edges=frozenset(edges), plan=plan, effort=effort))
     assert [job.scenario.name for job in islice(guide, 4)] == ["mutex-kills", "rare"] * 2
 
 
 def test_a_leader_needs_the_votes_of_its_own_term():
     elections, members = Elections(), Members.of_voters(dict.fromkeys(("n1", "n2", "n3"), ""))
-    elections.says("n2", [("n1", VoteReply(1, True, pre=False)), ("n1", VoteReply(2, True, pre=True))])
+    elections.record_votes("n2", [("n1", VoteReply(1, True, pre=False)), ("n1", VoteReply(2, True, pre=True))])
     for node, term in (("n1", 1), ("n3", 1), ("n1", 2)):
         elections.leads(node, term, members)
     assert elections.wrong == ["n1 and n3 both led term 1", "n1 led term 2 with 1 of the 2 votes that it needed"]

@@ -13,8 +13,8 @@ from cluster.places.simulation_options import SimulationOptions
 from cluster.systems.base import Outcome
 from fencepost import scenario as scenarios
 from fencepost.runs import runner
-from fencepost.runs.shared_connections import Sharing
-from fencepost.scenario.validation import complaints
+from fencepost.runs.shared_connections import ConnectionPool
+from fencepost.scenario.validation import rule_violations
 from fencepost.search import edge_cases as things
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import UNUSUAL_FROM, all_seeds, variant
@@ -33,7 +33,7 @@ def test_whatever_is_unusual_goes_with_any_scenario_and_survives_a_file(tmp_path
         base = variant(runner.load(path), 3)
         for thing in things._CHANGES:
             plan = thing(base, random.Random(number))
-            assert not list(complaints(plan)), (path.name, thing.__name__)
+            assert not list(rule_violations(plan)), (path.name, thing.__name__)
         file.write_text(scenarios.dump(plan), encoding="utf-8")
         assert scenarios.load(file) == plan
 
@@ -105,7 +105,7 @@ def test_clients_of_one_node_share_a_connection_until_the_last_one_leaves():
         return opened[-1]
 
     async def story():
-        sharing = Sharing(open, nodes=2, shared=2)
+        sharing = ConnectionPool(open, nodes=2, shared=2)
         first, second, third = [await sharing.connect("n1", thread) for thread in (0, 2, 4)]
         assert len(opened) == 2  # the third would be one too many
         first.tag, second.tag = "a", "b"
@@ -128,7 +128,7 @@ def test_who_hangs_up_in_the_middle_of_a_call_ends_the_connection_for_all():
         return line
 
     async def story():
-        sharing = Sharing(open, nodes=1, shared=2)
+        sharing = ConnectionPool(open, nodes=1, shared=2)
         first, second = [await sharing.connect("n1", thread) for thread in (0, 1)]
         call = asyncio.create_task(first.acquire("x", 1, 0))
         await asyncio.sleep(0)

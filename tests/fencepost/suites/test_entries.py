@@ -67,7 +67,7 @@ def test_a_violation_that_is_gone_in_a_newer_release_is_good_news() -> None:
     newer = SuiteEntry(Path("a.yaml"), version="sherlock==0.5.0")
     gone, _ = suite.run_entry(newer, lambda _: UNMET)
     assert (gone.status, gone.message) == (Status.PASSED, "fixed in sherlock==0.5.0: every claim held")
-    assert not list(sanity_checks.doubts([gone]))
+    assert not list(sanity_checks.problems([gone]))
     broken, _ = suite.run_entry(newer, lambda _: VIOLATED)
     assert broken.status is Status.VIOLATION
     assert broken.message.startswith("with sherlock==0.5.0: violated: fencing")
@@ -244,25 +244,25 @@ def test_a_missing_file_does_not_keep_the_others_from_running(tmp_path: Path) ->
 def test_a_repetition_counts_violations_and_claims() -> None:
     repetition = Repetition(5, (VALID, VIOLATED, VIOLATED, HARNESS))
     assert repetition.exit is Exit.VIOLATED
-    assert repetition.words() == "2 of 4 runs violated a claim (50%): fencing 2; the harness failed in 1"
+    assert repetition.describe() == "2 of 4 runs violated a claim (50%): fencing 2; the harness failed in 1"
     document = repetition.to_dict()
     assert (document["times"], document["runs"], document["violated"]) == (5, 4, 2)
     assert document["claims"] == {"fencing": 2}
     assert Repetition(5, (VALID, VALID)).exit is Exit.UNKNOWN
     stopped = Repetition(5, (VALID, VALID), "the store cannot be written")
     assert stopped.exit is Exit.HARNESS
-    assert stopped.words().endswith("(0%); no further run could start: the store cannot be written")
+    assert stopped.describe().endswith("(0%); no further run could start: the store cannot be written")
     assert Repetition(5, (VIOLATED,), "the store cannot be written").exit is Exit.VIOLATED
 
 
 def test_a_green_that_means_nothing_is_red() -> None:
     passed, missed = suite.Entry(Path("a.yaml"), "a", Status.PASSED), suite.Entry(Path("b.yaml"), "b", Status.UNMET)
-    assert list(sanity_checks.doubts([passed])) == []
-    assert list(sanity_checks.doubts([replace(passed, status=Status.HARNESS)])) == ["no run reached a verdict"]
+    assert list(sanity_checks.problems([passed])) == []
+    assert list(sanity_checks.problems([replace(passed, status=Status.HARNESS)])) == ["no run reached a verdict"]
     skipped, disturbed = replace(passed, disturbed=False), replace(passed, disturbed=True)
-    assert list(sanity_checks.doubts([skipped, skipped])) == ["no fault took effect in 2 runs with planned faults"]
-    assert list(sanity_checks.doubts([skipped, disturbed])) == []
-    assert list(sanity_checks.doubts([passed, replace(missed, planted=True)])) == ["a planted bug was not found: b"]
+    assert list(sanity_checks.problems([skipped, skipped])) == ["no fault took effect in 2 runs with planned faults"]
+    assert list(sanity_checks.problems([skipped, disturbed])) == []
+    assert list(sanity_checks.problems([passed, replace(missed, planted=True)])) == ["a planted bug was not found: b"]
     assert suite.Summary("night", (passed,), ("no fault took effect",)).exit is Exit.UNKNOWN
 
 

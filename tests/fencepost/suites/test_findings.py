@@ -8,7 +8,7 @@ from datetime import date
 import pytest
 
 from fencepost.findings import accepted
-from fencepost.findings.finding import Finding, Night, Size, State
+from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
 from fencepost.findings.signature import Signature
 from fencepost.scenario import ScenarioError
 
@@ -18,7 +18,11 @@ OVERLAP = Signature("mutual-exclusion", "overlap", ("partition",), "lockd")
 def finding(*nights):
     """Seen so often in so many runs."""
     return Finding(
-        OVERLAP, "Two holders", ("s",), tuple(Night(str(n), *night) for n, night in enumerate(nights)), Size(3, 1, 4)
+        OVERLAP,
+        "Two holders",
+        ("s",),
+        tuple(SuiteRunCounts(str(n), *night) for n, night in enumerate(nights)),
+        Size(3, 1, 4),
     )
 
 

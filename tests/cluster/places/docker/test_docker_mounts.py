@@ -24,7 +24,7 @@ async def test_the_disk_of_a_node_in_a_container_stalls_forgets_and_fails(tmp_pa
     engine()
     place = DockerPlace(Writer(), ("n1",), tmp_path)
     place.equip({Capability.BREAK_DISKS})
-    log = tmp_path / "nodes" / "n1" / fuse_mount.BEHIND / "log"
+    log = tmp_path / "nodes" / "n1" / fuse_mount.BACKING_DIRECTORY / "log"
     await place.start()
     try:
         await fails_on_demand(place, lambda: len(lines(log)) if log.exists() else 0)

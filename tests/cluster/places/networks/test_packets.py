@@ -13,7 +13,7 @@ import pytest
 
 from cluster.places.base import Link, LinkCounts, Shaping
 from cluster.places.networks import privileges
-from cluster.places.networks.host_process import TalkingProcess
+from cluster.places.networks.host_process import PipedProcess
 from cluster.places.networks.links import HostLinks
 from cluster.places.networks.virtual_hosts import Hosts
 from cluster.systems.base import MAIN_PORT, Address
@@ -62,7 +62,7 @@ for line in sys.stdin:
 
 
 class Pair:
-    def __init__(self, links: HostLinks, talker: TalkingProcess) -> None:
+    def __init__(self, links: HostLinks, talker: PipedProcess) -> None:
         self.links = links
         self._talker = talker
 
@@ -95,9 +95,9 @@ async def pair(tmp_path: Path) -> AsyncIterator[Pair]:
     try:
         for name, host in hosts.items():
             links.add(name, {MAIN_PORT: Address(host.address, 7420)})
-        server = await hosts["b"].converse(sys.executable, "-c", ECHO, hosts["b"].address)
+        server = await hosts["b"].start_piped(sys.executable, "-c", ECHO, hosts["b"].address)
         assert await server.reader.readline() == b"up\n"
-        talker = await hosts["a"].converse(sys.executable, "-c", TALK, hosts["b"].address)
+        talker = await hosts["a"].start_piped(sys.executable, "-c", TALK, hosts["b"].address)
         pair = Pair(links, talker)
         assert await pair.say("new") == "connected"
         assert await pair.say("hello") == "hello"

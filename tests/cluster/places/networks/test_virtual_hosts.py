@@ -91,7 +91,7 @@ async def passes(links: HostLinks, link: Link, port: str = MAIN_PORT, seconds: f
 async def test_a_host_has_an_address_a_name_and_a_folder_for_temporary_files_of_its_own(hosts: Hosts) -> None:
     assert len({host.address for host in hosts.values()}) == len(NAMES)
     script = "hostname; getent hosts n3; echo $$ >/tmp/mine; ls /proc | grep -c '^[0-9]'; read word; cat /tmp/$word"
-    first, second = [await hosts[name].converse("sh", "-c", script) for name in NAMES[:2]]
+    first, second = [await hosts[name].start_piped("sh", "-c", script) for name in NAMES[:2]]
     for name, process in (("n1", first), ("n2", second)):
         assert await process.reader.readline() == f"{name}\n".encode()
         assert (await process.reader.readline()).split() == [hosts["n3"].address.encode(), b"n3"]

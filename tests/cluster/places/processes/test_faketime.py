@@ -73,17 +73,17 @@ def test_a_clock_is_moved_to_and_fro_while_its_process_runs(
     clock: FaketimeClock, teller: subprocess.Popen[str]
 ) -> None:
     assert ahead_s(teller) == pytest.approx(0, abs=3)
-    clock.turn(HOUR_NS)
+    clock.shift(HOUR_NS)
     assert ahead_s(teller) == pytest.approx(3600, abs=3)
-    clock.turn(-3 * HOUR_NS)
+    clock.shift(-3 * HOUR_NS)
     assert ahead_s(teller) == pytest.approx(-7200, abs=3)
-    clock.right()
+    clock.restore()
     assert ahead_s(teller) == pytest.approx(0, abs=3)
 
 
 def test_a_rate_is_refused(clock: FaketimeClock) -> None:
     with pytest.raises(PlaceError, match="can only step a clock"):
-        clock.turn(0, 1.5)
+        clock.shift(0, 1.5)
 
 
 def test_a_library_that_does_not_work_is_none(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

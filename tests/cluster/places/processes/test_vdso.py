@@ -89,43 +89,43 @@ def about(seconds: float) -> object:
 def test_jumps_add_up_and_are_taken_back(child: Child) -> None:
     clock = VdsoClock(child.process.pid)
     assert child.ahead_s() == (about(0), about(0), about(0))
-    clock.turn(3600 * S)
+    clock.shift(3600 * S)
     assert child.ahead_s() == (about(3600), about(3600), about(0))
-    clock.turn(-7200 * S)
+    clock.shift(-7200 * S)
     assert child.ahead_s() == (about(-3600), about(-3600), about(0))
-    clock.right()
-    clock.right()
+    clock.restore()
+    clock.restore()
     assert child.ahead_s() == (about(0), about(0), about(0))
 
 
 def test_a_rate_counts_from_when_it_was_set(child: Child) -> None:
     clock = VdsoClock(child.process.pid)
     began = time.monotonic()
-    clock.turn(0, 5.0)
+    clock.shift(0, 5.0)
     time.sleep(0.5)
     ahead_s = child.ahead_s()[0]
     assert 1.9 <= ahead_s < 4 * (time.monotonic() - began) + 0.1
-    clock.turn(0, 1.0)
+    clock.shift(0, 1.0)
     first = child.ahead_s()[0]
     time.sleep(0.2)
     assert child.ahead_s()[0] == pytest.approx(first, abs=0.1), "what it is ahead stays"
-    clock.right()
+    clock.restore()
     assert child.ahead_s()[0] == about(0)
 
 
 def test_ours_and_the_machines_clock_stay_as_they_are(child: Child) -> None:
     before = time.time() - time.monotonic()
-    VdsoClock(child.process.pid).turn(3600 * S)
+    VdsoClock(child.process.pid).shift(3600 * S)
     assert time.time() - time.monotonic() == pytest.approx(before, abs=0.5)
 
 
 def test_busy_processes_survive_thousands_of_changes(child: Child) -> None:
     clock = VdsoClock(child.process.pid)
     for number in range(2000):
-        clock.turn(S if number % 2 else -S)
+        clock.shift(S if number % 2 else -S)
     for number in range(100):
-        clock.turn(0, 1.5 if number % 2 else 1.0)
-    clock.right()
+        clock.shift(0, 1.5 if number % 2 else 1.0)
+    clock.restore()
     assert child.process.poll() is None
     assert child.ahead_s()[0] == about(0)
 
@@ -134,7 +134,7 @@ def test_many_busy_processes_survive_being_patched() -> None:
     for _ in range(8):
         child = Child()
         try:
-            VdsoClock(child.process.pid).turn(60 * S)
+            VdsoClock(child.process.pid).shift(60 * S)
             assert child.ahead_s()[0] == about(60)
         finally:
             child.process.kill()
@@ -152,7 +152,7 @@ def test_c_functions_are_turned_too(child: Child) -> None:
     process = subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     assert process.stdout is not None
     assert process.stdout.readline() == "ready\n"
-    VdsoClock(process.pid).turn(3600 * S)
+    VdsoClock(process.pid).shift(3600 * S)
     asked = time.time()
     out, _ = process.communicate("\n", timeout=PATIENCE_S)
     seconds, tv_seconds, microseconds = map(int, out.split())
@@ -166,13 +166,13 @@ def test_a_process_that_is_gone_is_named(child: Child) -> None:
     child.process.kill()
     child.process.wait()
     with pytest.raises(VdsoError, match=str(child.process.pid)):
-        clock.turn(S)
+        clock.shift(S)
     with pytest.raises(VdsoError, match=str(child.process.pid)):
         VdsoClock(child.process.pid)
 
 
 def test_a_second_controller_is_refused(child: Child) -> None:
-    VdsoClock(child.process.pid).turn(S)
+    VdsoClock(child.process.pid).shift(S)
     with pytest.raises(VdsoError, match="patched already"):
         VdsoClock(child.process.pid)
 
@@ -193,11 +193,11 @@ def test_a_program_in_go_is_turned(tmp_path: Path) -> None:
     try:
         assert _ahead_of(client) == pytest.approx(0, abs=2)
         clock = VdsoClock(process.pid)
-        clock.turn(3600 * S)
+        clock.shift(3600 * S)
         assert _ahead_of(client) == pytest.approx(3600, abs=2)
         for number in range(100):
-            clock.turn(S if number % 2 else -S, 1.0 if number % 3 else 2.0)
-        clock.right()
+            clock.shift(S if number % 2 else -S, 1.0 if number % 3 else 2.0)
+        clock.restore()
         assert _ahead_of(client) == pytest.approx(0, abs=2)
         assert process.poll() is None
     finally:

@@ -379,10 +379,10 @@ async def test_a_door_can_be_shut_and_holds_what_came_meanwhile() -> None:
         reader, writer = await asyncio.open_connection(door.host, door.port)
         writer.write(b"one")
         assert await asyncio.wait_for(reader.readexactly(3), PATIENCE_S) == b"one"
-        links.shut_doors(["a"])
+        links.cut_clients(["a"])
         writer.write(b"two")
         assert await silent(reader)
-        links.shut_doors([])
+        links.cut_clients([])
         assert await asyncio.wait_for(reader.readexactly(3), PATIENCE_S) == b"two"
         writer.transport.abort()
     finally:

@@ -10,14 +10,22 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.places.base import Shaping
-from cluster.places.proxies.shaping import OVERTAKE_S, PLAIN, QUEUE_BYTES_MAX, RETRANSMISSION_S, Flow, Frames, Tally
+from cluster.places.proxies.shaping import (
+    OVERTAKE_S,
+    PLAIN,
+    QUEUE_BYTES_MAX,
+    RETRANSMISSION_S,
+    Flow,
+    Frames,
+    LinkCounters,
+)
 
 chunks = st.lists(st.binary(min_size=1, max_size=40), max_size=20)
 bodies = st.lists(st.binary(max_size=30), min_size=1, max_size=20)
 
 
-def flow(*, framed: bool = False, seed: int = 1) -> tuple[Flow, Tally]:
-    tally = Tally()
+def flow(*, framed: bool = False, seed: int = 1) -> tuple[Flow, LinkCounters]:
+    tally = LinkCounters()
     return Flow(random.Random(seed), tally, framed=framed), tally
 
 
@@ -76,7 +84,7 @@ def test_what_waits_is_bounded_by_whoever_asks() -> None:
     narrow, _ = flow()
     narrow.push(0.0, bytes(QUEUE_BYTES_MAX), Shaping(rate=1))
     assert narrow.full
-    narrow.hurry(1.0)
+    narrow.make_all_due(1.0)
     narrow.pop(1.0)
     assert not narrow.full
     assert narrow.waiting_bytes == 0
@@ -91,7 +99,7 @@ def test_what_is_too_large_blocks_all_behind_it_until_the_link_is_plain() -> Non
     blocked.push(0.0, b"small", shaping)
     assert blocked.pop(9.0) == []
     assert blocked.stuck
-    blocked.hurry(9.0)
+    blocked.make_all_due(9.0)
     assert b"".join(blocked.pop(9.0)) == b"x" * 11 + b"small"
 
 
@@ -134,7 +142,7 @@ def test_frames_go_on_when_shaping_begins_and_ends_in_the_middle_of_one() -> Non
     for number, byte in enumerate(stream):
         shaping = Shaping(duplicate=1.0) if 12 <= number < 24 else PLAIN
         if number in (12, 24):
-            shaped.hurry(0.0)
+            shaped.make_all_due(0.0)
         shaped.push(0.0, bytes([byte]), shaping)
         came += b"".join(shaped.pop(0.0))
     received = unframed(came)
@@ -194,5 +202,5 @@ def test_what_is_lost_again_and_again_waits_until_the_link_is_plain() -> None:
     shaped.push(0.0, b"piece", Shaping(loss=1.0))
     assert tally.lost == 6
     assert shaped.pop(12.0) == []
-    shaped.hurry(12.0)
+    shaped.make_all_due(12.0)
     assert shaped.pop(12.0) == [b"piece"]

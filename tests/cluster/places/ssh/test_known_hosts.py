@@ -85,7 +85,7 @@ def test_hashed_names_are_known_and_broken_lines_passed_over(tmp_path: Path) -> 
     path.write_text("\n".join([*broken, path.read_text()]))
     assert [line.key for line in known_hosts.look_up("lab1", 22, [path]).keys] == [KEYS[0].asbytes()]
     assert known_hosts.look_up("lab2", 2222, [path, tmp_path / "nowhere"]).has(KEYS[1].asbytes())
-    assert known_hosts.look_up("lab2", 22, [path]) == known_hosts.Known()
+    assert known_hosts.look_up("lab2", 22, [path]) == known_hosts.HostEntries()
 
 
 def judge(path: Path, key: paramiko.PKey, port: int = 22, *, accept_new: bool = False) -> str:
@@ -93,7 +93,7 @@ def judge(path: Path, key: paramiko.PKey, port: int = 22, *, accept_new: bool = 
     host = Host("lab1", "me", "10.0.0.7", port, known_hosts=path)
     try:
         policy = keys.KnownKeys(host, accept_new=accept_new)
-        policy.missing_host_key(paramiko.SSHClient(), known_hosts.called("lab1", port), key)
+        policy.missing_host_key(paramiko.SSHClient(), known_hosts.entry_name("lab1", port), key)
     except PlaceError as problem:
         return str(problem)
     return ""
@@ -101,7 +101,7 @@ def judge(path: Path, key: paramiko.PKey, port: int = 22, *, accept_new: bool = 
 
 @pytest.mark.parametrize("port", [22, 2222])
 def test_a_host_is_judged_by_all_that_is_known(tmp_path: Path, port: int) -> None:
-    name = known_hosts.called("lab1", port)
+    name = known_hosts.entry_name("lab1", port)
     path = file(
         tmp_path / "known", f"@cert-authority * {THIRD}", f"@revoked * {OTHER}", f"{name},x {MINE}", f"* {OTHER}"
     )

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.ssh.connection import Connection, Done
-from cluster.places.ssh.host_commands import Remote
+from cluster.places.ssh.connection import CommandResult, Connection
+from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
 from cluster.places.ssh.quoting import for_any_shell
 from tests.needed import needs_program
@@ -43,20 +43,20 @@ class ThroughShell(Connection):
     def __post_init__(self) -> None:
         self.host = Host("here", "me", "127.0.0.1", sudo=False, systemd=False, python=sys.executable)
 
-    def _run(self, command: Sequence[str], stdin: bytes, budget_s: float) -> Done:
+    def _run(self, command: Sequence[str], stdin: bytes, budget_s: float) -> CommandResult:
         asked = [self.shell, "-c", for_any_shell(command)]
         mine = {"HOME": str(self.home), "PATH": "/usr/bin:/bin"}
         done = subprocess.run(
             asked, input=stdin, capture_output=True, timeout=budget_s, cwd=self.home, env=mine, check=False
         )
-        return Done(done.returncode, done.stdout, done.stderr.decode())
+        return CommandResult(done.returncode, done.stdout, done.stderr.decode())
 
 
 @pytest.mark.parametrize("shell", SHELLS)
 def test_a_run_is_laid_out_listed_collected_and_cleared(shell: str, tmp_path: Path) -> None:
     home = tmp_path / "it's my home!"
     home.mkdir()
-    remote = Remote(ThroughShell(shell, home))
+    remote = RemoteHost(ThroughShell(shell, home))
     assert remote.look().home == str(home)
     folder, wheel = f"{home}/runs", tmp_path / "some.whl"
     with zipfile.ZipFile(wheel, "w") as archive:

@@ -309,7 +309,7 @@ async def test_a_lost_connection_is_made_again_and_told(place: SshPlace, lab: La
 async def test_a_host_that_is_gone_is_named(place: SshPlace, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     from cluster.places.ssh import agent_client, connection
 
-    monkeypatch.setattr(agent_client, "AGAIN_BUDGET_S", 1.0)
+    monkeypatch.setattr(agent_client, "RETRY_BUDGET_S", 1.0)
     monkeypatch.setattr(connection, "RECONNECT_BUDGET_S", 0.5)
     monkeypatch.setattr(connection, "CONNECT_BUDGET_S", 1.0)
     assert await place.lost() is None

@@ -42,7 +42,7 @@ async def test_the_disk_of_a_node_on_a_host_stalls_forgets_and_fails(
     await place.start()
     home = f"$(echo ~{user})/.fencepost/{place.run}/node"
     try:
-        await fails_on_demand(place, lambda: int(lab.run(0, f"cat {home}/{fuse_mount.BEHIND}/log | wc -l")))
+        await fails_on_demand(place, lambda: int(lab.run(0, f"cat {home}/{fuse_mount.BACKING_DIRECTORY}/log | wc -l")))
         assert (await place.read_data("n1"))["log"]
         assert fuse_mount.FUSE_TYPE in lab.run(0, "mount")
     finally:
