@@ -35,7 +35,7 @@ RunArgument = Annotated[Path, typer.Argument(metavar="RUN", help="A run director
 def explain(
     run: RunArgument = Path("store/latest"),
     claim: Annotated[str | None, typer.Option(metavar="NAME", help="Explain a violation of this claim.")] = None,
-    number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Explain the N-th finding.")] = 1,
+    number: Annotated[int, typer.Option("--finding", min=1, metavar="N", help="Explain the N-th violation.")] = 1,
     as_json: JsonOption = False,
 ) -> None:
     """Explain a violation step by step.
@@ -46,10 +46,16 @@ def explain(
     if (test := result.read(run)) is not None:
         run, claim, number = *_failure(test, run, claim, number, as_json), 1
     results, events = _results(run)
-    found = story.chosen(results) if claim is None else story.found(results, claim, number)
-    if found is None:
-        make_console(as_json).print(f"{run}: no claim was violated", markup=False)
+    if claim is not None and claim not in (checked := results.get("claims") or {}):
+        raise UserError(f"--claim: found {claim!r}; expected a claim that was checked: {', '.join(checked) or 'none'}")
+    violations = story.violations(results, claim)
+    if not violations:
+        what = "no claim was violated" if claim is None else f"{claim} was not violated"
+        make_console(as_json).print(f"{run}: {what}", markup=False)
         raise Finished(Exit.VALID)
+    if number > len(violations):
+        raise UserError(f"--finding: found {number}; expected at most {len(violations)}")
+    found = violations[number - 1]
     explanation = story.explain_finding(
         *found, events, clock_error_of(RunFolder.context_of(run)), log.read(RunFolder.context_of(run).wire)
     )

@@ -134,21 +134,20 @@ def rank(claim: str) -> int:
     return EXPLAINED_FIRST.index(claim) if claim in EXPLAINED_FIRST else len(EXPLAINED_FIRST)
 
 
-def chosen(results: Mapping[str, Any]) -> tuple[str, Mapping[str, Any]] | None:
+def violations(results: Mapping[str, Any], claim: str | None = None) -> list[tuple[str, Mapping[str, Any]]]:
+    """Return the claim and finding of each violation, or of each one of `claim`, the most informative first."""
+    found = [
+        (name, finding)
+        for name, result in (results.get("claims") or {}).items()
+        for finding in sorted(result.get("findings") or [], key=lambda finding: not finding.get("operations"))
+        if claim in (None, name) and finding.get("verdict") == "invalid"
+    ]
+    return sorted(found, key=lambda violation: rank(violation[0]))
+
+
+def chosen(results: Mapping[str, Any], claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:
     """Return the claim and finding of the violation to explain first, or None if there is none."""
-    claims = results.get("claims") or {}
-    for name in sorted(claims, key=rank):
-        found = [finding for finding in claims[name].get("findings") or [] if finding.get("verdict") == "invalid"]
-        if found:
-            return name, next((finding for finding in found if finding.get("operations")), found[0])
-    return None
-
-
-def found(results: Mapping[str, Any], claim: str, number: int) -> tuple[str, Mapping[str, Any]] | None:
-    """Return the `number`-th violation of a claim, counting from 1, or None if there are fewer."""
-    findings = ((results.get("claims") or {}).get(claim) or {}).get("findings") or []
-    violations = [finding for finding in findings if finding.get("verdict") == "invalid"]
-    return (claim, violations[number - 1]) if number <= len(violations) else None
+    return next(iter(violations(results, claim)), None)
 
 
 def explain_finding(

@@ -57,7 +57,7 @@ def test_what_is_said_for_all_holds_unless_one_says_something_else(tmp_path: Pat
         ("user: me", ": hosts: found nothing; expected a list of hosts"),
         ("- 192.0.2.1", ": found a list; expected fields: hosts, port, user"),
         ("hosts: [192.0.2.1]\nusr: me", ":2: usr: found an unknown field; expected one of hosts, port, user"),
-        ("hosts: [192.0.2.1, 192.0.2.1]", ":1: hosts[1]: found the address 192.0.2.1 of hosts[0] again; expected a"),
+        ("hosts: [192.0.2.1, 192.0.2.1]", ":1: hosts[1]: found the same address as hosts[0], 192.0.2.1; expected a"),
         (
             "hosts:\n  - 192.0.2.1\n  - {address: 192.0.2.2, node_address: 192.0.2.1}",
             ":3: hosts[1]: found the same node_address as hosts[0], 192.0.2.1; expected a different host for each node",
