@@ -1,4 +1,4 @@
-"""What an audit did not test, among the claims and faults that apply to its lock."""
+"""Lists the claims and faults that apply to an audited lock but were not tested."""
 
 from __future__ import annotations
 

@@ -87,7 +87,7 @@ def verify(folder: Path, signers: Path | None = None, identity: str | None = Non
         found.problems.append(str(problem))
         return found
     found.signed = key is not None
-    unchecked = f"not checked: key {key} could be anyone's; use --signers and --identity"
+    unchecked = f"key {key}, whose owner was not checked; use --signers and --identity"
     found.facts.append(
         ("signer", "none" if key is None else unchecked if signers is None else f"{identity}, key {key}")
     )

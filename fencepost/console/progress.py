@@ -89,7 +89,7 @@ class Progress:
         return self._clock() - (self._began if self._main_began is None else self._main_began)
 
     def line(self) -> str:
-        """Return the state as one line of plain text."""
+        """Return the run's progress as one line of plain text."""
         rates = ", ".join(f"{outcome} {self.counts[outcome]} ({self.rate(outcome):.0f}/s)" for outcome in OUTCOMES)
         return " · ".join(
             [

@@ -41,7 +41,7 @@ class Signature:
 
     @staticmethod
     def of(results: Mapping[str, Any], system: str, library: str = "") -> Signature | None:
-        """Return the signature of a run's main violation, or None if it has none."""
+        """Return the signature of the violation that `fencepost explain` shows first, or None if the run has none."""
         found = explanation.chosen(results)
         if found is None:
             return None

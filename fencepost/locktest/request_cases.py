@@ -78,7 +78,7 @@ def _lost(run: _Run) -> None:
 
 
 def _overtaken(run: _Run, faults: tuple[str, ...] = (FAULT,)) -> None:
-    """Add steps that deliver the held message late, after the competing client has acquired the lock.
+    """Add steps that deliver the delayed message only after the competing client has acquired the lock.
 
     If that client already holds the lock, the message is delivered after it has released.
     """

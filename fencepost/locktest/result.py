@@ -17,7 +17,7 @@ BASICS = "basic use"
 
 
 class State(StrEnum):
-    """The outcome of a case, or of a guarantee under a fault. Later members take precedence in `worst`."""
+    """The outcome of a test case, or of one guarantee under one fault. Members are ordered from best to worst."""
 
     NOT_EXERCISED = "not exercised"
     HELD = "held"

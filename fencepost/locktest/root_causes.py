@@ -1,4 +1,4 @@
-"""Attributes a violation to a request, so that the cases that expose one bug form one failure."""
+"""Attributes a violation to a request, so that all test cases that expose one bug are reported as one failure."""
 
 from __future__ import annotations
 

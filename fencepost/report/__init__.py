@@ -73,7 +73,7 @@ def templates() -> jinja2.Environment:
 
 
 def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) -> str:
-    """Return the page. `results` has the shape of `results.json`; `events` may be damaged or empty."""
+    """Return the HTML report. `results` has the shape of `results.json`; `events` may be damaged or empty."""
     calls = pair(events)
     end = max((event.time for event in events), default=0)
     drawn = lanes(grants_of(events, about.options or Options(about.clock_error)), _named(results))

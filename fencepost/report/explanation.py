@@ -112,7 +112,7 @@ class Explanation:
 
 @dataclass(slots=True)
 class _ExplanationBuilder:
-    """The calls and grants of a finding, and the steps collected so far."""
+    """The working state for one explanation: the finding's calls and grants, and the steps collected so far."""
 
     key: str | None
     calls: list[Call]
@@ -350,7 +350,7 @@ def _add_last_holder(scene: _ExplanationBuilder) -> None:
 
 
 def _role(roles: Mapping[int, str], call: Call) -> str:
-    """Return the end of a step's sentence, with the operation's role in the finding if it has one."""
+    """Return the end of a step's sentence: the operation's role in the violation, if any, and a full stop."""
     role = roles.get(call.invoke.index, "")
     return f" ({role})." if role else "."
 

@@ -109,7 +109,7 @@ def _repeated_tokens(operations: Sequence[Operation], holds: Iterable[Hold]) -> 
 
 
 def _number(acquire: Operation) -> int:
-    """Return a number that identifies a grant: its token, else its handle's number, else its acquire's index."""
+    """Return a number that identifies a grant: its token, the client's grant number, or the acquire's index."""
     assert acquire.completion is not None
     handle = (acquire.completion.value or {}).get("grant")
     return next(number for number in (acquire.token, handle, acquire.index) if type(number) is int)

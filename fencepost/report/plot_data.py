@@ -22,7 +22,7 @@ _NOT_FAULTS = frozenset({"leader", "phase", "ready", "counters", "clocks", "plac
 
 
 class Names:
-    """Assigns a number to each distinct value, so that the page's data stores it only once."""
+    """Assigns a number to each distinct value, so that the report's embedded JSON stores the value only once."""
 
     def __init__(self) -> None:
         self._numbers: dict[Hashable, int] = {}

@@ -22,7 +22,10 @@ LINES_MAX = 60
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A message, or a note over `source` if `target` is None. A `lost` message has no reply or an unknown outcome."""
+    """One line of the diagram: a message, or a note over `source` if `target` is None.
+
+    A `lost` message has no reply or an unknown outcome.
+    """
 
     kind: Literal["call", "answer", "lost", "note"]
     source: str
@@ -31,9 +34,10 @@ class Line:
 
 
 def diagram_lines(events: Sequence[Event], finding: Finding) -> list[Line]:
-    """Return the diagram's lines: the finding's operations, their tokens' acquires, and the key's calls between.
+    """Return the lines of the sequence diagram for a finding.
 
-    Only the last `LINES_MAX` lines are kept.
+    They show the finding's operations, the acquires that got their tokens, and other calls on the key in between. Only
+    the last `LINES_MAX` lines are kept.
     """
     cited = {operation.index: operation.token for operation in finding.operations}
     tokens = set(cited.values()) - {None}

@@ -148,7 +148,7 @@ def _next(row: Row, position: int, story: Explanation) -> int:
 
 
 def _label(bar: Bar, left: float, width: float, top: int, until: float) -> Iterator[str]:
-    """Yield a bar's label inside it or, failing that, after it. If neither fits, only the tooltip remains."""
+    """Yield the SVG for a bar's label, inside the bar or else after it. If neither fits, only the tooltip remains."""
     needed, y = len(bar.words) * CHARACTER, top + BAR[bar.kind] / 2 + 5
     if needed + 12 <= width:
         inside = ' class="inside"' if bar.kind is Kind.HELD else ""

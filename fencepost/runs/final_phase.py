@@ -173,7 +173,10 @@ class FinalPhase:
             )
 
     async def _round(self, clients: Interpreter, takers: Mapping[str, int], *, released: bool = True) -> bool:
-        """Have each key acquired and released by its thread in `takers`. Return whether to run further rounds."""
+        """Acquire and release each key once, on the client thread that `takers` gives for it.
+
+        Return whether to run further rounds.
+        """
         time = asyncio.get_running_loop().time
         began, pending = time(), dict(takers)
         raised: defaultdict[str, list[float]] = defaultdict(list)

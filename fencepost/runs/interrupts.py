@@ -130,7 +130,7 @@ def watchdog(budget_s: float, log: Path) -> Iterator[None]:
 
 @contextlib.contextmanager
 def terminable() -> Iterator[None]:
-    """Make SIGTERM and SIGHUP raise KeyboardInterrupt, for the phases that have no signal handlers."""
+    """Within the block, make SIGTERM and SIGHUP raise KeyboardInterrupt, as Ctrl-C does."""
 
     def interrupt(number: int, frame: object) -> None:  # noqa: ARG001
         raise KeyboardInterrupt(signal.Signals(number).name)

@@ -153,7 +153,10 @@ class Provenance:
         return [Subject.of_path("file", first), *helpers]
 
     def _as_first_recorded(self, component: Subject) -> Subject:
-        """On a replay from stored code, return the component as the original run recorded it, with its commit."""
+        """When reproducing a run from its stored code, return the original run's record of `component`.
+
+        Unlike the stored copy, that record has the Git commit.
+        """
         earlier = adapters.replayed(self.scenario)
         if earlier is None or component.kind not in ("wheel", "file") or not adapters.uses_stored_code(self.scenario):
             return component

@@ -31,7 +31,7 @@ logger = logging.getLogger(__name__)
 
 
 def is_needed(scenario: Scenario) -> bool:
-    """Return whether this local run needs, and can gain, namespace privileges by forking."""
+    """Return whether the run needs network namespaces and can create them only by forking into a user namespace."""
     wanted = scenario.place == "local" and scenario.network != PROXIES
     return wanted and not privileges.held() and privileges.unsupported() is None
 

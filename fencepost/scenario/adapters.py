@@ -190,7 +190,7 @@ def find(name: str, scenario: Path | None) -> Adapter:
 
 
 def moved(scenario: Scenario, target: Path) -> Scenario:
-    """Return the scenario with an adapter name that still resolves from a scenario file at `target`."""
+    """Return the scenario with its adapter path rewritten, so that it can be saved at `target` and still load."""
     found, folder = of(scenario), target.resolve().parent
     if found is None or found.root == SHIPPED.resolve():
         return scenario

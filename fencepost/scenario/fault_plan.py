@@ -1,4 +1,4 @@
-"""Derives a scenario's fault schedule, and the capabilities that its faults need and its place offers."""
+"""Derives a scenario's fault schedule, and which fault capabilities, such as killing nodes, it needs and has."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ def capabilities(scenario: Scenario) -> frozenset[Capability]:
 
 
 def harness_capabilities(place: str, *, library: bool) -> frozenset[Capability]:
-    """Return the fault capabilities that the harness adds to those of a place. Raises UnknownNameError.
+    """Return the fault capabilities that the harness itself provides, such as dropping replies.
 
-    `library` is whether the run tests a library, whose client processes can be targeted.
+    `library` is whether the run tests a library, whose client processes can be targeted. Raises UnknownNameError.
     """
     replies = [] if places.loop_factory(place) is not None else [Capability.LOSE_REPLIES]
     return frozenset([*replies, *([Capability.HAVE_CLIENT_PROCESSES] if library else [])])
 
 
 def lacking_features(scenario: Scenario) -> Mapping[Capability, Feature]:
-    """Map each capability that the place cannot use to the feature that the system lacks. Raises UnknownNameError."""
+    """Map each unusable fault capability to the feature that the system lacks for it. Raises UnknownNameError."""
     system = systems.create(scenario.system, scenario.mutant)
     return lacking(places.capabilities(scenario.place, scenario.deployment), system)
 

@@ -41,7 +41,7 @@ class Expectation:
 
 
 def _excusable(result: ClaimResult) -> bool:
-    """Return whether broken assumptions are the only reason why the claim is not valid."""
+    """Return whether the claim is unknown only because a fault broke one of its assumptions."""
     doubts = [finding for finding in result.findings if finding.verdict is not Verdict.VALID]
     broken = all(finding.data.get("kind") == ASSUMPTION_BROKEN for finding in doubts)
     return result.verdict is Verdict.UNKNOWN and broken

@@ -48,7 +48,7 @@ def source_folders(run: RunFolder, part: str) -> list[Path]:
 
 
 def run_containing(root: Path) -> RunFolder | None:
-    """Return the run directory or finding that stores `root` as its copy of the code, or None if there is none."""
+    """Return the run or finding directory whose stored code is the directory `root`, or None if there is none."""
     run = RunFolder(root.parent.parent)
     return run if root.parent == run.code and run.versions.is_file() else None
 

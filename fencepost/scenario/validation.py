@@ -185,7 +185,7 @@ def _sharing(scenario: Scenario) -> Iterator[RuleViolation]:
         promised = adapters.promises(scenario)
         if promised is None or not promised.shared:
             found = f"{scenario.workload.kind} for a lock without readers"
-            remedy = "another kind, or an adapter that has acquire_shared (`fencepost docs libraries`)"
+            remedy = "another workload, or an adapter with acquire_shared (`fencepost docs libraries`)"
             yield RuleViolation("workload.kind", found, remedy, ("library", "system"))
 
 

@@ -57,7 +57,10 @@ def _short_timeouts(scenario: Scenario, draws: random.Random) -> Scenario:
 
 
 def _waits_of_one_lease(scenario: Scenario, draws: random.Random) -> Scenario:
-    """Make many clients wait exactly one lease, on nodes that process due events in batches."""
+    """Make many clients wait for exactly one lease, so that their timeouts coincide with its expiry.
+
+    The nodes also process due events in batches.
+    """
     spec = scenario.workload
     patient = replace(
         spec,
@@ -70,7 +73,7 @@ def _waits_of_one_lease(scenario: Scenario, draws: random.Random) -> Scenario:
 
 
 def _late(scenario: Scenario, draws: random.Random) -> Scenario:
-    """Deliver duplicate messages very late."""
+    """Make the simulated network deliver duplicates of messages long after the originals."""
     return _with_simulation(scenario, late=draws.choice((0.02, 0.2)))
 
 

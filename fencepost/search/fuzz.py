@@ -62,7 +62,7 @@ class Job:
 
 @dataclass(frozen=True, slots=True)
 class JobResult:
-    """The result of a job. `failure` describes a harness failure."""
+    """The result of one fuzzing run. `failure` describes a harness failure."""
 
     scenario: str
     seed: int

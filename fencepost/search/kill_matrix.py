@@ -189,7 +189,7 @@ def search_mutant(
 
 
 def _headline(message: str) -> str:
-    """Return a message's first line for the published table. The rest is specific to one run and machine."""
+    """Return a message's first line, for the kill matrix. The other lines are specific to one run and machine."""
     return message.partition("\n")[0].removesuffix(":")
 
 
@@ -356,7 +356,7 @@ def table(found: Sequence[Row], seeds: int) -> str:
     if missing := sorted(set(MUTANTS) - {row.mutant for row in found}):
         names = ", ".join(f"`{name}`" for name in missing)
         lines += ["", *textwrap.wrap(f"Not searched for this page: {names}.", 120, break_on_hyphens=False)]
-    lines += ["", "## Runs that a scenario needs", ""]
+    lines += ["", "## Runs needed per scenario", ""]
     lines += [
         "The runs needed to detect the scenario's hardest mutant, which is its `weight` in the suite `nightly`.",
         "",

@@ -55,7 +55,7 @@ CALM_MS = 12_000
 
 @dataclass(frozen=True, slots=True)
 class Profile:
-    """A workload profile.
+    """One of the workload profiles that library fuzzing rotates through.
 
     `overrun` is the fraction of holders that keep working after their lease expires. `calm_ms` delays the first fault,
     because waits that overlap a fault are not judged.

@@ -263,7 +263,7 @@ def made_explicit(run: Simulated) -> Iterator[Scenario]:
 
 
 def steps_as_taken(run: Simulated) -> Iterator[Scenario]:
-    """Move delayed steps to the times at which they actually ran, so that the cause of the delay can be removed.
+    """Reschedule scripted steps that ran late to their actual times, so that the cause of the delay can be removed.
 
     This applies only to long delays, since `simpler_steps` would undo short ones.
     """
@@ -311,7 +311,7 @@ def steps_of(events: Sequence[Event], clients: int, grain_ns: int) -> tuple[Step
 
 
 def far_fewer_steps(run: Simulated) -> Iterator[Scenario]:
-    """Keep only the steps that the finding cites, only those on its key, or a sample of a long list."""
+    """Yield much shorter scripts: only the steps that the violation cites, only those on its key, or a sample."""
     steps = run.scenario.workload.steps
     if steps is None:
         return
@@ -364,7 +364,7 @@ def finding(run: Simulated) -> Finding | None:
 
 
 def _over_s(finding: Finding) -> float:
-    """Return when the finding's last operation ended, or infinity if it cites none."""
+    """Return the time in seconds at which the finding's last operation ended, or infinity if it cites none."""
     return max((_end_s(one) for one in finding.operations), default=math.inf)
 
 
@@ -465,7 +465,7 @@ def simpler_steps(run: Simulated) -> Iterator[Scenario]:
 
 
 def _below(number: int) -> Iterator[int]:
-    """Yield smaller numbers to try, from 1 up to `number` - 1."""
+    """Yield a few values below `number` to try instead of it, in increasing order from 1 to `number` - 1."""
     tried = set()
     for smaller in (1, number // 4, number // 2, number * 3 // 4, number - 1):
         if 1 <= smaller < number and smaller not in tried:

@@ -85,7 +85,7 @@ def all_seeds(first: int = 0) -> Iterator[int]:
 
 
 def _with_bounds_for(own: Sequence[FaultSpec], drawn: Scenario) -> Scenario:
-    """Drop the limits on leader changes and late expiry if the variant has faults beyond the scenario's `own`.
+    """Drop the limits on leader changes and late lease expiry if the variant adds faults to the scenario's `own`.
 
     Those limits hold only for the original faults: a lease cannot expire without a majority, and a restarted node
     restarts its countdown.

@@ -69,7 +69,7 @@ def conclude(
 
 
 def announce(command: str, found: SuiteFindings, findings: Path) -> Iterator[str]:
-    """Pass each unannounced finding to a shell command as JSON. Yield a warning for each failure."""
+    """Run the `--on-new` command for each new finding, passing it as JSON. Yield a warning for each failure."""
     for finding in found.known:
         if not finding.unannounced:
             continue

@@ -115,7 +115,7 @@ class Journal:
 
 @dataclass(frozen=True, slots=True)
 class PastSuiteRun:
-    """A past suite run, with the number of its runs that passed."""
+    """A summary of an earlier suite run: how many of its scenario runs passed."""
 
     name: str
     time: str

@@ -25,7 +25,7 @@ RED_WEIGHT = 4
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """The `number`-th run of a suite. `place` is the zero-based index of its entry."""
+    """The `number`-th run of a suite. `place` is the zero-based index of its scenario in the suite's list."""
 
     number: int
     place: int

@@ -221,7 +221,7 @@ class Pages:
 
 
 def _wanted(request: Request, names: Sequence[str]) -> dict[str, str]:
-    """Return these query parameters, empty where they are absent."""
+    """Return the request's query parameters with these names, with "" for any that are absent."""
     return {name: request.query_params.get(name, "") for name in names}
 
 

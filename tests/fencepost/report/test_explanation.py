@@ -236,12 +236,17 @@ def test_explain_tells_of_a_history_and_of_none(tmp_path):
 @pytest.mark.slow
 def test_explain_selects_a_violation_and_never_denies_one(tmp_path):
     violated = written(tmp_path / "violated.jsonl", two_holders().events())
-    assert json.loads(fencepost("explain", violated, "--finding", "2", "--json").stdout)["claim"] == "linearizable"
-    beyond = fencepost("explain", violated, "--claim", "mutual-exclusion", "--finding", "2")
+    beyond = fencepost("explain", violated, "--finding", "2")
     assert (beyond.returncode, "expected at most 1" in beyond.stderr) == (254, True)
     assert fencepost("explain", violated, "--claim", "mutual-exlusion").returncode == 254
     other = fencepost("explain", violated, "--claim", "fencing")
     assert (other.returncode, "fencing was not violated" in " ".join(other.stdout.split())) == (0, True)
+    script = Script()
+    for turn in range(3):
+        script.at(turn * 2000, turn, "invoke", "acquire", {"lease_ms": 1000}, key="k1", node="n1")
+        script.at(turn * 2000 + 5, turn, "ok", "acquire", {"token": 100 - turn}, key="k1", node="n1")
+    falling = written(tmp_path / "falling.jsonl", script.events())
+    assert "smaller token: 98" in fencepost("explain", falling, "--finding", "2").stdout
 
 
 def test_grants_that_never_met_are_not_drawn_as_if_they_had(tmp_path):
