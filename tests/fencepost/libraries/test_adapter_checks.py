@@ -73,4 +73,4 @@ def test_the_promise_that_fits_is_advised(
 
     (answer,) = loop.run_until_complete(answers())
     assert answer.mark is (adapter_checks.Mark.WRONG if advised else adapter_checks.Mark.FINE)
-    assert answer.found.endswith(f'`promises = {{"lease": "{advised}"}}` fits') is bool(advised)
+    assert answer.found.endswith(f'set `promises = {{"lease": "{advised}"}}`') is bool(advised)
