@@ -1,8 +1,8 @@
 """Monitors a running cluster's leaders, counters and clocks.
 
 Each node is polled independently, so a paused node does not delay the others. A place that can inspect its nodes
-directly needs no requests. A clock reading is compared with our clock at the midpoint of the request. Only changes in
-that offset matter, because clocks have arbitrary origins.
+directly needs no requests. A clock reading is compared with the harness's clock at the midpoint of the request. Only
+changes in that offset matter, because clocks have arbitrary origins.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ PER_NODE = frozenset({"snapshots"})
 
 
 class _Reading(NamedTuple):
-    """The offsets of a node's clocks from ours, by sample field.
+    """The offsets of a node's clocks from the harness's clock, keyed by field name in a clock sample.
 
     They are measured against the midpoint of the request, so `error_ns` is half of the round-trip time.
     """
@@ -45,8 +45,11 @@ class _Reading(NamedTuple):
 
 
 class ClockSamples:
-    """Tracks each node's clock drift. A sample compares the fastest reading since the previous sample with the fastest
-    one before the first sample."""
+    """Tracks each node's clock drift since the start of the run.
+
+    Each sample uses the reading with the shortest round trip since the previous sample, which is the most precise. The
+    baseline is the most precise reading before the first sample.
+    """
 
     def __init__(self) -> None:
         self._first: dict[str, _Reading] = {}

@@ -1,6 +1,6 @@
-"""Dense fault schedules for runs of a few seconds. Each fault repeats or lasts throughout, so that all overlap.
+"""Dense fault schedules for runs of a few seconds. Each fault repeats or lasts throughout, so they overlap.
 
-None violates the assumptions of a replicated service, and all work with three nodes.
+None of these faults violates the assumptions of a replicated service, and all work with three nodes.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@
 `undo` reverts only this fault and leaves other active ones in place. `confirm` returns evidence of healing, or says
 what could not be verified. Other faults may start and end between `apply` and `undo`.
 
-Evidence and skip reasons are recorded in the history. Simulated histories must stay byte-identical across releases, so
-do not reword text that a simulation can produce.
+Evidence and skip reasons are recorded in the history. Rewording them changes the digests of simulated histories; see
+CONTRIBUTING.md.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class FaultInjector(Protocol):
 
 @runtime_checkable
 class SupportsLateEvidence(Protocol):
-    """An injector whose evidence of a fault's effect may be slow, but is independent of other faults.
+    """An injector that may need a long time to verify its fault, and that other faults cannot disturb meanwhile.
 
     If `patient` is set, other faults start and heal without waiting for this injector.
     """
@@ -79,4 +79,4 @@ class SupportsClientTimeout(Protocol):
     """An injector whose fault can last `until: timeout`."""
 
     async def client_timeout(self, fault: Fault) -> None:
-        """Return when the client has stopped waiting for the affected message."""
+        """Wait until the client has stopped waiting for the affected message."""

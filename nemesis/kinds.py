@@ -15,7 +15,7 @@ from cluster.places.base import Capability, Clock
 
 
 class Form(StrEnum):
-    """A parameter's syntax. The comments give the parsed value."""
+    """The syntax of a fault parameter in a scenario file. Each member's comment gives its parsed type."""
 
     SPAN = "a duration or a range of whole milliseconds"  # (low, high) in milliseconds
     STEP = "a duration with a sign"  # nanoseconds, not 0
@@ -34,7 +34,7 @@ class Form(StrEnum):
 
 
 class TargetType(StrEnum):
-    """What a kind of fault targets."""
+    """What a kind of fault acts on, such as nodes, links or clients."""
 
     LINKS = "links"  # given as a shape, a target's links, or explicit cuts
     NODES = "nodes"

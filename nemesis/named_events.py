@@ -1,7 +1,7 @@
-"""Named events by which steps and faults follow one another instead of the clock.
+"""Named signals that let a scripted step or a fault wait for another one, rather than for a fixed time.
 
 A step with the id X signals `X.started` and, when it has finished, `X`. A fault with the id F signals `F` when it has
-taken effect and `F.healed` when it is over. A skipped step or fault gives both signals, so nothing waits forever.
+taken effect and `F.healed` when it is over. A skipped step or fault emits both signals, so nothing waits forever.
 """
 
 from __future__ import annotations
@@ -33,6 +33,6 @@ class Signals:
         return self._events[name].is_set()
 
     async def wait(self, names: Iterable[str]) -> None:
-        """Wait until all the named signals have been given."""
+        """Wait until all the named signals have been emitted."""
         for name in names:
             await self._events[name].wait()

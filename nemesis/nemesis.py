@@ -59,7 +59,7 @@ class Recorder(Protocol):
 
 @dataclass(slots=True)
 class Active:
-    """A fault that may be in effect, since `since_ns` of the recorder's clock."""
+    """A fault that may be in effect, and the time at which it began (`since_ns`, on the history's clock)."""
 
     fault: Fault
     since_ns: int
@@ -126,7 +126,7 @@ class Nemesis:
         return (*map(self._resolve, timed), *kept.values())
 
     async def run(self) -> None:
-        """Run the whole plan; ends when the last fault is healed. Raises PlaceError when something can't be healed."""
+        """Run the whole plan, until the last fault is healed. Raises PlaceError if a fault cannot be healed."""
         self._started_ns = self._clock()
         try:
             async with asyncio.TaskGroup() as group:
@@ -163,7 +163,7 @@ class Nemesis:
                 if planned.start_ns:
                     await asyncio.sleep(planned.start_ns / 1e9)
         except TimeoutError:
-            reason = f"the time limit came while it waited for {', '.join(planned.spec.waits_for)}"
+            reason = f"the run reached its time limit while the fault waited for {', '.join(planned.spec.waits_for)}"
             self._record_action(planned.id, planned.spec.fault, "skipped", reason=reason)
             return False
         return True
@@ -212,7 +212,7 @@ class Nemesis:
             await asyncio.sleep(HEAL_RETRY_S)
 
     def _turn(self, injector: FaultInjector) -> contextlib.AbstractAsyncContextManager[object]:
-        """Return the lock that makes injections and healings run one at a time; a no-op for a `patient` injector."""
+        """Return the lock that serialises injections and healings; a no-op if the injector needs no serialisation."""
         return (
             contextlib.nullcontext() if isinstance(injector, SupportsLateEvidence) and injector.patient else self._step
         )
@@ -236,7 +236,10 @@ class Nemesis:
             return False
         except asyncio.CancelledError:
             self._record_action(
-                planned.id, planned.spec.fault, "skipped", reason="the run ended before its `when` condition held"
+                planned.id,
+                planned.spec.fault,
+                "skipped",
+                reason="the run ended before the fault's `when` trigger fired",
             )
             raise
         self._moments[planned.id] = seen
@@ -266,7 +269,7 @@ class Nemesis:
             async with asyncio.timeout(STEP_BUDGET_S):
                 evidence = await injector.apply(fault)
         except (Skipped, PlaceError, TimeoutError) as problem:
-            reason = str(problem) or f"not applied within {STEP_BUDGET_S:g} s"
+            reason = str(problem) or f"the fault was not applied within {STEP_BUDGET_S:g} s"
             self._record_fault(fault, "skipped", reason=reason)
             with contextlib.suppress(PlaceError):  # `_inject_and_heal` retries
                 await self._heal([fault])
@@ -277,7 +280,7 @@ class Nemesis:
         return True
 
     async def _change(self, step: Coroutine[Any, Any, Any]) -> Any:
-        """Run a step that changes the cluster, to its end even when the caller is cancelled."""
+        """Run a step that changes the cluster, and let it finish even if the caller is cancelled."""
         task = asyncio.create_task(step)
         self._unfinished.add(task)
         task.add_done_callback(self._unfinished.discard)
@@ -317,7 +320,7 @@ class Nemesis:
             async with asyncio.timeout(HEAL_BUDGET_S):
                 await self._injectors[fault.kind].undo(fault)
         except (PlaceError, TimeoutError) as problem:
-            return f"{fault.summary} could not be healed: {str(problem) or f'not within {HEAL_BUDGET_S:g} s'}"
+            return f"{fault.summary} could not be healed: {str(problem) or f'timed out after {HEAL_BUDGET_S:g} s'}"
         self._ledger.write(Entry(fault.id, fault.kind, "healed"))
         self._active.pop(fault.id, None)
         if fault.id in self._done:
@@ -329,7 +332,7 @@ class Nemesis:
             async with asyncio.timeout(CONFIRM_BUDGET_S):
                 return await self._injectors[fault.kind].confirm(fault)
         except (PlaceError, TimeoutError) as problem:
-            return f"undone, but not shown to be: {str(problem) or f'no evidence within {CONFIRM_BUDGET_S:g} s'}"
+            return f"the fault was undone, but its healing check failed: {str(problem) or f'no evidence within {CONFIRM_BUDGET_S:g} s'}"
 
     # ---- recording
 

@@ -1,4 +1,7 @@
-"""The shapes of partitions, as sets of links to cut. Pure; `nemesis.spec.SHAPES` says how many nodes each needs."""
+"""Pure functions that return the links to cut for each partition shape.
+
+`nemesis.spec.SHAPES` gives the number of nodes that each shape needs.
+"""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ class Planned:
     stream: str
 
     def draws(self) -> random.Random:
-        """Return a fresh generator for this injection's random stream."""
+        """Return a new random generator for this injection's random stream."""
         # A string seed, unlike `hash`, is the same in every process.
         return random.Random(self.stream)
 

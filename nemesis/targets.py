@@ -47,7 +47,7 @@ def choose(
     if not isinstance(target, str):
         return tuple(target)
     if target in LEADER_TARGETS and leader is None:
-        raise NoTargetError("no node leads")
+        raise NoTargetError("the cluster has no leader")
     if target == "leader":
         assert leader is not None
         return (leader,)
@@ -57,7 +57,7 @@ def choose(
     sizes = {"minority": minority(len(nodes)), "majority": majority(len(nodes)), "all": len(nodes)}
     drawn = draws.sample(pool, min(sizes.get(target, 1), len(pool)))
     if not drawn:
-        raise NoTargetError(f"no node is left for the target {target}")
+        raise NoTargetError(f"no available node matches the target {target}")
     return tuple(node for node in nodes if node in drawn)
 
 
@@ -98,7 +98,7 @@ async def find_leader(place: Place, nodes: Collection[str], budget_s: float = LE
 
 
 async def ask_node(place: Place, node: str, timeout: float) -> NodeStatus:
-    """Return a node's status, with the place's name for it if it reports none. Raises NodeUnreachable."""
+    """Return a node's status, filling in its name if the node reports none. Raises NodeUnreachable."""
     status = await place.system.status(place.address(node), timeout)
     return status if status.id else msgspec.structs.replace(status, id=node)
 

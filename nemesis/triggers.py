@@ -29,13 +29,13 @@ async def await_trigger(place: Place, nodes: Sequence[str], wanted: Trigger) -> 
                 return await _line(place, nodes, re.compile(wanted.log.encode()))
             return await _growth(place, nodes, wanted.counter or "", wanted.grows)
     except TimeoutError:
-        what = f"no log had {wanted.log!r}" if wanted.log is not None else f"{wanted.counter} did not grow"
+        what = f"no log line matched {wanted.log!r}" if wanted.log is not None else f"{wanted.counter} did not increase"
         raise Skipped(f"{what} within {TRIGGER_BUDGET_S:g} s") from None
 
 
 async def _line(place: Place, nodes: Sequence[str], pattern: re.Pattern[bytes]) -> str:
     if not isinstance(place, ReadsLogs):
-        raise Skipped("the logs of nodes can't be read at this place while they run")
+        raise Skipped("a log trigger needs the logs of running nodes, which this place cannot read")
     offsets = dict.fromkeys(nodes, -1)
     rests = dict.fromkeys(nodes, b"")
     while True:
@@ -54,7 +54,7 @@ async def _growth(place: Place, nodes: Sequence[str], counter: str, grows: int) 
         for status in await ask_all(place, nodes):
             if counter not in status.counters:
                 known = ", ".join(status.counters) or "none"
-                raise Skipped(f"{status.id} has no counter {counter}; it counts {known}")
+                raise Skipped(f"{status.id} has no counter {counter}; its counters are: {known}")
             count = status.counters[counter]
             if count - first.setdefault((status.id, status.incarnation), count) >= grows:
                 return f"{counter} of {status.id} grew to {count}"

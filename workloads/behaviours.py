@@ -23,7 +23,7 @@ OBSERVATIONS = frozenset({"held", "not-held"})
 
 
 class Step(msgspec.Struct, frozen=True):
-    """One call, made `after_ns` after the previous step ended. `attempt` counts retries from 0."""
+    """One call in a client's turn, made `after_ns` after the previous step ended. `attempt` counts retries from 0."""
 
     f: str
     key: str
@@ -36,11 +36,13 @@ Agenda = tuple[Step, ...]
 
 
 class Behaviour(Protocol):
-    """The logic of one kind of client. Each turn has its own `seed`."""
+    """The logic of one kind of client: which calls it makes in each turn, such as one acquire and its release.
+
+    Each turn has its own `seed`.
+    """
 
     def begin(self, seed: Seed, turn: int) -> Agenda | None:
-        """Return the first steps, at least one, of the turn numbered `turn` (from 0); None if there are no more
-        turns."""
+        """Return the initial steps (at least one) of turn number `turn`, counted from 0; None if no turns remain."""
 
     def react(self, seed: Seed, agenda: Agenda, event: Event) -> Agenda:
         """Return the remaining steps after `event` completed the first step of `agenda` as `ok` or `fail`."""
@@ -66,7 +68,7 @@ def client(behaviour: Behaviour, seed: Seed) -> Generator:
 def names(event: Event) -> dict[str, Any] | None:
     """Return the fields that identify the event's grant: its fencing token, the testbed's grant number, or both.
 
-    Return None if the event is no grant, or if the grant has no identifier, which is left for the checker to judge.
+    Return None if the event is not a grant, or if the grant has no identifier, which is left for the checker to judge.
     """
     if event.f != "acquire" or event.type != "ok" or event.value == {"token": None}:
         return None

@@ -47,7 +47,7 @@ def recovery(spec: WorkloadSpec, threads: Sequence[int], longest_ms: int | None 
 
 
 def per_thread_steps(steps: Sequence[tuple[int, Step]]) -> Generator:
-    """Return a generator in which each thread takes its steps in order, and at once releases what it is granted."""
+    """Return a generator in which each thread runs its steps in order and immediately releases any lock it gets."""
     own: dict[int, list[Generator]] = {}
     for thread, step in steps:
         own.setdefault(thread, []).append(client(_Final(step.key, step), Seed(0)))

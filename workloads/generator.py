@@ -84,7 +84,7 @@ class Context(msgspec.Struct, frozen=True):
     processes: tuple[int, ...]
 
     def thread_of(self, event: Event) -> int | None:
-        """Return the thread of a client's event; None for any other event."""
+        """Return the thread that produced a client's event; None for any other event."""
         return event.process % len(self.processes) if isinstance(event.process, int) else None
 
     def only(self, thread: int) -> Context:
@@ -112,7 +112,7 @@ Answer = tuple[Op | Wait | None, Generator]
 
 @dataclass(frozen=True, slots=True)
 class Nothing:
-    """The exhausted generator."""
+    """A generator that is already exhausted and emits no ops."""
 
     def op(self, ctx: Context) -> Answer:
         return None, self

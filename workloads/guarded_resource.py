@@ -23,7 +23,10 @@ UNGUARDED: dict[str, Any] = {"guarded": False}
 
 @dataclass(frozen=True, slots=True)
 class GuardedResource:
-    """The behaviour of one client. Thread t writes t, t + threads, t + 2 * threads, ..., so all values are unique."""
+    """The behaviour of one `guarded-resource` client.
+
+    Thread t writes the values t, t + threads, t + 2 * threads, ..., so all values are unique.
+    """
 
     spec: WorkloadSpec
     thread: int
@@ -54,7 +57,10 @@ class GuardedResource:
         return self._hold(seed, left, grant)
 
     def _hold(self, seed: Seed, work: Agenda, grant: dict[str, Any]) -> Agenda:
-        """Return the steps `work` with the grant's identifiers, and the hold time split before and after the writes."""
+        """Return the steps in `work`, tagged with the grant's identifiers and with pauses added.
+
+        The hold time is split at random into a pause before the writes and a pause after them.
+        """
         hold_ms = seed.split("hold").between(*self.spec.hold_ms)
         before_ms = seed.split("before").between(0, hold_ms)
         after_ms = hold_ms - before_ms

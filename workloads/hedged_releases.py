@@ -21,7 +21,10 @@ HEDGED_SHARE = 0.5
 
 @dataclass(frozen=True, slots=True)
 class Hedged:
-    """Runs `inner` on the thread `first`, and repeats a share of its releases on `second`. `seen` counts releases."""
+    """A generator that runs `inner` on thread `first`, and repeats a fraction of its releases on thread `second`.
+
+    `seen` counts the releases so far.
+    """
 
     inner: Generator
     first: int

@@ -19,7 +19,7 @@ HOLDERS_EVERY = 3
 
 @dataclass(frozen=True, slots=True)
 class HolderQueries:
-    """The behaviour of one client. Threads 0, 3, 6, ... acquire locks."""
+    """The behaviour of one `holder-queries` client. Threads 0, 3, 6, ... acquire locks; the others inspect them."""
 
     spec: WorkloadSpec
     thread: int

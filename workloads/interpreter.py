@@ -77,7 +77,7 @@ class HarnessError(Exception):
 
 @dataclass(slots=True)
 class _Worker:
-    """One thread's client. `refused` counts consecutive failures to connect."""
+    """The client connection of one thread. `refused` counts consecutive failures to connect."""
 
     node: str
     client: LockClient | None = None
@@ -89,7 +89,7 @@ class _Worker:
 
 @runtime_checkable
 class ProcessBackedClient(Protocol):
-    """A client with a process of its own, whose locks may end with it."""
+    """A client that runs in its own OS process, so that its locks may be lost when that process exits."""
 
     @property
     def gone(self) -> bool: ...
@@ -338,10 +338,10 @@ class Interpreter:
         self._record_notices()
 
     def _record_notices(self) -> None:
-        """Record the grants that a library reported as lost without being asked.
+        """Record libraries' unsolicited notifications of lost locks.
 
-        A report that overtakes the completion of its acquire waits for that completion. A report during an open `lost`
-        call on the same key waits too, because it would look like that call's completion.
+        A notification that overtakes the completion of its acquire waits for that completion. One that arrives during
+        an open `lost` call on the same key waits too, because it would look like that call's completion.
         """
         for thread, grants in self._grants.items():
             call = self._dispatcher.outstanding.get(thread)
@@ -372,7 +372,7 @@ class Interpreter:
         if worker.call is not None and not worker.call.done():
             worker.call.cancel()
             worker.call = None
-            self._complain(f"{op.f} did not end within {limit_s:g} s")
+            self._complain(f"a client's {op.f} call did not return within {limit_s:g} s")
             self._deliver(_Completion(op.thread, Outcome("info", error=UNENDING)))
 
     async def _drain(self) -> None:

@@ -97,7 +97,7 @@ OUTLASTED_MS_MAX = 600_000
 
 
 def longest_lease_ms(spec: WorkloadSpec) -> int:
-    """Return the longest lease (ms) that the final phase must wait for; 0 if that wait would be too long.
+    """Return the longest lease (ms) that the final phase must wait out; 0 if that would take too long.
 
     With 0, a lock must be free in the final phase, unless the history shows a possible holder.
     """
@@ -145,7 +145,7 @@ def build(
 
 
 def _pair(threads: Sequence[int], one: Callable[[int], Generator], root: Seed) -> tuple[Sequence[int], Generator]:
-    """Return `threads` and a generator in which the second repeats the first one's releases, if there is a second."""
+    """Return `threads` and their generator. The second thread, if any, repeats the releases of the first."""
     first = threads[0]
     if len(threads) == 1:
         return threads, one(first)

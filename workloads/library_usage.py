@@ -31,7 +31,10 @@ READERS_SHARE = 0.7
 
 @dataclass(frozen=True, slots=True)
 class Worker:
-    """The behaviour of one worker. `several`: half of the holders acquire a second lock. `shares`: some are readers."""
+    """The behaviour of one `worker` client.
+
+    With `several`, half of the holders acquire a second lock. With `shares`, some acquire the lock as readers.
+    """
 
     spec: WorkloadSpec
     several: bool = False

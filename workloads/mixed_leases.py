@@ -22,7 +22,10 @@ LONG_SHARE = 0.3
 
 @dataclass(frozen=True, slots=True)
 class MixedLeases:
-    """The behaviour of one client. A long lease is held no longer than a short one, or else is never released."""
+    """The behaviour of one `mixed-leases` client.
+
+    A lock with a long lease is either released as quickly as one with a short lease, or never released.
+    """
 
     spec: WorkloadSpec
 

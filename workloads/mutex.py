@@ -61,7 +61,7 @@ def overrun_ms(spec: WorkloadSpec, seed: Seed) -> int:
 
 
 def release_again(done: Step, event: Event) -> Agenda:
-    """Return a retry of the release, if it certainly had no effect and revealed nothing about the lock."""
+    """Return a step that retries a failed release, if it had no effect and revealed nothing about the lock."""
     unsent = event.type == "fail" and event.error not in OBSERVATIONS and event.error != UNABLE
     if not unsent or done.attempt + 1 >= RELEASE_ATTEMPTS_MAX:
         return ()

@@ -79,7 +79,7 @@ class Dispatcher:
         return self._frozen
 
     def freeze(self, threads: Collection[int]) -> None:
-        """Give these threads no new ops until `thaw`. Their open ops may still complete."""
+        """Pause these threads: assign them no new ops until `thaw` is called. Their open ops may still complete."""
         self._frozen |= frozenset(threads)
 
     def thaw(self, threads: Collection[int]) -> None:
@@ -107,12 +107,14 @@ class Dispatcher:
         if self._resting:
             answer = earliest(answer, Wait(self._resting[0][0]))
         if answer.until_ns is None and not self._open and not self._frozen:
-            raise WorkloadError("the workload waits for an event while no operation is open")
+            raise WorkloadError("the workload is deadlocked: it waits for an event, but no operation is open")
         return answer
 
     def complete(self, thread: int, outcome: Outcome, now: int, *, rest_ns: int = 0) -> Event:
-        """Record the outcome of the thread's open op, and free the thread after `rest_ns`. `info` retires its
-        process."""
+        """Record the outcome of the thread's open op, and free the thread after `rest_ns`.
+
+        After an `info` outcome the thread gets a new process number, as in Jepsen.
+        """
         op = self._open.pop(thread)
         event = self._write(op, outcome.type, outcome.value, outcome.error)
         if outcome.type == "info":
@@ -135,7 +137,7 @@ class Dispatcher:
         self.notify(now, event)
 
     def notice(self, grant: Op) -> None:
-        """Record that a library reported a grant as lost without being asked."""
+        """Record a library's unsolicited notification that it has lost a lock."""
         self._write(msgspec.structs.replace(grant, f=LOST), "info", grant.value)
 
     def _write(self, op: Op, type: EventType, value: dict[str, Any] | None, error: str | None = None) -> Event:
@@ -154,7 +156,7 @@ class Dispatcher:
 
     def _invoke(self, op: Op, now: int) -> Invocation:
         if op.thread not in self._awake():
-            raise WorkloadError(f"the workload gives thread {op.thread} an operation while it is not free: {op}")
+            raise WorkloadError(f"the workload assigned an operation to thread {op.thread}, which is not free: {op}")
         process = self._processes[op.thread]
         event = self._write(op, "invoke", op.value)
         self._free = tuple(thread for thread in self._free if thread != op.thread)
@@ -171,7 +173,7 @@ class Dispatcher:
         return Context(now, self._threads, self._awake(), self._processes)
 
     def _awake(self) -> tuple[int, ...]:
-        """Return the threads that are free and not frozen."""
+        """Return the threads that are free and not paused."""
         if not self._frozen:
             return self._free
         return tuple(thread for thread in self._free if thread not in self._frozen)

@@ -116,7 +116,10 @@ class _Script(msgspec.Struct, frozen=True):
         return replace(self, signals={**self.signals, name: now})
 
     def _due(self, step: Step) -> bool | None:
-        """Return whether the step's trigger has fired and its grant exists; None if the grant will never come."""
+        """Return whether the step can start: its trigger has fired, and the lock that it uses has been acquired.
+
+        Return None if that lock will never be acquired.
+        """
         if step.when is not None and step not in self.come:
             return False
         if step.grant is None or step.do == "acquire":

@@ -46,7 +46,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class WorkloadSpec:
-    """The clients of one run.
+    """A scenario's workload settings: how many clients there are, and what they do.
 
     `kind` is a name from `workloads.kinds`. `rate` is in operations per second over all clients. It is an upper limit,
     because a client sends nothing while it waits for an answer or holds a lock. Client i is pinned to node i mod the
@@ -88,9 +88,9 @@ class WorkloadSpec:
     wire: bool | None = None
 
     def key_name(self, number: int) -> str:
-        """Return the name of a key. Numbers 1 to `keys` are the ordinary keys, and higher ones the abandoned keys."""
+        """Return the name of a key. Numbers 1 to `keys` are the ordinary keys, and higher ones are never released."""
         return self.prefix + (similar_name(number) if self.names == ALIKE else f"k{number}")
 
     def key_names(self) -> tuple[str, ...]:
-        """Return the names of all keys, with the abandoned ones last."""
+        """Return the names of all keys; those whose locks are never released come last."""
         return tuple(self.key_name(number) for number in range(1, self.keys + self.left + 1))

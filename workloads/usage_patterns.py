@@ -29,8 +29,10 @@ class UsageCase:
 
 
 def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms: int) -> Iterator[UsageCase]:
-    """Yield the cases that apply to an adapter with these `Adapter.usages` and `Adapter.safe_for`. The steps of each
-    run one after another."""
+    """Yield the usage cases that an adapter supports, given its `Adapter.usages` and `Adapter.safe_for`.
+
+    The steps of each case run sequentially.
+    """
 
     def acquire(grant: str, client: int = 0, wait_ms: int = 0, **usage: Any) -> Step:
         return Step(0, client, "acquire", key, (("lease_ms", lease_ms), ("wait_ms", wait_ms)), grant, **usage)

@@ -9,7 +9,7 @@ from typing import Any
 
 
 class Background:
-    """At most one background task per fault."""
+    """The background tasks of active faults, at most one per fault."""
 
     def __init__(self) -> None:
         self._tasks: dict[str, asyncio.Task[Any]] = {}
@@ -25,7 +25,7 @@ class Background:
         task.cancel()
         await asyncio.wait({task})
         problem = None if task.cancelled() else task.exception()
-        return None if problem is None else f"it ended early: {problem}"
+        return None if problem is None else f"the fault's background task failed: {problem}"
 
 
 async def sleep_random(span_ms: tuple[int, int], draws: random.Random) -> None:

@@ -21,8 +21,8 @@ class ClientKills(ClientFaults):
         await self._library.kill(fault.targets)
         alive = [one.name for one in self._processes(fault.targets) if one.state() is not ProcessState.DEAD]
         if alive:
-            raise Skipped(f"{', '.join(alive)} did not end on SIGKILL")
-        return f"the processes of {', '.join(fault.targets)} are gone; {summary}"
+            raise Skipped(f"{', '.join(alive)} did not exit on SIGKILL")
+        return f"the processes of {', '.join(fault.targets)} were killed; {summary}"
 
     async def undo(self, fault: Fault) -> None:
         assert self._library is not None
@@ -35,7 +35,7 @@ class ClientKills(ClientFaults):
     async def confirm(self, fault: Fault) -> str:
         """Report whether the clients have restarted. A failed or slow start is retried on the client's next call."""
         if missing := [one.name for one in self._processes(fault.targets) if not one.opened]:
-            return f"undone, but {', '.join(missing)} has not restarted yet"
+            return f"the fault was undone, but {', '.join(missing)} has not restarted yet"
         return await super().confirm(fault)
 
 
@@ -54,7 +54,9 @@ class ClientClocks(ClientFaults):
             offsets_ns = await all_of(one.shift_clock(ClockSetting(step_ns)) for one in processes)
         finally:
             self._clients.thaw([client_number(name) for name in fault.targets])  # a holder is frozen when chosen
-        return ", ".join(f"{one.name} is {ns / 1e9:+.3f} s off" for one, ns in zip(processes, offsets_ns, strict=True))
+        return ", ".join(
+            f"{one.name}'s clock is {ns / 1e9:+.3f} s off" for one, ns in zip(processes, offsets_ns, strict=True)
+        )
 
     async def undo(self, fault: Fault) -> None:
         await all_of(one.reset_clock() for one in self._processes(fault.targets))

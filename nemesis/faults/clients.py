@@ -1,7 +1,7 @@
 """Client faults: pauses, and partitions from the nodes.
 
 A paused client breaks naive locks: its lease expires, another client acquires the lock, and the first resumes believing
-that it still holds it. In the history, a frozen client neither starts operations nor sees replies until it is thawed.
+that it still holds it. In the history, a paused client neither starts operations nor sees replies until it is resumed.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ STOP_BUDGET_S = 5.0
 
 
 class ClientControl(Protocol):
-    """Controls a run's clients by thread number."""
+    """The interface through which faults pause and resume a run's clients, identified by thread number."""
 
     @property
     def threads(self) -> Sequence[int]: ...
@@ -51,12 +51,12 @@ class ClientControl(Protocol):
 
 
 class ClientFaults:
-    """The base class of faults that target clients. They freeze their targets, and `undo` thaws them."""
+    """The base class of faults that target clients. They pause their targets, and `undo` resumes them."""
 
     kind: str
 
     def __init__(self, clients: ClientControl, library: LibraryClients | None = None) -> None:
-        """With a `library`, the fault also acts on the clients' processes."""
+        """Create the injector. If a `library` is under test, the fault also acts on the clients' OS processes."""
         self._clients = clients
         self._library = library
         self._frozen: dict[str, list[int]] = {}
@@ -66,7 +66,7 @@ class ClientFaults:
         assert target is not None
         threads = await self._choose(target, planned.draws())
         if not threads:
-            raise Skipped(f"no client is left for the target {target}")
+            raise Skipped(f"no unpaused client matches the target {target}")
         names = tuple(map(client_name, threads))
         explicit = replace(planned.spec, target=names)
         return Fault(planned.id, self.kind, names, {}, explicit, f"{self.kind} {','.join(names)}")
@@ -99,11 +99,11 @@ class ClientFaults:
         self._clients.freeze(threads)
 
     def _take(self, fault: Fault) -> str:
-        """Freeze the fault's target clients, and return a phrase that says which of them held a lock."""
+        """Pause the fault's target clients, and return a phrase that says which of them held a lock."""
         threads = self._frozen[fault.id] = [client_number(name) for name in fault.targets]
         self._freeze(threads)
         holders = [client_name(thread) for thread in threads if thread in self._clients.holding()]
-        return f"{', '.join(holders)} held a lock" if holders else "none of them held a lock"
+        return f"{', '.join(holders)} held a lock" if holders else "none of these clients held a lock"
 
     async def undo(self, fault: Fault) -> None:
         self._clients.thaw(self._frozen.pop(fault.id, ()))
@@ -114,7 +114,7 @@ class ClientFaults:
         return [process for name in names if (process := self._library.process(name)) is not None]
 
     async def confirm(self, fault: Fault) -> str:
-        return f"{', '.join(fault.targets)} go on"
+        return f"{', '.join(fault.targets)} resumed"
 
 
 class ClientPauses(ClientFaults):
@@ -123,7 +123,7 @@ class ClientPauses(ClientFaults):
     async def apply(self, fault: Fault) -> str:
         summary = self._take(fault)
         await self._verify_stopped(fault.targets)
-        return f"{', '.join(fault.targets)} began nothing more and learnt nothing; {summary}"
+        return f"{', '.join(fault.targets)} paused, starting no calls and receiving no replies; {summary}"
 
     async def undo(self, fault: Fault) -> None:
         for process in self._processes(map(client_name, self._frozen.get(fault.id, ()))):
@@ -178,7 +178,7 @@ class ClientPartitions:
             raise Skipped(str(problem)) from problem
         targets = tuple(await self._reached([node for node in chosen if node in candidates], PASS_TIMEOUT_S))
         if not targets:
-            raise Skipped(f"clients don't reach {', '.join(chosen)} even before")
+            raise Skipped(f"clients could not reach {', '.join(chosen)} even before the partition")
         explicit = replace(planned.spec, target=targets)
         return Fault(planned.id, self.kind, targets, {}, explicit, f"{self.kind} {','.join(targets)}")
 
@@ -186,9 +186,11 @@ class ClientPartitions:
         self._active[fault.id] = fault.targets
         await _capable(self._place).cut_clients(self._cut())
         if leaks := await self._reached(fault.targets, CUT_TIMEOUT_S):
-            raise Skipped(f"a client still reaches {', '.join(leaks)}")
+            raise Skipped(f"clients can still reach {', '.join(leaks)} despite the partition")
         nodes = ", ".join(fault.targets)
-        return f"a client reached {nodes} before, and none within {CUT_TIMEOUT_S * 1000:.0f} ms after"
+        return (
+            f"client probes reached {nodes} before the partition, and now time out after {CUT_TIMEOUT_S * 1000:.0f} ms"
+        )
 
     async def undo(self, fault: Fault) -> None:
         if (cut := self._active.pop(fault.id, None)) is None:
@@ -204,10 +206,10 @@ class ClientPartitions:
             fault.targets, self._open, lambda some: self._reached(some, PASS_TIMEOUT_S)
         )
         if silent:
-            return f"healed, but no client reached {', '.join(silent)} within {HEAL_BUDGET_S:g} s"
+            return f"the partition was removed, but no client reached {', '.join(silent)} within {HEAL_BUDGET_S:g} s"
         if not reached:
-            return "its nodes are down, or are cut off by another fault"
-        return f"a client reaches {', '.join(reached)} again"
+            return "healing was not verified: the target nodes are down or cut off by another fault"
+        return f"clients can reach {', '.join(reached)} again"
 
     async def _open(self, nodes: Sequence[str]) -> list[str]:
         """Return the nodes that clients should be able to reach."""

@@ -1,4 +1,4 @@
-"""Clock faults: a jump, jumps back and forth (strobe), or another rate.
+"""Clock faults: a jump, jumps back and forth (strobe), or a changed rate.
 
 The evidence is the difference between two readings. A wall clock's offset is read back from the node's processes, so it
 works for any server. Other clocks are reported by the node, with an error of half the request's duration.
@@ -64,12 +64,12 @@ EXACT = ClockBound()
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """A node's clock offset from ours at our time `at_ns`, accurate to `error_ns`."""
+    """The offset of a node's clock from the harness's clock, measured at `at_ns` and accurate to `error_ns`."""
 
     at_ns: int
     ahead_ns: int
     error_ns: int
-    source: str = "as the nodes tell"
+    source: str = "as reported by the nodes"
 
 
 async def read(place: Place, node: str, clock: Clock, timeout_s: float = ASK_TIMEOUT_S) -> Reading | None:
@@ -87,7 +87,10 @@ async def read(place: Place, node: str, clock: Clock, timeout_s: float = ASK_TIM
 
 
 async def read_closely(place: Place, node: str, clock: Clock) -> Reading:
-    """Return the place's reading, or else the most precise of a few by the node. Raises Skipped if there is none."""
+    """Return the most precise available reading of a node's clock.
+
+    The place reads it if it can; otherwise the node is asked a few times. Raises Skipped if there is no reading.
+    """
     if clock is Clock.WALL and isinstance(place, SupportsClockReadback):
         try:
             offset = await place.wall_clock_offset(node)
@@ -99,7 +102,7 @@ async def read_closely(place: Place, node: str, clock: Clock) -> Reading:
     deadline = time() + SILENCE_BUDGET_S
     while (best := await read(place, node, clock)) is None:
         if time() > deadline:
-            raise Skipped(f"{node} does not say what its {clock} clock is")
+            raise Skipped(f"{node} does not report its {clock} clock")
         await asyncio.sleep(SILENCE_POLL_S)
     for _ in range(READINGS_MAX - 1):
         if best.error_ns < READING_S_MAX / 2 * 1e9:
@@ -111,7 +114,7 @@ async def read_closely(place: Place, node: str, clock: Clock) -> Reading:
 
 
 class Clocks:
-    """Skews node clocks. A clock that one fault has skewed is not available to others."""
+    """Skews node clocks. Only one fault at a time may skew a given clock."""
 
     kind = CLOCK
 
@@ -141,7 +144,7 @@ class Clocks:
             raise Skipped(str(problem)) from problem
         targets = tuple(node for node in chosen if node in candidates)
         if not targets:
-            raise Skipped(f"the {clock} clock of {', '.join(chosen)} is turned already, or the node doesn't run")
+            raise Skipped(f"the {clock} clock of {', '.join(chosen)} is already skewed, or the node is not running")
         detail: dict[str, object] = dict(spec.given())
         if "strobe" not in detail:
             detail.pop("period", None)
@@ -208,9 +211,9 @@ class Clocks:
             found = 1 + (end.ahead_ns - begin.ahead_ns) / window_ns
             slack = (end.error_ns + begin.error_ns) / window_ns
             if abs(found - rate) > abs(1 - rate) / 4 + slack:
-                raise Skipped(f"the {clock} clock of {node} runs at {found:.3f} instead of {rate:g}")
-            parts.append(f"{node} at {found:.3f}")
-        return f"over {window_s:g} s the {clock} clock ran, {second[fault.targets[0]].source}: {', '.join(parts)}"
+                raise Skipped(f"the {clock} clock of {node} runs at rate {found:.3f} instead of {rate:g}")
+            parts.append(f"{node} at rate {found:.3f}")
+        return f"the {clock} clock over {window_s:g} s, {second[fault.targets[0]].source}: {', '.join(parts)}"
 
     async def undo(self, fault: Fault) -> None:
         await self._background.stop(fault.id)
@@ -224,14 +227,14 @@ class Clocks:
         before = self._before.pop(fault.id, {})
         running = [node for node in fault.targets if await self._place.state(node) is ProcessState.RUNNING]
         if not running:
-            return "its nodes are down"
+            return "healing was not verified: the target nodes are down"
         try:
             parts = await self._verify_rate(replace(fault, targets=tuple(running)), 1.0)
             if _clock(fault) is Clock.LEASE:
-                return f"{parts}; what it is ahead stays, as no monotonic clock goes back"
+                return f"{parts}; any offset remains, because a monotonic clock cannot go back"
             return f"{parts}; {await self._shown_back(running, before)}"
         except Skipped as problem:
-            return f"undone, but {problem}"
+            return f"the fault was undone, but {problem}"
 
     async def _shown_back(self, nodes: Sequence[str], before: Mapping[str, Reading]) -> str:
         after = await self._read_all(nodes, Clock.WALL)
@@ -243,7 +246,7 @@ class Clocks:
         ]
         if astray:
             raise Skipped(f"the wall clock is still off: {', '.join(astray)}")
-        return "and it says what it would have said"
+        return "the wall clock shows the correct time again"
 
 
 def _capable(place: Place) -> SupportsClockSkew:

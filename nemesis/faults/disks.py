@@ -65,7 +65,7 @@ class Disks(ProcessFaults):
     async def apply(self, fault: Fault) -> str:
         targets = [node for node in fault.targets if node not in self._broken]
         if not targets:
-            raise Skipped(f"the disk of {', '.join(fault.targets)} is broken already")
+            raise Skipped(f"the disk of {', '.join(fault.targets)} already has another fault")
         self._broken.update(dict.fromkeys(targets, fault.id))
         if self.kind == DISK_LOSE_UNSYNCED:
             return await self._lose(fault, targets)
@@ -80,7 +80,7 @@ class Disks(ProcessFaults):
         wrote = [node for node, met in zip(targets, await all_of(map(self._writes, targets)), strict=True) if met]
         if not wrote:
             raise Skipped(f"{', '.join(targets)} wrote nothing within {WRITE_BUDGET_S:g} s")
-        return f"writes of {', '.join(wrote)} met a sync of {slow_ms} ms"
+        return f"disk syncs on {', '.join(wrote)} were slowed to {slow_ms} ms"
 
     async def _writes(self, node: str) -> bool:
         try:
@@ -96,10 +96,8 @@ class Disks(ProcessFaults):
         begun = asyncio.Event()
         lost = dict(zip(targets, await all_of(self._kill_dirty(fault, node, begun) for node in targets), strict=True))
         if not any(lost.values()):
-            raise Skipped(f"all that {', '.join(targets)} had written was on disk at the moment of the kill")
-        return "; ".join(
-            f"{node} was killed with {count} bytes written and not on disk" for node, count in lost.items()
-        )
+            raise Skipped(f"{', '.join(targets)} had no unsynced data to lose when killed")
+        return "; ".join(f"{node} was killed with {count} unsynced bytes" for node, count in lost.items())
 
     async def _kill_dirty(self, fault: Fault, node: str, begun: asyncio.Event) -> int:
         """Kill the node, if possible while it has unsynced data. Return the bytes lost."""
@@ -114,7 +112,10 @@ class Disks(ProcessFaults):
         return (await disks.disk_report(node)).unsynced_bytes
 
     async def _dirty(self, node: str, begun: asyncio.Event) -> bool:
-        """Wait until the node has unsynced data, and return whether it does. Wait only briefly once `begun` is set."""
+        """Wait until the node has unsynced data, and return whether it does.
+
+        Once another target has been killed (`begun` is set), wait only briefly, because writes may have stopped.
+        """
         clock = asyncio.get_running_loop().time
         deadline, alone_since = clock() + WRITE_BUDGET_S, None
         while not (await _capable(self._place).disk_report(node)).unsynced_bytes:
@@ -130,9 +131,9 @@ class Disks(ProcessFaults):
         await _capable(self._place).break_disk(node, MODES[self.kind])
         report = await self._await_report(node, lambda report: report.hits > 0)
         if self.kind == DISK_STALL:
-            return f"a write of {node} waits"
+            return f"a disk write on {node} is stalled"
         self._holds.take(node, fault)
-        return f"{counted(report.hits, 'write')} of {node} failed; {await self._end_of(node)}"
+        return f"{counted(report.hits, 'disk write')} on {node} failed; {await self._end_of(node)}"
 
     async def _await_report(self, node: str, shown: Callable[[DiskReport], bool]) -> DiskReport:
         clock = asyncio.get_running_loop().time
@@ -166,15 +167,15 @@ class Disks(ProcessFaults):
             return await super().confirm(fault)
         self._healed.pop(fault.id, None)
         if self.kind == DISK_SLOW:
-            return f"the disk of {', '.join(fault.targets)} syncs as fast as it can"
+            return f"the disk of {', '.join(fault.targets)} syncs at full speed again"
         clock = asyncio.get_running_loop().time
         deadline = clock() + WRITE_BUDGET_S
         while clock() < deadline:
             reports = await asyncio.gather(*map(_capable(self._place).disk_report, fault.targets))
             if not any(report.waiting for report in reports):
-                return f"no write of {', '.join(fault.targets)} waits any more"
+                return f"disk writes on {', '.join(fault.targets)} are no longer stalled"
             await asyncio.sleep(WRITE_POLL_S)
-        return f"undone, but a write still waited {WRITE_BUDGET_S:g} s later"
+        return f"the fault was undone, but a disk write was still stalled {WRITE_BUDGET_S:g} s later"
 
 
 def _capable(place: Place) -> SupportsDiskFaults:

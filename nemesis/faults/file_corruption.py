@@ -69,7 +69,7 @@ class FileCorruptions(ProcessFaults):
         pattern = str(spec.given()["file"])
         used = {name: len(data.rstrip(b"\0")) for name, data in sorted(files.items()) if fnmatchcase(name, pattern)}
         if not any(used.values()):
-            raise Skipped(f"{node} has no file {pattern} with anything in it")
+            raise Skipped(f"{node} has no non-empty file that matches {pattern}")
         draws = random.Random(f"{fault.id}/{node}/{spec}")
         (name,) = draws.choices(list(used), weights=list(used.values()))
         damaged, summary = self._damage(files[name], spec, draws)
@@ -85,11 +85,14 @@ class FileCorruptions(ProcessFaults):
             if (how := await self._reaction(node)) is not None:
                 return how
             await asyncio.sleep(TAKE_POLL_S)
-        self._later[node] = f"{node} neither ended nor answered"
-        return f"{node} neither ended nor answered within {TAKE_BUDGET_S:g} s"
+        self._later[node] = f"{node} neither exited nor responded"
+        return f"{node} neither exited nor responded within {TAKE_BUDGET_S:g} s"
 
     async def _reaction(self, node: str) -> str | None:
-        """Describe the node's reaction, or return None if there is none yet. A node that starts keeps its data."""
+        """Describe whether the node exited or started with its corrupt data; return None if it has done neither yet.
+
+        A node that starts keeps the corrupt data.
+        """
         if await self._place.state(node) is ProcessState.DEAD:
             how, _, log = (await self._place.account(node)).partition(";")
             return f"{how}: {log.strip().splitlines()[-1].strip()}"
@@ -98,7 +101,7 @@ class FileCorruptions(ProcessFaults):
         except NodeUnreachable:
             return None
         self._kept.pop(node, None)
-        return f"{node} started with it all the same"
+        return f"{node} started despite the corrupt data"
 
     async def _heal_node(self, node: str) -> None:
         how = await self._reaction(node)
@@ -183,8 +186,8 @@ class Rollbacks(ProcessFaults):
         copies = self._copies.pop(fault.id)
         summaries = await all_of(replace_data(self._place, node, copies[node]) for node in fault.targets)
         if not any(summaries):
-            raise Skipped(f"the data of {', '.join(fault.targets)} was the same so long before")
-        return f"{'; '.join(filter(None, summaries))}; {fault.detail['age_ms']} ms old"
+            raise Skipped(f"the data of {', '.join(fault.targets)} has not changed since the copy was taken")
+        return f"{'; '.join(filter(None, summaries))}; the copy is {fault.detail['age_ms']} ms old"
 
     async def _heal_node(self, node: str) -> None:
         await self._place.start_node(node)
@@ -200,7 +203,7 @@ class Wipes(ProcessFaults):
         await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
         summaries = await all_of(replace_data(self._place, node, {}) for node in fault.targets)
         if not any(summaries):
-            raise Skipped(f"{', '.join(fault.targets)} had no data")
+            raise Skipped(f"{', '.join(fault.targets)} had no data to wipe")
         return "; ".join(filter(None, summaries))
 
     async def _heal_node(self, node: str) -> None:
@@ -213,7 +216,7 @@ async def replace_data(place: Place, node: str, files: Files) -> str:
     if now == files:
         return ""
     await _capable(place).replace_data(node, files)
-    return f"{node} has {_size_and_digest(files)} in place of {_size_and_digest(now)}"
+    return f"the data of {node}, {_size_and_digest(now)}, was replaced by {_size_and_digest(files)}"
 
 
 def _age_ms(planned: Planned) -> int:

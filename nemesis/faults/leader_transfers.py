@@ -49,7 +49,7 @@ class Transfers:
         """Return the current leader and the transfer's target. Raises Skipped."""
         leader = await find_leader(self._place, self._nodes)
         if leader is None:
-            raise Skipped("no node leads")
+            raise Skipped("the cluster has no leader")
         states = dict(zip(self._nodes, await asyncio.gather(*map(self._place.state, self._nodes)), strict=True))
         voters = await self._voters(leader)
         able = [node for node in voters if node != leader.node and states[node] is ProcessState.RUNNING]
@@ -60,7 +60,7 @@ class Transfers:
         if not chosen and tuple(target) == (leader.node,):
             raise Skipped(f"{leader.node} {ALREADY_LEADS}")
         if not chosen:
-            raise Skipped(f"{leader.node} leads, and none of {', '.join(target)} could do so")
+            raise Skipped(f"{leader.node} is the leader, and none of {', '.join(target)} is a running voter")
         return leader, chosen[0]
 
     async def _voters(self, leader: Leader) -> list[str]:
@@ -117,8 +117,8 @@ class Transfers:
 
     async def confirm(self, fault: Fault) -> str:
         leader = await find_leader(self._place, self._nodes)
-        leads = "no node leads" if leader is None else f"{leader.node} leads term {leader.term}"
-        return f"{counted(self._moves.pop(fault.id, 0), 'move')} of leadership in all; {leads}"
+        leads = "the cluster has no leader" if leader is None else f"{leader.node} leads term {leader.term}"
+        return f"{counted(self._moves.pop(fault.id, 0), 'leadership transfer')} in total; {leads}"
 
 
 def _system(place: Place) -> MovesLeadership:

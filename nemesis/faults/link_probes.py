@@ -21,7 +21,7 @@ LINKS_NAMED_MAX = 4
 
 
 class Probes:
-    """Probes between the nodes of a place."""
+    """Sends probes over the links between nodes, to test whether each link works."""
 
     def __init__(self, place: Place, nodes: Sequence[str], cuts: CutLinks) -> None:
         self._place = place
@@ -69,9 +69,9 @@ class Probes:
             links, lambda some: self.open(some, port), lambda some: self.passing(some, port=port)
         )
         if silent:
-            return f"healed, but no probe passed {listing(silent)} within {HEAL_BUDGET_S:g} s"
+            return f"the fault was removed, but no probe passed {listing(silent)} within {HEAL_BUDGET_S:g} s"
         if not passed:
-            return "its links lead to nodes that are down, or are cut by another fault"
+            return "healing was not verified: the links lead to nodes that are down, or are cut by another fault"
         return f"probes pass {listing(passed)} again"
 
 

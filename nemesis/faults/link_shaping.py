@@ -95,13 +95,13 @@ _EFFECTS: dict[str, tuple[Callable[[LinkCounts], int], str, str]] = {
     kinds.LARGE_PACKETS: (lambda counts: counts.held_bytes, "byte", "stuck"),
     kinds.LOSS: (lambda counts: counts.lost, "packet", "lost"),
     kinds.DUPLICATE: (lambda counts: counts.duplicated, "frame", "sent twice"),
-    kinds.CORRUPT: (lambda counts: counts.corrupted, "piece", "changed"),
-    kinds.REORDER: (lambda counts: counts.reordered, "frame", "overtaken"),
+    kinds.CORRUPT: (lambda counts: counts.corrupted, "chunk", "corrupted"),
+    kinds.REORDER: (lambda counts: counts.reordered, "frame", "reordered"),
 }
 
 
 class ShapedLinks:
-    """One kind of fault that shapes links."""
+    """Injects one kind of link degradation, such as delay, loss or throttling."""
 
     def __init__(self, kind: str, place: Place, nodes: Sequence[str], shapings: ActiveShaping, cuts: CutLinks) -> None:
         self.kind = kind
@@ -130,17 +130,17 @@ class ShapedLinks:
     async def _delay(self, fault: Fault, links: Collection[Link]) -> str:
         before = await self._probes.times(await self._probes.to_running_nodes(links))
         if not before:
-            raise Skipped(f"of its {counted(len(links), 'link')} none let a probe through even before")
+            raise Skipped(f"no probe passed the fault's {counted(len(links), 'link')} even before the delay")
         await self._shapings.add(fault.id, frozenset(links), _shaping(fault.explicit))
         low_ms, high_ms = fault.explicit.span_ms("delay")
         after = await self._probes.times(before, PASS_TIMEOUT_S + high_ms / 500)
         late = {link: taken for link, taken in after.items() if taken >= low_ms / 1000}
         if len(late) < len(after) or not late:
-            raise Skipped(f"a probe was not late through {listing(set(after) - set(late)) or 'any link'}")
+            raise Skipped(f"no delayed probe was observed on {listing(set(after) - set(late)) or 'any link'}")
         link = min(late, key=lambda link: late[link])
         return (
-            f"a probe took {late[link] * 1000:.1f} ms at least ({listing([link])}), and {before[link] * 1000:.1f} ms"
-            f" before; {counted(len(links), 'link')}"
+            f"the fastest probe ({listing([link])}) took {late[link] * 1000:.1f} ms, against"
+            f" {before[link] * 1000:.1f} ms before the fault; {counted(len(links), 'link')} delayed"
         )
 
     async def _measure(self, links: Collection[Link], effect: Callable[[LinkCounts], int]) -> dict[Link, int]:
@@ -157,7 +157,9 @@ class ShapedLinks:
             if grown:
                 return grown
             if clock() > deadline:
-                raise Skipped(f"nothing came of it on {counted(len(before), 'link')} within {TRAFFIC_BUDGET_S:g} s")
+                raise Skipped(
+                    f"no traffic was affected on {counted(len(before), 'link')} within {TRAFFIC_BUDGET_S:g} s"
+                )
             await asyncio.sleep(TRAFFIC_POLL_S)
 
     async def undo(self, fault: Fault) -> None:
@@ -188,9 +190,9 @@ class Resets:
         links = links_of(fault.detail["cuts"])
         count = self._counts[fault.id] = await _capable(self._place).reset_links(links)
         if count == 0:
-            raise Skipped(f"no connection through its {counted(len(links), 'link')}")
+            raise Skipped(f"there was no connection to reset on the fault's {counted(len(links), 'link')}")
         self._background.start(fault.id, self._reset(fault))
-        return f"{counted(count, 'reset')} of connections at once"
+        return f"{counted(count, 'connection')} reset at the start of the fault"
 
     async def _reset(self, fault: Fault) -> None:
         draws = random.Random(f"{fault.id}/{fault.explicit}")
@@ -204,4 +206,4 @@ class Resets:
     async def confirm(self, fault: Fault) -> str:
         count = self._counts.pop(fault.id, 0)
         links = links_of(fault.detail["cuts"])
-        return f"{counted(count, 'reset')} of connections in all; {await self._probes.confirm_healed(links)}"
+        return f"{counted(count, 'connection')} reset in total; {await self._probes.confirm_healed(links)}"

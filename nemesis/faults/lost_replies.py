@@ -54,9 +54,9 @@ class LostReplies:
         deadline = clock() + REPLY_BUDGET_S
         while waiting := [node for node in fault.targets if proxies.replies_lost(node) == before[node]]:
             if clock() > deadline:
-                raise Skipped(f"{', '.join(waiting)} had no reply for any client within {REPLY_BUDGET_S:g} s")
+                raise Skipped(f"{', '.join(waiting)} sent no reply to any client within {REPLY_BUDGET_S:g} s")
             await asyncio.sleep(REPLY_POLL_S)
-        return f"a reply of {', '.join(fault.targets)} did not reach its client, and their connection broke"
+        return f"a reply from {', '.join(fault.targets)} was dropped, and the client's connection was reset"
 
     async def undo(self, fault: Fault) -> None:
         if self._proxies is not None:
@@ -64,4 +64,4 @@ class LostReplies:
                 self._proxies.lose_reply(node, False)
 
     async def confirm(self, fault: Fault) -> str:
-        return f"replies of {', '.join(fault.targets)} arrive"
+        return f"replies from {', '.join(fault.targets)} are delivered again"

@@ -1,8 +1,9 @@
 """Membership faults: nodes are removed and later rejoin, with or without their data.
 
 Each change is retried against the current leader until the system reports it as final. This is safe after a lost reply,
-because requests are idempotent. Several nodes are requested concurrently; serializing the changes is the system's job.
-A node is wiped only after its removal is final, since its votes and acknowledgements may count until then.
+because requests are idempotent. Changes for several nodes are requested concurrently; serializing the changes is the
+system's job. A node is wiped only after its removal is final, since its votes and acknowledgements may count until
+then.
 
 Healing adds the nodes again. Unlike other healing, this needs a leader. Without one the fault stays active, at the
 latest until the end of the run, when all other faults are healed too.
@@ -40,15 +41,15 @@ REMOVE, REPLACE = "remove", "replace"
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """The members according to the leader of `term`."""
+    """The cluster's members, as reported by the leader of `term`."""
 
     leader: str
     term: int
     members: Mapping[str, Member]
 
     def describe(self) -> str:
-        names = [name if member.votes else f"{name} (learns)" for name, member in sorted(self.members.items())]
-        return f"{self.leader} (term {self.term}) lists {', '.join(names)}"
+        names = [name if member.votes else f"{name} (learner)" for name, member in sorted(self.members.items())]
+        return f"{self.leader} (term {self.term}) lists the members {', '.join(names)}"
 
 
 async def configuration(place: Place, budget_s: float = LEADER_BUDGET_S) -> Configuration | None:
@@ -94,7 +95,7 @@ class MembershipChanges:
         if isinstance(spec.target, str):
             room = len(before.members) - majority(len(self._nodes))
             if room < 1:
-                raise Skipped(f"{before.describe()}, of {counted(len(self._nodes), 'node')}: none can be spared")
+                raise Skipped(f"{before.describe()}; a majority of all {len(self._nodes)} nodes must remain")
             targets = targets[:room]
         left = [node for node in before.members if node not in targets]
         alive = [node for node in left if states[node] is ProcessState.RUNNING]
@@ -121,8 +122,8 @@ class MembershipChanges:
         if fault.detail["change"] == REPLACE:
             await all_of(self._wipe(fault, node) for node in fault.targets)
         asked = counted(self._asked.pop(fault.id, 0), "request")
-        wiped = f"; {', '.join(fault.targets)} lost everything" if fault.detail["change"] == REPLACE else ""
-        return f"{before.describe()} before and {after.describe()} after {asked} in {took_ms:.0f} ms{wiped}"
+        wiped = f"; the data of {', '.join(fault.targets)} was wiped" if fault.detail["change"] == REPLACE else ""
+        return f"before: {before.describe()}; after {asked} in {took_ms:.0f} ms: {after.describe()}{wiped}"
 
     async def _known(self, without: Collection[str] = ()) -> Configuration:
         """Wait for a leader's configuration that excludes `without`, and return it. Raises Skipped on timeout."""
@@ -133,7 +134,7 @@ class MembershipChanges:
             if known is not None and not known.members.keys() & set(without):
                 return known
             if clock() >= deadline:
-                raise Skipped("no node leads" if known is None else known.describe())
+                raise Skipped("the cluster has no leader" if known is None else known.describe())
             await asyncio.sleep(ASK_POLL_S)
 
     async def _remove(self, fault: str, node: str) -> None:
@@ -151,7 +152,7 @@ class MembershipChanges:
         `leader_budget_s` without a leader."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + budget_s
-        error = "no node leads"
+        error = "the cluster has no leader"
         while (left := deadline - clock()) > 0:
             known = await configuration(self._place, min(left, leader_budget_s))
             if known is None:
@@ -160,7 +161,7 @@ class MembershipChanges:
             outcome = await ask(known.leader)
             if outcome.type == "ok":
                 return None
-            error = f"{known.leader} (term {known.term}) says {outcome.error}"
+            error = f"{known.leader} (term {known.term}) answered {outcome.error}"
             await asyncio.sleep(ASK_POLL_S)
         return error
 
@@ -184,13 +185,13 @@ class MembershipChanges:
 
         error = await self._until_final(fault.id, ask, RETURN_BUDGET_S, RETURN_LEADER_BUDGET_S)
         if error is not None:
-            raise PlaceError(f"{node} is no member again: {error}")
+            raise PlaceError(f"{node} could not rejoin the cluster: {error}")
         self._out[fault.id].discard(node)
 
     async def confirm(self, fault: Fault) -> str:
         asked = counted(self._asked.pop(fault.id, 0), "request")
         known = await configuration(self._place)
-        return f"no node leads, after {asked}" if known is None else f"{known.describe()}, after {asked}"
+        return f"after {asked} to rejoin, {'the cluster has no leader' if known is None else known.describe()}"
 
 
 def _plain(target: str | Sequence[str]) -> str | list[str]:

@@ -37,11 +37,11 @@ class Partitions:
         aim, port = await select_links(self._place, self._nodes, planned), _port(planned.spec)
         provable = await self._probes.times(await self._probes.open(aim.links, port), port=port)
         if not provable:
-            raise Skipped(f"of its {counted(len(aim.links), 'link')} none let a probe through even before the cut")
+            raise Skipped(f"no probe passed the partition's {counted(len(aim.links), 'link')} even before the cut")
         self._provable[planned.id] = provable
         detail, summary = aim.detail(), aim.describe(self.kind, self._nodes)
         if port is not None:
-            detail, summary = {**detail, "port": port}, f"{summary} of the port {port}"
+            detail, summary = {**detail, "port": port}, f"{summary} on port {port}"
         return Fault(planned.id, self.kind, aim.around, detail, aim.explicit(planned.spec), summary)
 
     async def apply(self, fault: Fault) -> str:
@@ -52,15 +52,15 @@ class Partitions:
         timeout_s = CUT_TIMEOUT_S if slowest_s < SLOW_S else SLOW_FACTOR * slowest_s
         leaks = await self._probes.passing(provable, timeout_s, port)
         if leaks:
-            raise Skipped(f"a probe still went through {listing(leaks)}")
+            raise Skipped(f"a probe still passed {listing(leaks)} after the cut")
         if (
             port is None
             and isinstance(self._place, DetectsProxyBypass)
             and (around := await self._place.ways_around(links))
         ):
-            raise Skipped(f"nodes are connected past {listing(around)}, where nothing can be cut")
+            raise Skipped(f"the nodes bypass the proxies on {listing(around)}, so these links cannot be cut")
         return (
-            f"probes passed {listing(provable)} before, and none within {timeout_s * 1000:.0f} ms after;"
+            f"probes passed {listing(provable)} before the cut, and now time out after {timeout_s * 1000:.0f} ms;"
             f" {counted(len(links), 'link')} cut"
         )
 

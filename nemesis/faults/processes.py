@@ -105,7 +105,7 @@ class ProcessFaults(ABC):
         await all_of(map(step, fault.targets))
         states = await self._states(fault.targets)
         if others := {node: found for node, found in states.items() if found is not state}:
-            raise Skipped(f"not {state} after all: {self._describe(others)}")
+            raise Skipped(f"the targets should be {state}, but {self._describe(others)}")
 
     async def undo(self, fault: Fault) -> None:
         held = self._holds.of(fault)
@@ -122,7 +122,7 @@ class ProcessFaults(ABC):
             return "nothing was left to heal: another fault has taken its nodes over"
         states = await self._states(nodes)
         accounts = [await self._place.account(node) for node, state in states.items() if state != ProcessState.RUNNING]
-        return "; ".join(accounts) if accounts else f"the process of {', '.join(nodes)} runs"
+        return "; ".join(accounts) if accounts else f"the process of {', '.join(nodes)} is running again"
 
 
 class Kills(ProcessFaults):
@@ -133,7 +133,7 @@ class Kills(ProcessFaults):
 
     async def apply(self, fault: Fault) -> str:
         await self._drive_to_state(fault, self._place.kill_node, ProcessState.DEAD)
-        return f"the process of {', '.join(fault.targets)} is gone"
+        return f"the process of {', '.join(fault.targets)} was killed"
 
     async def _heal_nodes(self, fault: Fault, nodes: Sequence[str]) -> None:
         """Restart the nodes together or, with `stagger`, in random order at random intervals."""
@@ -202,12 +202,12 @@ class CrashLoops(Kills):
 
     async def confirm(self, fault: Fault) -> str:
         deaths, error = self._deaths.pop(fault.id, 0), self._errors.pop(fault.id, None)
-        summary = f"{counted(deaths, 'kill')} in all; {await super().confirm(fault)}"
+        summary = f"{counted(deaths, 'kill')} in total; {await super().confirm(fault)}"
         return summary if error is None else f"{summary}; {error}"
 
 
 class Pauses(ProcessFaults):
-    """SIGSTOP; healed by SIGCONT."""
+    """Pauses nodes with SIGSTOP. Healing resumes them with SIGCONT."""
 
     kind = PAUSE
     _changes = frozenset({ProcessState.RUNNING})
@@ -218,9 +218,11 @@ class Pauses(ProcessFaults):
             return f"the process of {', '.join(fault.targets)} is stopped"
         answered = await asyncio.gather(*map(self._answers, fault.targets))
         if talking := [node for node, answer in zip(fault.targets, answered, strict=True) if answer]:
-            raise Skipped(f"{', '.join(talking)} still answers")
+            raise Skipped(f"{', '.join(talking)} still responds after SIGSTOP")
         timeout_ms = SILENCE_TIMEOUT_S * 1000
-        return f"the process of {', '.join(fault.targets)} is stopped and gave no status within {timeout_ms:.0f} ms"
+        return (
+            f"the process of {', '.join(fault.targets)} is stopped; status requests time out after {timeout_ms:.0f} ms"
+        )
 
     async def _answers(self, node: str) -> bool:
         try:

@@ -93,11 +93,11 @@ class MessageFaults(_ProxyFaults):
             held.deliver()
 
     async def confirm(self, fault: Fault) -> str:
-        return f"the proxy forwards the messages of {fault.targets[0]}"
+        return f"the proxy forwards the messages of {fault.targets[0]} again"
 
 
 class ClientDisconnects(_ProxyFaults):
-    """Cuts single clients off from every node."""
+    """Cuts individual clients off from every node."""
 
     kind = CLIENT_DISCONNECT
 
@@ -108,13 +108,13 @@ class ClientDisconnects(_ProxyFaults):
     async def prepare(self, planned: Planned) -> Fault:
         fault = await super().prepare(planned)
         if not any(self._proxies[client].used for client in fault.targets):
-            raise Skipped(f"{', '.join(fault.targets)} never connected to the given server address")
+            raise Skipped(f"{', '.join(fault.targets)} never connected to the server address that the harness provided")
         return replace(fault, detail={"mode": planned.spec.given()["mode"]})
 
     async def apply(self, fault: Fault) -> str:
         self._active[fault.id] = fault
         self._update(fault.targets)
-        action = "resets" if fault.detail["mode"] == "reset" else "forwards nothing on"
+        action = "resets" if fault.detail["mode"] == "reset" else "black-holes"
         return f"the proxy {action} the connections of {', '.join(fault.targets)}"
 
     async def undo(self, fault: Fault) -> None:
@@ -127,4 +127,4 @@ class ClientDisconnects(_ProxyFaults):
             self._proxies[client].disconnect(silent="silent" in modes, reset="reset" in modes)
 
     async def confirm(self, fault: Fault) -> str:
-        return f"the proxy forwards the connections of {', '.join(fault.targets)}"
+        return f"the proxy forwards the connections of {', '.join(fault.targets)} again"

@@ -65,9 +65,9 @@ class ResourceStarvation:
             return await self._verify_cpu_limit(fault, before)
         usages = await self._usages(fault.targets)
         if free := [node for node, usage in usages.items() if usage.limits.memory is None]:
-            raise Skipped(f"{', '.join(free)} has no limit of memory after all")
+            raise Skipped(f"the memory limit did not take effect on {', '.join(free)}")
         summary = ", ".join(f"{node} may use {usage.limits.memory} bytes" for node, usage in usages.items())
-        return f"as read back: {summary}"
+        return f"memory limits in effect: {summary}"
 
     async def _verify_cpu_limit(self, fault: Fault, before: dict[str, float]) -> str:
         usages = await self._usages(fault.targets)
@@ -76,11 +76,11 @@ class ResourceStarvation:
         for node, rate in since.items():
             share = usages[node].limits.cpu
             if share is None:
-                raise Skipped(f"{node} has no limit of CPU time after all")
+                raise Skipped(f"the CPU limit did not take effect on {node}")
             if rate > share * EXCESS + EXCESS_S / SINCE_S:
-                raise Skipped(f"{node} used {rate:.1%} of a core in spite of its {share:.1%}")
-            summaries.append(f"{node} {rate:.1%} of a core (of {share:.1%}), and {before[node]:.1%} before")
-        return f"CPU time used over {SINCE_S:g} s: {', '.join(summaries)}"
+                raise Skipped(f"{node} used {rate:.1%} of a core despite a limit of {share:.1%}")
+            summaries.append(f"{node} used {rate:.1%} of a core (limit {share:.1%}; {before[node]:.1%} before)")
+        return f"CPU usage over {SINCE_S:g} s: {', '.join(summaries)}"
 
     async def _rates(self, nodes: Sequence[str], window_s: float) -> dict[str, float]:
         """Return each node's CPU usage over the window, in cores. Raises PlaceError if a process has exited."""
@@ -140,9 +140,9 @@ class ResourceStarvation:
                 continue
             still = [name for name, value in (("CPU time", limits.cpu), ("memory", limits.memory)) if value is not None]
             summaries.append(
-                f"{node} is limited in {' and '.join(still)} by another fault" if still else f"{node} is free"
+                f"{node} is limited in {' and '.join(still)} by another fault" if still else f"{node} has no limits"
             )
-        return f"as read back: {', '.join(summaries)}"
+        return f"after healing, {', '.join(summaries)}"
 
 
 def _limits(spec: FaultSpec) -> Limits:

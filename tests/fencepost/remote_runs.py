@@ -53,7 +53,9 @@ def faults_shown(folder: Path) -> int:
     for action in ("injected", "healed"):
         told = {value["fault"]: value["evidence"] for value in done if value["action"] == action}
         assert sorted(told) == begun, done
-        assert not [evidence for evidence in told.values() if "not shown" in evidence or "no probe passed" in evidence]
+        assert not [
+            evidence for evidence in told.values() if "check failed" in evidence or "no probe passed" in evidence
+        ]
     return len(begun)
 
 

@@ -52,12 +52,12 @@ async def test_a_slow_answer_is_asked_for_again() -> None:
 async def test_a_clock_is_back_if_a_slow_answer_before_the_fault_explains_the_difference() -> None:
     faults = clocks.Clocks(place(0), ["n1"], clocks.EXACT)
     vague, exact = (clocks.Reading(0, 6_600_000_000, error_ns) for error_ns in (400_000_000, 1))
-    assert "what it would have said" in await faults._shown_back(["n1"], {"n1": vague})
+    assert "the correct time again" in await faults._shown_back(["n1"], {"n1": vague})
     with pytest.raises(Skipped, match="still off"):
         await faults._shown_back(["n1"], {"n1": exact})
 
 
 async def test_a_node_that_stays_silent_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(clocks, "SILENCE_BUDGET_S", 0.3)
-    with pytest.raises(Skipped, match="n1 does not say what its wall clock is"):
+    with pytest.raises(Skipped, match="n1 does not report its wall clock"):
         await clocks.read_closely(place(float("inf")), "n1", Clock.WALL)

@@ -59,4 +59,4 @@ def test_the_first_node_to_be_killed_is_no_straggler() -> None:
         (planned,) = plan([fault(DISK_LOSE_UNSYNCED, ("n1",))], 1, LIMIT_NS)
         return await disks.apply(await disks.prepare(planned))
 
-    assert VirtualLoop().run_until_complete(evidence()) == "n1 was killed with 7 bytes written and not on disk"
+    assert VirtualLoop().run_until_complete(evidence()) == "n1 was killed with 7 unsynced bytes"

@@ -24,14 +24,14 @@ async def test_faults_of_links(tmp_path: Path) -> None:
         await one_after_the_other(
             arena,
             [
-                (fault("delay", "leader", delay=(20, 40)), r"a probe took \d+\.\d ms at least"),
+                (fault("delay", "leader", delay=(20, 40)), r"the fastest probe \(.*\) took \d+\.\d ms"),
                 (fault("throttle", "leader", rate=1000), r"\d bytes held up on n"),
                 (fault("stall", "leader"), r"\d bytes held up on n"),
                 (fault("large-packets", "all", largest=64), r"\d bytes stuck on n"),
                 (fault("loss", "all", share=0.2), r"\d packets? lost on n"),
                 (fault("duplicate", "all", share=0.5), r"\d frames? sent twice on n"),
-                (fault("reorder", "all", share=0.5), r"\d frames? overtaken on n"),
-                (fault("reset", "all", interval=(100, 200)), r"[1-9]\d* resets? of connections"),
+                (fault("reorder", "all", share=0.5), r"\d frames? reordered on n"),
+                (fault("reset", "all", interval=(100, 200)), r"[1-9]\d* connections? reset"),
             ],
         )
     logs = "".join((tmp_path / "nodes" / node / "node.log").read_text() for node in NODES)
@@ -41,8 +41,8 @@ async def test_faults_of_links(tmp_path: Path) -> None:
 async def test_faults_of_clocks(tmp_path: Path) -> None:
     specs = [
         (fault("clock", "leader", jump=3600 * S), r"the lease clock moved.* by \+3(600\.0|599\.9)"),
-        (fault("clock", "leader", jump=-3600 * S), r"the lease clock ran, as the nodes tell: n\d at 0\.0"),
-        (fault("clock", "all", rate=1.5), r"n1 at 1\.[45]\d*, n2 at 1\.[45]\d*, n3 at 1\.[45]"),
+        (fault("clock", "leader", jump=-3600 * S), r"the lease clock over .* by the nodes: n\d at rate 0\.0"),
+        (fault("clock", "all", rate=1.5), r"n1 at rate 1\.[45]\d*, n2 at rate 1\.[45]\d*, n3 at rate 1\.[45]"),
         (fault("clock", "one", strobe=500 * MS), r"the lease clock moved.*\+0\.[45]"),
     ]
     if vdso.supported():
@@ -58,11 +58,11 @@ async def test_faults_of_disks(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
         await one_after_the_other(
             arena,
             [
-                (fault("disk-stall", "leader"), r"a write of n\d waits"),
-                (fault("disk-slow", "leader"), r"writes of n\d met a sync of \d+ ms"),
-                (fault("disk-full", "leader"), r"1 write of n\d failed; n\d exited with code 255"),
-                (fault("disk-error", "one"), r"1 write of n\d failed; n\d exited with code 255"),
-                (fault("disk-lose-unsynced", "all"), r"n\d was killed with [1-9]\d* bytes written and not on disk"),
+                (fault("disk-stall", "leader"), r"a disk write on n\d is stalled"),
+                (fault("disk-slow", "leader"), r"disk syncs on n\d were slowed to \d+ ms"),
+                (fault("disk-full", "leader"), r"1 disk write on n\d failed; n\d exited with code 255"),
+                (fault("disk-error", "one"), r"1 disk write on n\d failed; n\d exited with code 255"),
+                (fault("disk-lose-unsynced", "all"), r"n\d was killed with [1-9]\d* unsynced bytes"),
             ],
         )
 

@@ -51,11 +51,12 @@ async def test_a_silence_without_a_reason_is_told(monkeypatch):
     monkeypatch.setattr(link_probes, "HEAL_BUDGET_S", 0.3)
     place = HalfSilent()
     said = await link_probes.Probes(place, ("n1", "n2"), CutLinks(place)).confirm_healed([SILENT])
-    assert said == "healed, but no probe passed n1->n2 within 0.3 s"
+    assert said == "the fault was removed, but no probe passed n1->n2 within 0.3 s"
 
 
 @pytest.mark.parametrize(
-    ("opened", "said"), [(True, "client-0 go on"), (False, "undone, but client-0 has not restarted yet")]
+    ("opened", "said"),
+    [(True, "client-0 resumed"), (False, "the fault was undone, but client-0 has not restarted yet")],
 )
 async def test_a_killed_client_goes_on_only_with_a_new_process(opened, said):
     library = SimpleNamespace(process=lambda name: SimpleNamespace(name=name, opened=opened))

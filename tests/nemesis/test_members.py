@@ -88,7 +88,7 @@ def test_leadership_moves_to_the_node_that_is_named(tmp_path: Path) -> None:
 def test_leadership_moves_again_and_again(tmp_path: Path) -> None:
     events = run(tmp_path, [fault("transfer", "follower", lasts=3000, interval=(200, 300))])
     assert actions(events) == FULL
-    assert int(told(events, "healed").split(" moves")[0]) > 5
+    assert int(told(events, "healed").split(" leadership transfers")[0]) > 5
 
 
 @pytest.mark.parametrize("target", ["leader", "follower", "minority", ("n1", "n2")])
@@ -96,9 +96,9 @@ def test_leadership_moves_again_and_again(tmp_path: Path) -> None:
 def test_nodes_leave_and_come_back(tmp_path: Path, target: str | tuple[str, ...], change: str) -> None:
     events = run(tmp_path, [fault("membership", target, lasts=2000, change=change)], nodes=5)
     assert actions(events) == FULL, events
-    assert ("lost everything" in told(events, "injected")) == (change == "replace")
-    assert "lists n1, n2, n3, n4, n5 before" in told(events, "injected")
-    assert "lists n1, n2, n3, n4, n5, after" in told(events, "healed")
+    assert ("was wiped" in told(events, "injected")) == (change == "replace")
+    assert "lists the members n1, n2, n3, n4, n5; after" in told(events, "injected")
+    assert told(events, "healed").endswith("lists the members n1, n2, n3, n4, n5")
 
 
 def test_a_removal_that_is_not_final_wipes_nobody(tmp_path: Path) -> None:
@@ -118,13 +118,13 @@ def test_no_majority_of_the_nodes_is_ever_removed(tmp_path: Path) -> None:
     specs = [fault("membership", "minority", at=1000 * n, lasts=8000) for n in range(3)]
     events = run(tmp_path, specs, nodes=5)
     assert actions(events) == FULL
-    assert "none can be spared" in told(events, "skipped", "f2")
+    assert "nodes must remain" in told(events, "skipped", "f2")
 
 
 def test_too_few_would_be_left_alive(tmp_path: Path) -> None:
     specs = [fault("kill", ("n2",), lasts=4000), fault("membership", "leader", at=1500, lasts=1000)]
     events = run(tmp_path, specs)
-    assert "too few of" in told(events, "skipped", "f2") or "no node leads" in told(events, "skipped", "f2")
+    assert "too few of" in told(events, "skipped", "f2") or "has no leader" in told(events, "skipped", "f2")
 
 
 @pytest.mark.parametrize("kind", ["disk-flip", "disk-truncate"])
@@ -138,7 +138,7 @@ def test_damaged_data_is_refused_and_given_back(tmp_path: Path, kind: str, targe
 
 def test_a_node_that_goes_on_with_damaged_data_keeps_it(tmp_path: Path) -> None:
     events = run(tmp_path, [fault("disk-flip", "follower", at=500, lasts=3000)], mutant="cuts-at-damage")
-    assert "started with it all the same" in told(events, "injected")
+    assert "started despite the corrupt data" in told(events, "injected")
     assert actions(events) == FULL
 
 
@@ -154,12 +154,12 @@ def test_old_data_comes_back(tmp_path: Path) -> None:
     ]
     events = run(tmp_path, specs)
     assert actions(events, "f2") == FULL
-    assert "in place of" in told(events, "injected", "f2")
+    assert "was replaced by" in told(events, "injected", "f2")
 
 
 def test_data_that_has_not_changed_since_is_no_old_data(tmp_path: Path) -> None:
     events = run(tmp_path, [fault("disk-restore", "one", at=4000, lasts=1000, age=(500, 500))])
-    assert "was the same so long before" in told(events, "skipped")
+    assert "has not changed since the copy was taken" in told(events, "skipped")
 
 
 @pytest.mark.parametrize("kind", ["disk-flip", "disk-truncate"])

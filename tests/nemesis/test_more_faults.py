@@ -59,7 +59,7 @@ async def test_a_delay_takes_effect_on_the_links_of_its_target_and_ends(arena: A
         assert await taken(arena, Link("n3", "n1")) >= 0.3
         await quick(arena, Link("n2", "n3"), 0.3)
         assert injected["detail"]["delay"] == [300, 320]
-        assert "a probe took" in injected["evidence"]
+        assert "the fastest probe" in injected["evidence"]
     await running
     await quick(arena, Link("n1", "n2"), 0.3)
     assert arena.actions("f1") == FULL
@@ -90,7 +90,7 @@ async def test_a_link_that_nobody_talks_over_cannot_be_shown_to_be_narrow(
     monkeypatch.undo()  # its usual budget, which is waited for in full
     await arena.nemesis([fault("throttle", ("n1",), lasts=600, rate=1000)]).run()
     assert arena.actions("f1") == ["inject", "skipped", "heal", "healed"]
-    assert "nothing came of it" in arena.event("f1", "skipped")["reason"]
+    assert "no traffic was affected" in arena.event("f1", "skipped")["reason"]
     await arena.assert_passing(arena.all_links())
 
 
@@ -303,4 +303,4 @@ async def test_a_kill_waits_for_a_line_in_a_log(arena: Arena) -> None:
 async def test_a_counter_that_there_is_not_is_said(arena: Arena) -> None:
     arena.lead("n1", 1, **{name: {"counters": {"grants": 7}} for name in NODES})
     await arena.nemesis([fault("kill", ("n2",), when=Trigger(counter="grunts"))]).run()
-    assert "no counter grunts; it counts grants" in arena.event("f1", "skipped")["reason"]
+    assert "no counter grunts; its counters are: grants" in arena.event("f1", "skipped")["reason"]

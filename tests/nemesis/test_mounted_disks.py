@@ -51,7 +51,7 @@ async def test_every_kind_takes_effect_and_ends(arena: Arena) -> None:
     specs = [fault(kind, ("n1",), at=position * 1_500, lasts=1_000) for position, kind in enumerate(modes)]
     running = asyncio.create_task(arena.nemesis(specs).run())
     async with arena.at("f1") as stalled:
-        assert "waits" in stalled["evidence"]
+        assert "is stalled" in stalled["evidence"]
         before = written(arena)
         await asyncio.sleep(0.2)
         assert written(arena) == before

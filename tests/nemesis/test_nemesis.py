@@ -101,7 +101,9 @@ async def test_a_partition_that_nodes_have_a_way_around_is_no_partition(tmp_path
         address = arena.place.address("n2")
         assert await ask(arena.place.address("n1"), f"befriend {address.host} {address.port}", PATIENCE_S) == "done"
         await arena.nemesis([past, cut]).run()
-        assert arena.event("f1", "skipped")["reason"] == "nodes are connected past n2->n1, where nothing can be cut"
+        assert arena.event("f1", "skipped")["reason"] == (
+            "the nodes bypass the proxies on n2->n1, so these links cannot be cut"
+        )
         assert arena.actions("f2") == ["inject", "injected", "heal", "healed"]
     finally:
         await arena.place.close()
@@ -121,7 +123,7 @@ async def test_kill_takes_effect_and_ends(arena: Arena) -> None:
     for node in NODES:
         assert await arena.place.state(node) is ProcessState.RUNNING
     assert arena.actions("f1") == FULL
-    assert "runs" in arena.event("f1", "healed")["evidence"]
+    assert "is running again" in arena.event("f1", "healed")["evidence"]
 
 
 async def test_pause_takes_effect_and_ends(arena: Arena) -> None:
@@ -131,7 +133,7 @@ async def test_pause_takes_effect_and_ends(arena: Arena) -> None:
     async with arena.at("f1") as injected:
         assert injected["targets"] == ["n4"]
         assert injected["detail"]["leader"] == {"node": "n4", "term": 7}
-        assert "no status within 300 ms" in injected["evidence"]
+        assert "status requests time out after 300 ms" in injected["evidence"]
         assert await arena.place.state("n4") is ProcessState.PAUSED
     await running
     assert await arena.place.system.ready(arena.place.address("n4"), PATIENCE_S)
@@ -149,7 +151,7 @@ async def test_no_leader_is_a_reason_to_skip(arena: Arena, monkeypatch: pytest.M
     monkeypatch.undo()  # its usual budget, which is waited for in full
     await arena.nemesis([fault("kill", "leader")]).run()
     assert arena.actions("f1") == ["skipped"]
-    assert "no node leads" in arena.event("f1", "skipped")["reason"]
+    assert "the cluster has no leader" in arena.event("f1", "skipped")["reason"]
 
 
 async def test_a_kill_takes_a_paused_node_over(arena: Arena) -> None:
@@ -294,7 +296,7 @@ async def test_a_cut_that_does_not_cut_is_skipped(arena: Arena, monkeypatch: pyt
     nemesis = arena.nemesis([fault("partition", ("n1",), shape="one")])
     await nemesis.run()
     assert arena.actions("f1") == ["inject", "skipped", "heal", "healed"]
-    assert "still went through" in arena.event("f1", "skipped")["reason"]
+    assert "a probe still passed" in arena.event("f1", "skipped")["reason"]
     assert nemesis.resolved() == ()
 
 

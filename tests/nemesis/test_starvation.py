@@ -46,7 +46,7 @@ async def test_a_busy_node_gets_its_share_of_a_core(arena: Arena) -> None:
     busy = asyncio.create_task(keep_busy(arena, "n1"))
     running = asyncio.create_task(arena.nemesis([fault("starve", ("n1",), lasts=2500, cpu=0.03)]).run())
     async with arena.at("f1") as injected:
-        assert "of 3.0%" in injected["evidence"]
+        assert "limit 3.0%" in injected["evidence"]
         assert (await arena.place.usage("n1")).limits == Limits(0.03)
         assert (await arena.place.usage("n2")).limits == Limits()
         began, used = time.monotonic(), (await arena.place.usage("n1")).cpu_ns
@@ -54,7 +54,7 @@ async def test_a_busy_node_gets_its_share_of_a_core(arena: Arena) -> None:
         assert ((await arena.place.usage("n1")).cpu_ns - used) / 1e9 / (time.monotonic() - began) < 0.065
         assert await arena.place.state("n1") is ProcessState.RUNNING, "whether or not it is stopped just now"
     await running
-    assert arena.event("f1", "healed")["evidence"] == "as read back: n1 is free"
+    assert arena.event("f1", "healed")["evidence"] == "after healing, n1 has no limits"
     assert await arena.place.system.probe(arena.place.address("n1"), PATIENCE_S)
     busy.cancel()
 

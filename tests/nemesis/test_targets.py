@@ -38,10 +38,10 @@ def test_leader_and_follower(nodes: tuple[str, ...], draws: random.Random, data:
 @pytest.mark.parametrize(
     ("target", "candidates", "leader", "says"),
     [
-        ("leader", {"n1"}, None, "no node leads"),
-        ("follower", {"n1", "n2"}, None, "no node leads"),
-        ("follower", {"n1"}, "n1", "no node is left for the target follower"),
-        ("one", set(), None, "no node is left for the target one"),
+        ("leader", {"n1"}, None, "the cluster has no leader"),
+        ("follower", {"n1", "n2"}, None, "the cluster has no leader"),
+        ("follower", {"n1"}, "n1", "no available node matches the target follower"),
+        ("one", set(), None, "no available node matches the target one"),
     ],
 )
 def test_nobody_to_hit(target: str, candidates: set[str], leader: str | None, says: str) -> None:

@@ -212,7 +212,7 @@ async def clients_of(loaded: Scenario, place: Place, folder: Path) -> AsyncItera
 
 
 def _doubtful(evidence: str) -> bool:
-    return any(words in evidence for words in ("not shown", "no probe passed", "undone, but", "no client reached"))
+    return any(words in evidence for words in ("no probe passed", "undone, but", "no client reached"))
 
 
 def killed_in_the_middle(tmp_path: Path, place: str, more: str, nodes: int, faults: Sequence[str]) -> None:

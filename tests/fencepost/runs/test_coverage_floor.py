@@ -113,7 +113,7 @@ def test_pytest_fails_without_a_grant_and_lists_the_caveats_of_a_pass(project):
 def test_a_fault_that_never_came_misses_the_floor(project):
     run = fencepost("run", "never-came.yaml", cwd=project)
     assert run.returncode == 3
-    assert "no kill fault took effect: the run ended before its `when` condition held" in run.stdout
+    assert "no kill fault took effect: the run ended before the fault's `when` trigger fired" in run.stdout
 
 
 def test_a_suite_shows_the_caveats_of_a_pass(project):

@@ -87,7 +87,7 @@ def test_a_step_waits_for_a_moment_of_the_run(tmp_path: Path) -> None:
     assert come.value is not None
     assert come.value["seen"].startswith("grants of n")
     assert (seen.f, round(seen.time / 1e9, 1)) == ("inspect", 1.5)
-    assert missed.value == {"step": 2, "missed": "no log had 'no such line' within 10 s"}
+    assert missed.value == {"step": 2, "missed": "no log line matched 'no such line' within 10 s"}
 
 
 def test_what_is_read_is_written(tmp_path: Path) -> None:

@@ -43,7 +43,7 @@ def run(folder: Path, place: str, code: int = 255) -> Outcome:
         ("NeverStarts", f"the nodes did not start within {time_budgets.START_BUDGET_S:g} s"),
         ("NeverServes", f"the cluster did not become ready: not ready after {time_budgets.READY_BUDGET_S:.0f}."),
         ("NeverStops", f"the nodes did not stop within {time_budgets.STOP_BUDGET_S:g} s"),
-        ("NeverHeals", f"could not be healed: not within {nemesis.HEAL_BUDGET_S:g} s"),
+        ("NeverHeals", f"could not be healed: timed out after {nemesis.HEAL_BUDGET_S:g} s"),
         ("FailsTwice", "no room for nodes; no room for logs either"),
         ("LosesItsEngine", "the engine was stopped"),
         ("LosesTouch", f"sim did not answer a health check within {place_health.ANSWER_BUDGET_S:g} s"),

@@ -78,8 +78,8 @@ async def test_a_client_library_works_on_a_server_that_runs_already(tmp_path: Pa
         told, _ = await process.communicate()
         assert process.returncode == 0, told.decode()
         (history,) = (tmp_path / "store").rglob("history.jsonl")
-        assert "a client reached n1 before, and none within" in history.read_text()
-        assert "a reply of n1 did not reach its client" in history.read_text()
+        assert "client probes reached n1 before the partition, and now time out" in history.read_text()
+        assert "a reply from n1 was dropped" in history.read_text()
         assert await Redis().ready(other.address("n1"), PATIENCE_S)
     finally:
         await other.close()

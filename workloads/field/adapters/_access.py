@@ -1,11 +1,14 @@
-"""A scenario's `auth` and `tls`, in the forms that libraries take."""
+"""Converts a scenario's `auth` and `tls` settings to the arguments that client libraries expect."""
 
 import ssl
 
 
 def tls_context(server):
-    """Return None without TLS. With a private authority only the chain is verified, because no certificate names the
-    address of a container or a proxy."""
+    """Return the SSL context for connecting to the server, or None without TLS.
+
+    With a private certificate authority only the chain is verified, because no certificate names the address of a
+    container or a proxy.
+    """
     if not server.tls:
         return None
     context = ssl.create_default_context(cafile=server.tls_ca)
@@ -17,7 +20,7 @@ def tls_context(server):
 
 
 def redis_options(server):
-    """Return only the arguments that are needed, because old versions of redis-py lack some."""
+    """Return redis-py's connection arguments, omitting unneeded ones because old versions lack some."""
     options = {"db": server.database, "username": server.user, "password": server.password}
     if server.tls:
         options.update(ssl=True, ssl_ca_certs=server.tls_ca, ssl_check_hostname=not server.tls_ca)

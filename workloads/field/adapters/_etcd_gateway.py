@@ -1,4 +1,4 @@
-"""etcd's JSON gateway, which replaces a client library in the adapters for etcd's own lock."""
+"""A minimal client for etcd's JSON gateway, used by the adapters for etcd's built-in lock."""
 
 import base64
 import json

@@ -4,7 +4,7 @@ import math
 
 
 def configuration(client, server):
-    """Without `tls` in the scenario, the server is one that Fencepost started."""
+    """Return the client configuration. Without `tls` in the scenario, assume a server that Fencepost started."""
     token = server.password if server.tls else "fencepost"
     config = client.Configuration(f"https://{server.host}:{server.port}")
     config.api_key = {"BearerToken": f"Bearer {token}"} if token else {}
@@ -14,6 +14,6 @@ def configuration(client, server):
 
 
 def timing(lease_s):
-    """Return the lease duration, the renew deadline and the retry period. The library allows no shorter ones."""
+    """Return the lease duration, renew deadline and retry period in seconds, raised to the library's minimums."""
     lease = max(math.ceil(lease_s), 3)
     return lease, lease / 2, max(lease / 5, 1)

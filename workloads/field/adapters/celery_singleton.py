@@ -6,7 +6,11 @@ from celery_singleton.backends.redis import RedisBackend
 
 
 class CelerySingleton:
-    """The default has no expiry. `session` is what a user may expect, not what the library promises."""
+    """Uses the library's default, a lock without an expiry.
+
+    It declares `lease: session` because a user may expect the lock to end with its holder; the library does not promise
+    that.
+    """
 
     server = "redis"
     packages = ["celery-singleton==0.3.1", "celery==5.7.0", "redis==8.2.1"]

@@ -21,7 +21,7 @@ class Etcd3:
 
 
 class With(Etcd3):
-    """Uses the lock as a `with` statement does."""
+    """Acquires and releases the lock through its context manager, as a `with` statement does."""
 
     unpromised = ["answers", "timely", "second-release"]
 

@@ -26,7 +26,7 @@ class Etcd3gw:
 
 
 class With(Etcd3gw):
-    """Uses the lock as a `with` statement does."""
+    """Acquires and releases the lock through its context manager, as a `with` statement does."""
 
     unpromised = ["answers", "second-release"]
 

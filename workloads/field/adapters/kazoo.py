@@ -48,7 +48,7 @@ class LongSession(Kazoo):
 
 
 class Kept(Kazoo):
-    """Reuses one object per lock."""
+    """Reuses one lock object per key instead of creating one for each acquire."""
 
     lock_for = functools.cache(Kazoo.lock_for)
 

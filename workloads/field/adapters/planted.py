@@ -1,4 +1,4 @@
-"""Redis locks as people write them: three correct ones, and ten with one classic mistake each."""
+"""Typical hand-written Redis locks: three correct ones, and ten with one classic bug each."""
 
 import contextlib
 import threading

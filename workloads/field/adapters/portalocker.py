@@ -26,7 +26,7 @@ class Common:
 
 
 class Portalocker(Common):
-    """With fencing tokens."""
+    """Uses the lock with its fencing tokens."""
 
     promises = {"lease": "session", "survives": [], "tokens": "per-key"}
     options = {"fencing": True, "interrupt_on_lost": False}
@@ -41,14 +41,14 @@ class Portalocker(Common):
 
 
 class Unfenced(Common):
-    """Without fencing tokens, which old releases lack."""
+    """Uses the lock without fencing tokens, which old releases lack."""
 
     def release(self, lock):
         lock.release()
 
 
 class Patient(Unfenced):
-    """Uses the program's own client, and waits 20 s before it considers a holder dead."""
+    """Passes in its own Redis client, and waits 20 s before it considers a holder dead."""
 
     options = {"unavailable_timeout": 20}
 

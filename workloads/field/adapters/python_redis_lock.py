@@ -42,7 +42,7 @@ class FromUrl(PythonRedisLock):
 
 
 class Kept(PythonRedisLock):
-    """Reuses one object per lock."""
+    """Reuses one lock object per key instead of creating one for each acquire."""
 
     def __init__(self, server):
         super().__init__(server)

@@ -27,14 +27,14 @@ class RedisPy:
 
 
 class Extended(RedisPy):
-    """Renews by adding time."""
+    """Renews the lock by adding time to its remaining lease."""
 
     def renew(self, lock):
         return lock.extend(lock.timeout)
 
 
 class Shortened(RedisPy):
-    """Renews by subtracting more time than the lock has left."""
+    """Renews the lock with a negative extension that exceeds its remaining lease."""
 
     def renew(self, lock):
         return lock.extend(-2 * lock.timeout)
@@ -50,7 +50,7 @@ class ZeroTimeout(RedisPy):
 
 
 class WithoutTimeout(RedisPy):
-    """Uses the default: no expiry."""
+    """Uses redis-py's default, a lock without an expiry."""
 
     promises = {"lease": "never"}
 

@@ -6,7 +6,7 @@ from redlock import MultipleRedlockException, Redlock
 
 
 class RedlockPy:
-    """After an exception the caller has no lock object, so there is nothing to release."""
+    """Treats a Redlock exception as a definite failure: the caller gets no lock object and has nothing to release."""
 
     server = "redis-independent"
     packages = ["redlock-py==1.0.8", "redis==8.2.1"]

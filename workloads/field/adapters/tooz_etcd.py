@@ -7,7 +7,7 @@ from tooz import coordination
 
 
 class ToozEtcd:
-    """Reuses one object per lock."""
+    """Reuses one lock object per key."""
 
     server = "etcd"
     packages = ["tooz==9.2.0", "etcd3gw==2.8.0"]
@@ -35,7 +35,7 @@ class ToozEtcd:
 
 
 class Apart(ToozEtcd):
-    """Uses a new object for each acquire."""
+    """Uses a new lock object for each acquire."""
 
     def lock_for(self, key):
         return self.coordinator.get_lock(key.encode())

@@ -25,7 +25,7 @@ class Walrus:
 
 
 class Blocking(Walrus):
-    """Waits without a limit, as `with` does."""
+    """Waits for the lock without a time limit, as a `with` statement does."""
 
     unpromised = ["timely"]
 
