@@ -210,7 +210,7 @@ def check(
 
 
 def exemptions_of(operations: Sequence[Operation], timeline: Timeline, options: Options) -> Exemptions:
-    """Return the promises and exemptions under which `check` judges these operations."""
+    """Return the lock's promises and the fault exemptions that `check` applies to these operations."""
     timeline = replace(timeline, nodes=timeline.nodes or options.nodes)
     promises = options.promises or seen_in(operations)
     return Exemptions(promises, options.clock_error, timeline, operations, abandons=options.outlive)
@@ -243,7 +243,7 @@ def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
         exempted = results[claim].exempted if claim in results else {}
         if count := sum(exempted.values()):
             yield (
-                f"{count:,} time{'s' * (count > 1)} a client acquired a lock that another had not released. The lock"
+                f"a client acquired a lock that another had not released ({count:,} time{'s' * (count > 1)}). The lock"
                 f" does not promise to survive the cause ({', '.join(exempted)}); the claim 'protects' judges the harm"
             )
 
@@ -259,10 +259,9 @@ def granted(history: History) -> list[Operation]:
 
 
 def _token_missing(claim: str, grants: list[Operation], narrator: FindingBuilder, *, promised: bool) -> ClaimResult:
-    """Return the result of a token claim for `grants` that lack a token, although tokens are promised or others have
-    one."""
+    """Return the result of a token claim when `grants` lack a token that was promised or that other grants have."""
     verdict = Verdict.INVALID if promised and claim == "fencing" else Verdict.UNKNOWN
-    headline = f"{len(grants)} grants carry no token, the first one of key {grants[0].key!r}"
+    headline = f"{len(grants)} grants carry no fencing token; the first is on key {grants[0].key!r}"
     data = {"kind": "no-token", "grants": len(grants)}
     finding = narrator.finding(claim, verdict, headline, [(grants[0], "has no token")], data=data)
     return ClaimResult(verdict, (finding,), {"grants_without_token": len(grants)})
@@ -292,7 +291,7 @@ def _with_vacuity_warnings(results: Results, options: Options) -> Results:
 def _wanted(claims: Iterable[str], options: Options) -> list[str]:
     wanted = list(dict.fromkeys(claims))
     if unknown := [claim for claim in wanted if claim not in _CLAIMS]:
-        raise OptionsError(f"unknown claim {', '.join(map(repr, unknown))}; known are {', '.join(CLAIMS)}")
+        raise OptionsError(f"unknown claim {', '.join(map(repr, unknown))}; expected one of {', '.join(CLAIMS)}")
     if (options.coverage or options.plan) and COVERAGE not in wanted:
         wanted.append(COVERAGE)
     return wanted

@@ -10,7 +10,7 @@ import msgspec
 
 
 class Applied(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One entry of the replicated log, as a node applied it in one of its lives (a life ends at a restart).
+    """One entry of the replicated log, as a node applied it. `life` numbers the node's incarnation.
 
     `command` and `result` describe the entry completely, as text. `key` is its lock, `token` and `lease_ms` are what it
     granted, and `expires` is the token that an expiry ends. It had been applied by `at`, in nanoseconds of the
@@ -56,11 +56,11 @@ class Proposal(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class Evidence:
-    """The nodes' internal records.
+    """The nodes' internal records, against which the history is checked.
 
     `applied` has each node's entries in the order of application. `failures` describes broken internal invariants.
-    `proposals` are the entries that any leader appended. `whole`: no node's record lacks anything that a client can
-    have observed.
+    `proposals` are the entries that any leader appended. `whole` is set if the records include everything that a client
+    can have observed.
     """
 
     applied: Mapping[str, Sequence[Applied]]
@@ -75,12 +75,12 @@ class Evidence:
 
 
 class CommittedLog(msgspec.Struct, frozen=True):
-    """The merged log.
+    """The replicated log, merged from the records of all nodes.
 
     `entries` maps each index to the entry as the first node shows it, and `known_by` to the earliest time (ns) by which
     any node had applied it. `of` maps an operation's invoke position to its entries: one, unless it was served twice.
-    `agreed`: all nodes and lives show the same entries. `tail`: nothing that a client can have observed comes after the
-    last entry. `whole`: in addition, the log has no holes.
+    `agreed` is set if all nodes applied the same entries, across restarts; `tail` if nothing that a client can have
+    observed comes after the last entry; and `whole` if, in addition, the log has no holes.
     """
 
     entries: Mapping[int, Applied]

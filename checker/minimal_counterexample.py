@@ -66,7 +66,7 @@ def _with_part(finding: Finding, history: History) -> Finding:
 
 
 def judged_history(history: History, options: Options) -> History:
-    """Return the history as `linearizable` sees it, with unknown outcomes settled where possible."""
+    """Return the history as `linearizable` sees it, with unknown outcomes resolved from the nodes' log if possible."""
     return settle(history, options.evidence).history if options.settle and options.evidence is not None else history
 
 
@@ -110,7 +110,7 @@ def _reduced(
     refused: Callable[[Sequence[Operation]], bool],
     complete: Callable[[Sequence[Operation], Sequence[Operation]], list[Operation]],
 ) -> list[Operation]:
-    """Return `kept` with ever smaller blocks of operations removed, as long as the rest is not linearizable."""
+    """Shrink `kept` by removing ever smaller blocks of operations, as long as the rest stays non-linearizable."""
     effort = 0
     size = max(1, len(kept) // 2)
     while True:
@@ -178,7 +178,10 @@ def of_finding(finding: Finding, history: History) -> list[Event]:
 
 
 def events(operations: Sequence[Operation]) -> Iterator[Event]:
-    """Yield the operations as a standalone history. A settled one completes where its effect is known to be done."""
+    """Yield the operations as a standalone history.
+
+    An operation whose outcome was resolved from the nodes' log completes where it is known to have taken effect.
+    """
     written = chain.from_iterable(_placed(one) for one in operations)
     for index, (_, _, event) in enumerate(sorted(written, key=lambda placed: placed[:2])):
         yield msgspec.structs.replace(event, index=index)

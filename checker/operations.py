@@ -195,9 +195,10 @@ def _notice(process: int, event: Event) -> Operation:
 
 
 def _check_nameless(invokes: Sequence[Event], operations: Sequence[Operation]) -> None:
-    """Raise HistoryError if one of `invokes`, which name no token, should have named one.
+    """Raise HistoryError if one of `invokes`, which carry no token, should have carried one.
 
-    It need not if its key has a grant without a token, or has no grant while another key has such a grant.
+    A token is not required if the key has a grant without a token, or if the key has no grant and another key has one
+    without a token.
     """
     granted = {True: set[str](), False: set[str]()}
     for operation in operations:
@@ -209,22 +210,22 @@ def _check_nameless(invokes: Sequence[Event], operations: Sequence[Operation]) -
 
 
 def is_unnumbered(event: Event) -> bool:
-    """Return whether a client operation has a text process, which would be mistaken for a non-client event."""
+    """Return whether a client operation's process is a string, which would make it look like a non-client event."""
     return isinstance(event.process, str) and event.process != NEMESIS and event.f in _NAMES_TOKEN
 
 
 def check_named(event: Event) -> None:
-    """Raise HistoryError for a client operation with a text process, which would otherwise be ignored."""
+    """Raise HistoryError if a client operation's process is a string; it would otherwise be silently ignored."""
     if is_unnumbered(event):
         _refuse(
             event,
-            f"{event.f!r} of process {event.process!r}, which is text: the process of a client's operation must be a"
-            " whole number, so number the clients",
+            f"{event.f!r} has the process {event.process!r}, but a client's process must be a whole number;"
+            " number the clients",
         )
 
 
 def reuse_warning(processes: Sequence[int]) -> str:
-    """Return the warning for processes, sorted by number, that continued after an unknown outcome."""
+    """Return the warning about processes that made further calls after an `info`. They must be sorted by number."""
     some = ", ".join(map(str, processes[:5]))
     who = "1 process" if len(processes) == 1 else f"{len(processes)} processes"
     return (
@@ -257,7 +258,7 @@ def _check_invoke(event: Event) -> bool:
     """Validate an invoke. Return False if it should identify its grant but does not. Raises HistoryError."""
     names_token = _NAMES_TOKEN.get(event.f)
     if names_token is None:
-        _refuse(event, f"unknown operation {event.f!r}; known are {', '.join(OPERATIONS)}")
+        _refuse(event, f"unknown operation {event.f!r}; expected one of {', '.join(OPERATIONS)}")
     if event.key is None:
         _refuse(event, f"{event.f!r} without a key")
     value = event.value

@@ -70,8 +70,6 @@ class Options:
         if self.promises is not None and self.promises.tokens == "all-keys":
             object.__setattr__(self, "tokens_span_keys", True)  # the promise implies the option
         if not 0 <= self.clock_error < 1:
-            raise OptionsError(
-                f"clock_error is {self.clock_error}: a fraction from 0 up to, not including, 1 is needed"
-            )
+            raise OptionsError(f"clock_error is {self.clock_error}: expected a fraction of at least 0 and below 1")
         if not self.recovery_s_max > 0:
-            raise OptionsError(f"recovery_s_max is {self.recovery_s_max}: a positive number of seconds is needed")
+            raise OptionsError(f"recovery_s_max is {self.recovery_s_max}: expected a positive number of seconds")

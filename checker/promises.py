@@ -54,14 +54,14 @@ class Promises:
         _one_of("tokens", self.tokens, get_args(Tokens))
         _one_of("lease", self.lease, get_args(Lease))
         if isinstance(self.survives, str):
-            raise PromiseError(f"survives is {self.survives!r}; a list is needed, such as [{self.survives}]")
+            raise PromiseError(f"survives is {self.survives!r}; expected a list, such as [{self.survives}]")
         for event in self.survives:
             _one_of("survives", event, get_args(Event))
         for name, given in (("fair", self.fair), ("shared", self.shared)):
             if type(given) is not bool:
-                raise PromiseError(f"{name} is {given!r}; true or false is needed")
+                raise PromiseError(f"{name} is {given!r}; expected true or false")
         if type(self.permits) is not int or not 1 <= self.permits <= PERMITS_MAX:
-            raise PromiseError(f"permits is {self.permits!r}; a whole number from 1 to {PERMITS_MAX} is needed")
+            raise PromiseError(f"permits is {self.permits!r}; expected a whole number from 1 to {PERMITS_MAX}")
         timeout = self.session_timeout_s
         if timeout is not None and (type(timeout) not in (int, float) or not 0 < timeout <= SESSION_S_MAX):
             raise PromiseError(f"session_timeout_s is {timeout!r}; expected seconds, above 0 and up to {SESSION_S_MAX}")
@@ -80,7 +80,7 @@ class Promises:
         """Build promises from plain values, as in a file; missing ones get their defaults. Raises PromiseError."""
         known = [field.name for field in fields(cls)]
         if unknown := [name for name in said if name not in known]:
-            raise PromiseError(f"unknown promise {', '.join(map(repr, unknown))}; known are {', '.join(known)}")
+            raise PromiseError(f"unknown promise {', '.join(map(repr, unknown))}; expected one of {', '.join(known)}")
         survives = said.get("survives", ("restart",))
         return cls(**{**said, "survives": tuple(survives) if isinstance(survives, list) else survives})
 
@@ -107,7 +107,7 @@ def missing(claim: str, promises: Promises) -> str | None:
         judged = "read-write" if promises.shared else "permits"
         return f"several clients may hold the lock at once; {judged!r} checks that instead"
     if promises.tokens == "none" and claim in BY_TOKENS:
-        return f"the lock promises no tokens, which {claim!r} needs; 'mutual-exclusion' judges it by time"
+        return f"the lock promises no tokens, which {claim!r} needs; 'mutual-exclusion' checks the lock by time instead"
     if promises.tokens == "none" and claim == "resource":
         return (
             "the lock promises no tokens, which a guard needs to detect a stale holder; 'protects' judges lost updates"
@@ -129,4 +129,4 @@ OF_ONE_HOLDER = ("mutual-exclusion", *BY_TOKENS, "resource", "protects", "told",
 
 def _one_of(name: str, value: object, known: tuple[str, ...]) -> None:
     if value not in known:
-        raise PromiseError(f"{name} is {value!r}; known are {', '.join(known)}")
+        raise PromiseError(f"{name} is {value!r}; expected one of {', '.join(known)}")

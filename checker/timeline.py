@@ -120,11 +120,14 @@ class Timeline:
         )
 
     def client(self, process: int) -> int:
-        """Return a process's stable client number. After an unknown outcome, a client adds `clients` to its process."""
+        """Return the stable number of the client behind a process.
+
+        After each unknown outcome, a client's process number grows by the number of clients.
+        """
         return process % self.clients if self.clients else process
 
     def with_attempts(self) -> Timeline:
-        """Return a timeline that includes the aborted faults that were undone, since they may have had an effect."""
+        """Return a timeline that includes faults that were started and then undone, as they may have had an effect."""
         undone = [fault for fault in self.attempts if fault.end is not None]
         return replace(self, faults=tuple(sorted([*self.faults, *undone], key=lambda fault: fault.start)), attempts=())
 

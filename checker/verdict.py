@@ -37,7 +37,7 @@ class Verdict(StrEnum):
 
     @property
     def label(self) -> str:
-        """The verdict as reports show it. The value is its released spelling in JSON."""
+        """The verdict's name in reports, which can differ from its value, the spelling used in JSON."""
         return "not exercised" if self is Verdict.NOT_JUDGED else self.value
 
     @staticmethod
@@ -170,7 +170,7 @@ class ClaimResult:
 
 
 def _unless_vacuous(result: ClaimResult) -> ClaimResult:
-    """Return the result, as `not judged` if it is valid only because there was no case to judge."""
+    """Return the result, changed from `valid` to `not judged` if the claim had no case to check."""
     vacuous = result.verdict is Verdict.VALID and result.judged == 0
     return replace(result, verdict=Verdict.NOT_JUDGED) if vacuous else result
 
@@ -205,7 +205,7 @@ class Results:
 
     @property
     def below_floor(self) -> tuple[str, ...]:
-        """Why the run missed the coverage floor, one line per cause; empty if it did not."""
+        """Why the run missed the default coverage minimums, one line per cause; empty if it met them."""
         findings = self.claims[COVERAGE].findings if COVERAGE in self.claims else ()
         return tuple(one.message.partition("\n")[0] for one in findings if one.data.get("kind") == BELOW_FLOOR)
 
@@ -217,7 +217,10 @@ class Results:
 
     @property
     def exit_code(self) -> int:
-        """0 valid, 1 violated, 2 unknown, 3 coverage too low. A missed floor outranks the doubts that it causes."""
+        """The process exit code: 0 valid, 1 violated, 2 unknown, 3 coverage too low.
+
+        Missing the default coverage minimums gives 3 even if it also makes claims unknown.
+        """
         verdict = Verdict.worst(result.verdict for name, result in self.claims.items() if name != COVERAGE)
         if verdict is Verdict.INVALID:
             return EXIT_INVALID

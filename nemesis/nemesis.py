@@ -332,7 +332,8 @@ class Nemesis:
             async with asyncio.timeout(CONFIRM_BUDGET_S):
                 return await self._injectors[fault.kind].confirm(fault)
         except (PlaceError, TimeoutError) as problem:
-            return f"the fault was undone, but its healing check failed: {str(problem) or f'no evidence within {CONFIRM_BUDGET_S:g} s'}"
+            reason = str(problem) or f"no evidence within {CONFIRM_BUDGET_S:g} s"
+            return f"the fault was undone, but its healing check failed: {reason}"
 
     # ---- recording
 

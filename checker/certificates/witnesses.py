@@ -1,4 +1,4 @@
-"""Builds witnesses of linearizability: the intervals in which each key was held, read from the sweep's solution."""
+"""Builds witnesses of linearizability: the intervals in which each key was held in one valid linearization."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from checker.verifier import Witness
 def of_columns(path: str | os.PathLike[str], *, one_order: bool) -> dict[str, Witness] | None:
     """Return each key's hold intervals for a linearizable history file; None if the numpy engine cannot find them.
 
-    `one_order`: tokens increase across all keys.
+    Set `one_order` if tokens increase across all keys.
     """
     try:
         columns = read_columns(path)
@@ -51,7 +51,7 @@ def _written(intervals: Sequence[column_sweep.Interval]) -> Witness:
 
 
 def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict[str, Witness]:
-    """Return the hold intervals of each linearizable key. `one_order`: tokens increase across all keys."""
+    """Return the hold intervals of each linearizable key. Set `one_order` if tokens increase across all keys."""
     if not one_order:
         return {key: _swept(Sweep(OperationIndex.of(operations)), operations) for key, operations in keys.items()}
     verdict = together.decide(keys)
@@ -63,7 +63,10 @@ def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict
 
 
 def without_gaps(operations: Sequence[Operation]) -> Witness:
-    """Return the hold intervals of a key with consecutive tokens, numbering the grants that no client observed."""
+    """Return the hold intervals of a key whose tokens are consecutive.
+
+    Grants that no client observed receive the missing token numbers.
+    """
     facts = OperationIndex.of(operations)
     found = _swept(dense_tokens.sweep_of(facts), operations)
     if facts.token_evidence:

@@ -31,10 +31,10 @@ class NoProofError(ValueError):
 
 #: The claims that never have a proof, with the reason.
 UNPROVABLE = {
-    "agreement": "it depends on the nodes' logs, which are not part of the history",
-    "recovery": "it rests on what the runner measured",
-    "beliefs": "it counts, and is never violated",
-    "coverage": "it counts what the run did",
+    "agreement": "the claim depends on the nodes' logs, which are not part of the history",
+    "recovery": "the claim depends on a recovery time that the runner measured",
+    "beliefs": "the claim only counts overlaps, and is never violated",
+    "coverage": "the claim only counts what the run exercised",
 }
 
 
@@ -51,7 +51,7 @@ class _Case:
 
     @cached_property
     def judged(self) -> History:
-        """The history in which the nodes' log has resolved the operations of unknown outcome, where possible."""
+        """The history to judge: unknown outcomes are resolved from the nodes' log where possible."""
         if not settles(self.options):
             return self.recorded
         assert self.options.evidence is not None
@@ -107,11 +107,11 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     if result.verdict is Verdict.UNKNOWN:
         raise NoProofError("the verdict is unknown")
     if result.verdict is Verdict.NOT_PROMISED:
-        raise NoProofError("the lock does not promise it")
+        raise NoProofError("the lock does not promise this claim")
     if result.verdict is Verdict.NOT_JUDGED:
-        raise NoProofError("the history does not exercise it")
+        raise NoProofError("the history does not exercise this claim")
     if claim == mutual_exclusion.CLAIM and not _has_tokens(case):
-        raise NoProofError("it can be proved only for locks with tokens and expiring leases")
+        raise NoProofError("this claim can be proved only for locks with tokens and expiring leases")
     if claim == mutual_exclusion.CLAIM and not holders.provable(case.judged):
         raise NoProofError(holders.UNPROVABLE)
     if claim == "fencing" and result.verdict is Verdict.VALID and any(map(reentries, case.recorded.by_key.values())):

@@ -47,7 +47,7 @@ RELEASED_NS = NANOSECONDS // 4
 
 
 class AcquireAttempt(NamedTuple):
-    """An acquire that waited or was refused, and the time (ns) from which its wait counts against availability."""
+    """An acquire that waited or was refused. `since` (ns) is when its wait starts to count as unavailability."""
 
     by: Operation
     since: int
@@ -107,7 +107,10 @@ def _unanswered(one: Operation) -> bool:
 
 
 def _asked_until(one: Operation) -> int:
-    """Return the time (ns) until which the acquire was certainly waiting. Beyond its limit, the call was only slow."""
+    """Return the time (ns) until which the acquire was certainly waiting for the lock.
+
+    That is its completion or the end of its wait limit, whichever came first.
+    """
     assert one.completion is not None
     return min(one.completion.time, wait_end(one))
 

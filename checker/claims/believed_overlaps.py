@@ -45,10 +45,10 @@ def check(history: History, narrator: FindingBuilder) -> ClaimResult:
     if first is not None:
         other, grant = first
         headline = (
-            f"{'once' if overlaps == 1 else f'{overlaps} times'} two clients believed at once that they held a key;"
-            f" the first time, key {grant.key!r}"
+            "two clients believed at the same time that they held a key"
+            f" ({'once' if overlaps == 1 else f'{overlaps} times'}), first on key {grant.key!r}"
         )
-        roles = [(other, "still believed"), (grant, "began to believe")]
+        roles = [(other, "still believed"), (grant, "began to believe that it held the key")]
         data = {"kind": "two-believers", "tokens": [other.token, grant.token]}
         findings = (narrator.finding(CLAIM, Verdict.VALID, headline, roles, key=grant.key, data=data),)
     numbers = {"overlaps": overlaps, "seconds": round(shared_ns / NANOSECONDS, 3), "most_at_once": most}

@@ -1,7 +1,7 @@
-"""The claim `coverage`: the run exercised enough, by the default minimums (`coverage_floor`) and its scenario's.
+"""The claim `coverage`: the run met its minimums of operations, faults and other events.
 
-A fault counts only with evidence that it took effect. Expiries and ghosts come from the system's own counters, and are
-0 in a run that recorded none.
+The minimums are the defaults (`coverage_floor`) and those that the scenario sets. A fault counts only with evidence
+that it took effect. Expiries and ghosts come from the system's own counters, and are 0 in a run that recorded none.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ FAULT_KINDS: Mapping[str, tuple[str, ...]] = {
 COVERAGE_KEYS: Mapping[str, str] = {
     "operations": "operations that completed as ok or fail",
     "leader_changes": "changes of leader or term after the first leader",
-    "expiries": "leases that the system ended",
+    "expiries": "leases that expired",
     "ghosts": "grants that the system revoked because their client was gone",
     "faults": "faults of any kind that verifiably took effect",
     "partitions": "partitions that verifiably took effect",
@@ -56,7 +56,7 @@ COVERAGE_KEYS: Mapping[str, str] = {
     "stops": "clean stops and crash loops that verifiably took effect",
     "links": "delays, resets and other link faults, except partitions, that verifiably took effect",
     "clocks": "clock faults that verifiably took effect",
-    "starvations": "starvations that verifiably took effect",
+    "starvations": "CPU or memory limits that verifiably took effect",
     "disks": "disk faults that verifiably took effect",
     "files": "changes to files on disk that verifiably took effect",
     "transfers": "leadership transfers that verifiably took effect",
@@ -106,7 +106,7 @@ def check(
     findings = list(below_floor)
     for name, needed in demanded.items():
         if name not in MINIMUM_KEYS:
-            raise OptionsError(f"unknown coverage {name!r}; known are {', '.join(MINIMUM_KEYS)}")
+            raise OptionsError(f"unknown coverage minimum {name!r}; expected one of {', '.join(MINIMUM_KEYS)}")
         if found[name] < needed:
             why = ""
             if name in ("expiries", "ghosts") and (timeline.counters is None or name not in timeline.counters):

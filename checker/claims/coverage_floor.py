@@ -3,9 +3,9 @@
 The run granted and released a lock, its clients competed, and every planned kind of fault took effect. An explicit
 coverage minimum replaces the default of the same name.
 
-Grants and contention of the final phase do not count: it probes a healed cluster, and would lift a run over the floor
-whose workload never got a lock. Its releases count, because a workload may leave every lease to expire. So do its
-grants after scripted steps, because a script may be about acquires that fail.
+Grants and contention of the final phase do not count: it probes a healed cluster, and would let a run pass whose
+workload never got a lock. Its releases count, because a workload may leave every lease to expire. So do its grants
+after scripted steps, because a script may be about acquires that fail.
 """
 
 from __future__ import annotations
@@ -83,7 +83,10 @@ def shortfalls(
 
 
 def _ends_while_held(operations: Sequence[Operation], events: Sequence[Event]) -> bool:
-    """Return whether the history is an excerpt that ends before its first release. A whole run has a final phase."""
+    """Return whether the history is only an excerpt of a run, and ends before its first release.
+
+    A complete run is recognised by its final phase.
+    """
     return {one.f for one in operations} == {"acquire"} and _final_phase(events) == OPEN
 
 

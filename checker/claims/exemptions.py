@@ -44,16 +44,16 @@ SESSION_NS = 30 * NANOSECONDS
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
 UNCERTAIN_CAUSES = {
-    STARVATION: "only CPU starvation could explain this; repeat the run on a less busy machine",
+    STARVATION: "only CPU starvation could explain this result; repeat the run on a less busy machine",
     LATE_LOSS: "an earlier fault may have ended the grant, but the history does not show that it did",
-    SHORT_SESSION: "a fault explains this only if the session timeout is shorter than the lease; declare the promise"
-    " session_timeout_s",
-    OTHER_SERVER: "a fault explains this only if the holder was connected to another server than its own",
+    SHORT_SESSION: "a fault explains the lost lock only if the session timeout is shorter than the lease; declare the"
+    " promise session_timeout_s",
+    OTHER_SERVER: "a fault explains the lost lock only if the holder was not connected to its assigned server",
 }
 
 
 class Threat(NamedTuple):
-    """A fault or other cause that can end a grant between `start` and `end` (ns). `sure`: it ends every grant."""
+    """A fault or other cause that can end a grant between `start` and `end` (ns). If `sure`, it ends every grant."""
 
     start: int
     end: int
@@ -68,7 +68,7 @@ def terms_of(promises: Promises, clock_error: float, timeline: Timeline, operati
 
 
 def lifetime_ns(promises: Promises, lease_ns: int | None) -> int:
-    """Return how long a grant may live once no client keeps it alive."""
+    """Return how long (ns) a grant may last once its client stops renewing its lease or session."""
     if promises.lease == "session":
         declared = promises.session_timeout_s
         return SESSION_NS if declared is None else nanoseconds(declared)
@@ -88,8 +88,8 @@ def broken_assumption(timeline: Timeline, start: int, end: int) -> Fault | None:
 class Exemptions:
     """Decides which grants of a history a fault may have ended without breaking the lock's promises.
 
-    `terms` are the rules for a grant's duration that allow for such faults, including unproven causes such as CPU
-    starvation; `strict` allows for none. `abandons`: the workload has holders that never release.
+    `terms` and `strict` both say how long a grant must last. `terms` allows for such faults, including unproven causes
+    such as CPU starvation; `strict` does not. `abandons` is set if the workload has holders that never release.
     """
 
     def __init__(
@@ -117,7 +117,7 @@ class Exemptions:
         return Impacts(self.timeline, self._operations)
 
     def judge(self, check: Callable[[Terms], ClaimResult]) -> ClaimResult:
-        """Return the result of `check`, as `unknown` if it is valid only thanks to an unproven cause of a lost lock."""
+        """Return the result of `check`, downgraded to `unknown` if it is valid only by an unproven exemption."""
         result = check(self.terms)
         if result.verdict is not Verdict.VALID:
             return result
@@ -136,9 +136,10 @@ class Exemptions:
         return next((one.reason for one in self._of(grant) if one.doubt is None and one.start <= by), None)
 
     def expires_by(self, last: Operation, since: int, life_ns: int) -> int:
-        """Return the time (ns) by which a lease of `life_ns` from `since` has surely expired. `last` is its last call.
+        """Return the time (ns) by which a lease of `life_ns` that began at `since` has certainly expired.
 
-        An unanswered request may still be on its way, and a restarted server or a new leader may restart all leases.
+        `last` is the last call about the grant. An unanswered request may still be in flight, and a restarted server or
+        a new leader may restart all leases.
         """
         if last.outcome == "info":
             for one in self.impacts.affecting(last):
@@ -261,9 +262,9 @@ class Exemptions:
         return max(earliest, grant.invoke.time)
 
     def _bounded(self, threat: Threat, grant: Operation) -> Threat | None:
-        """Return the threat if it explains the grant's loss; None if the grant was seen alive too long afterwards.
+        """Return `threat` if that fault can explain the grant's loss; None if the grant was still held long after it.
 
-        A threat that may or may not explain a late loss is returned with its `doubt` set.
+        If the loss was noticed too late to be certain of its cause, the returned threat has its `doubt` set.
         """
         life = lifetime_ns(self.promises, grant.lease_ns) if self._connected else grant.lease_ns or 0
         bound = self.expires_by(grant, max(threat.end, _completed(grant)), life) + SETTLE_NS
@@ -288,7 +289,7 @@ class Exemptions:
 
 
 class _Key:
-    """What the calls on one key show about the life of its grants. Times are in nanoseconds."""
+    """The evidence from one key's calls about when its grants were held or lost. Times are in nanoseconds."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
         self._uses = uses(operations)
@@ -332,7 +333,10 @@ class _Key:
 
 
 def _silences(impacts: Iterable[Impact], needed: int, busy: Iterable[tuple[int, int]] = ()) -> list[tuple[int, int]]:
-    """Return the spans in which a client was out of contact for `needed` ns. Close interruptions add up."""
+    """Return the periods in which a client was out of contact for at least `needed` ns.
+
+    Interruptions that follow each other closely count as one.
+    """
     spans = [
         (one.start, max(one.end, one.delivered if one.kind == "delay" else 0))
         for one in impacts

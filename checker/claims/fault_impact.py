@@ -78,7 +78,7 @@ class Impact(NamedTuple):
 
 
 class Impacts:
-    """The faults of a run that were large enough to matter, ordered by start."""
+    """The faults of a run that were severe enough to affect a lock or a call, ordered by start time."""
 
     def __init__(self, timeline: Timeline, operations: Sequence[Operation]) -> None:
         self._timeline = timeline
@@ -97,7 +97,7 @@ class Impacts:
         return operation.process % self._clients
 
     def affecting(self, operation: Operation) -> list[Impact]:
-        """Return the faults of servers and of the operation's own client."""
+        """Return the faults that can affect the operation: all server faults, and those of its own client."""
         client = self.client(operation)
         return [one for one in self.all if one.clients is None or client in one.clients]
 
@@ -137,7 +137,10 @@ class Impacts:
         return self._no_majority_without(one.nodes)
 
     def _joint_losses(self, one: Impact, outages: Sequence[Impact]) -> Iterator[Impact]:
-        """Yield the periods in which the minority outage `one` and other, no less severe `outages` left no quorum."""
+        """Yield the periods in which overlapping outages left the cluster without a quorum.
+
+        These are the outage `one`, which affects only a minority, and those `outages` that are at least as severe.
+        """
         others = [other for other in outages if other.lag >= one.lag and other.start <= one.end]
         for start in sorted({max(one.start, other.start) for other in others}):
             active = [other for other in others if other.start <= start <= other.end]
@@ -175,7 +178,10 @@ def _lag_ns(kind: str, detail: Mapping[str, Any]) -> int:
 
 
 def _duration_ns(value: object) -> int:
-    """Convert milliseconds, the top of a range of them, or a text such as "1ms" to ns; FOREVER if it is unknown."""
+    """Convert a fault's duration option to ns; FOREVER if it cannot be parsed.
+
+    It may be a number of milliseconds, a range of them (the upper end counts), or text such as "1ms".
+    """
     if isinstance(value, list | tuple):
         return max(map(_duration_ns, value), default=FOREVER)
     if isinstance(value, str) and (found := re.search(r"(\d+(?:\.\d+)?) ?(ms|s)$", value)):

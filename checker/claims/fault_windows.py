@@ -17,25 +17,31 @@ DISTURBED = "fault during the call"
 
 
 class FaultWindows:
-    """Finds the faults of servers, and of its own client, that overlap a call. Ignores the kinds in `ignored`."""
+    """Finds the faults that overlap a call: server faults, and faults of the calling client.
+
+    The fault kinds in `ignored` are left out.
+    """
 
     def __init__(self, impacts: Impacts, ignored: Collection[str] = ()) -> None:
         self._impacts = impacts
         self._ignored = ignored
 
     def paused_ns(self, operation: Operation) -> int | None:
-        """Return how long (ns) the caller was paused; None above `SHORT_PAUSE_NS`, or if another fault hit the call."""
+        """Return how long (ns) the client was paused during the call.
+
+        Return None if that exceeds `SHORT_PAUSE_NS`, or if another kind of fault overlapped the call.
+        """
         felt = self.during(operation)
         paused = sum(one.end - one.start for one in felt)
         return paused if paused <= SHORT_PAUSE_NS and all(one.kind == "client-pause" for one in felt) else None
 
     def until(self, operation: Operation) -> int:
-        """Return the time (ns) until which the call was undisturbed."""
+        """Return the time (ns) at which a fault first affected the call, or the end of the call if none did."""
         first = min((one.start for one in self.during(operation)), default=_end(operation))
         return max(operation.invoke.time, first)
 
     def since(self, operation: Operation) -> int | None:
-        """Return the time (ns) from which the call was undisturbed; None if a fault did more than delay its client."""
+        """Return the time (ns) after which no fault affected the call; None if one did more than delay its client."""
         felt = self.during(operation)
         if any(one.clients is None or one.kind not in DELAYING_FAULTS for one in felt):
             return None

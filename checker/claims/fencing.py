@@ -23,7 +23,7 @@ CLAIM = "fencing"
 def check(
     history: History, narrator: FindingBuilder, *, tokens_span_keys: bool, prefilter: bool = False
 ) -> ClaimResult:
-    """Judge the claim. `prefilter`: leave out of the graph the grants that cannot be part of a violation."""
+    """Check the `fencing` claim. With `prefilter`, the graph omits grants that cannot be part of a violation."""
     groups = token_groups(history, tokens_span_keys=tokens_span_keys)
     examined = filter(None, map(_suspects, groups) if prefilter else groups)
     violations = [pair for grants in examined for pair in precedence.token_violations(grants)]
@@ -65,7 +65,7 @@ def finding(first: Operation, second: Operation, narrator: FindingBuilder) -> Fi
     where = f"key {key!r}" if key is not None else f"keys {first.key!r} and {second.key!r}"
     if kind == "duplicate":
         headline = f"{where}: token {first.token} was granted twice"
-        roles = ("granted it", "granted it again")
+        roles = ("was granted the token", "was granted the same token")
     else:
         headline = (
             f"{where}: token {second.token} was granted to an acquire that began after token {first.token},"
@@ -73,7 +73,7 @@ def finding(first: Operation, second: Operation, narrator: FindingBuilder) -> Fi
         )
         roles = (
             f"had token {first.token} at {completed_s(first):.3f} s",
-            f"asked only at {invoked_s(second):.3f} s and got token {second.token}",
+            f"began only at {invoked_s(second):.3f} s and got token {second.token}",
         )
     tokens = [first.token, second.token]
     cycle = (

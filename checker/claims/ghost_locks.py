@@ -45,7 +45,10 @@ QUIET_NS = 3_000_000_000
 
 
 class _Disruption(NamedTuple):
-    """A fault, a leader change or a period in which only a majority served (ns), and the nodes that may be down."""
+    """A fault, a leader change, or a period in which only a majority served.
+
+    It records the start and end (ns), and the nodes that may have been down.
+    """
 
     start: float
     end: float
@@ -76,7 +79,7 @@ def check(history: History, narrator: FindingBuilder, timeline: Timeline) -> Cla
         return _unknown("no key was ever used, so the final phase had none to acquire", "no-key")
     if untried:
         named = ", ".join(untried[:KEYS_NAMED_MAX]) + (", ..." if len(untried) > KEYS_NAMED_MAX else "")
-        message = f"not taken in the final phase: {named} ({len(untried)} of {len(history.by_key)} keys)"
+        message = f"the final phase did not try to acquire {named} ({len(untried)} of {len(history.by_key)} keys)"
         findings.append(Finding(CLAIM, Verdict.UNKNOWN, message, data={"kind": "untried", "keys": len(untried)}))
     findings.sort(key=lambda finding: finding.verdict is not Verdict.INVALID)  # so that truncation keeps the violations
     verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])

@@ -63,7 +63,7 @@ def unused_result(judged: ClaimResult) -> ClaimResult:
 
 
 def _with_unissued_tokens(operations: Sequence[Operation], guarded: Sequence[Operation]) -> list[Operation]:
-    """Return the guarded writes with a token that no lock operation returned; empty if none returned any token."""
+    """Return the guarded writes whose token the lock never issued; empty if the lock issued no tokens at all."""
     shown = {one.token for one in operations if one.f in ("acquire", "inspect", "renew") and one.outcome == "ok"}
     shown.discard(None)
     written = [one for one in guarded if one.f == "write" and one.token is not None]

@@ -11,9 +11,9 @@ from checker.lock.ordered_exclusion import Hold
 
 
 class Holders:
-    """The holds of one key, in the order in which their clients learned of them.
+    """The periods in which clients held one key, in the order in which the clients learned of their grants.
 
-    `alone`: the lock is exclusive, so each grant ends the previous one.
+    `alone` is set for an exclusive lock, where each grant ends the previous one.
     """
 
     def __init__(self, operations: Sequence[Operation], terms: Terms, *, alone: bool = True) -> None:

@@ -88,7 +88,7 @@ def check(
 
 
 def _trusted(grant: Operation, end: int, timeline: Timeline) -> bool:
-    """Return whether no fault broke the clock assumption between the grant and the history position `end`."""
+    """Return whether clocks stayed within the assumed error from the grant to the history position `end`."""
     return broken_assumption(timeline, grant.invoke.index, end) is None
 
 
@@ -111,11 +111,11 @@ def _together(history: History, refused: Refused, timed: Timed, narrator: Findin
     roles = [(given[operation.invoke.index], role) for operation, role in cited]
     tokens = sorted({operation.token for operation, _ in roles if operation.f == "acquire" and operation.token})
     headline = (
-        f"key {refused.key!r}: these operations together show that a grant was lost before its lease could be over"
+        f"key {refused.key!r}: these operations together show that a grant was lost before its lease could have expired"
     )
     data: dict[str, Any] = {"kind": "early", "tokens": tokens, "together": True}
     if exempt:
-        headline += "; the assumed clock error was broken"
+        headline += "; a fault exceeded the assumed clock error"
         data["kind"] = ASSUMPTION_BROKEN
     elif refused.split is not None:
         times = [event.time for event in history.events]
@@ -128,7 +128,7 @@ def _together(history: History, refused: Refused, timed: Timed, narrator: Findin
 
 
 def _moves(operations: Sequence[Operation]) -> tuple[dict[int, list[Operation]], dict[int, list[Operation]]]:
-    """Return two maps by token, in invocation order: its releases and renewals, and the inspects that saw it."""
+    """Return the releases and renewals of each token, and the inspects that saw each token, in invocation order."""
     moves: dict[int, list[Operation]] = {}
     seen: dict[int, list[Operation]] = {}
     for operation in operations:
@@ -223,12 +223,12 @@ def _late(grant: Operation, shows: Sequence[Operation], lease_ns: int) -> tuple[
 def _early(
     grant: Operation, observation: Operation, shown_before: Operation | None, narrator: FindingBuilder, *, exempt: bool
 ) -> Finding:
-    headline = f"key {grant.key!r}: token {grant.token} was lost before its lease could be over"
+    headline = f"key {grant.key!r}: token {grant.token} was lost before its lease could have expired"
     if exempt:
-        headline += "; the assumed clock error was broken"
+        headline += "; a fault exceeded the assumed clock error"
     roles = [
-        (grant, f"granted for {(grant.lease_ns or 0) / NANOSECONDS:g} s, and not released before"),
-        (observation, "shows that it no longer holds"),
+        (grant, f"granted for {(grant.lease_ns or 0) / NANOSECONDS:g} s, and not released"),
+        (observation, "shows that the token no longer held the lock"),
     ]
     verdict = Verdict.UNKNOWN if exempt else Verdict.INVALID
     data: dict[str, Any] = {"kind": ASSUMPTION_BROKEN if exempt else "early", "tokens": [grant.token]}
@@ -241,13 +241,13 @@ def _too_late(
     grant: Operation, proof: Operation, late_s: float, narrator: FindingBuilder, late_s_max: float, *, exempt: bool
 ) -> Finding:
     headline = (
-        f"key {grant.key!r}: token {grant.token} held {late_s:.3f} s past its lease; {late_s_max:g} s are allowed"
+        f"key {grant.key!r}: token {grant.token} was held {late_s:.3f} s past its lease; the limit is {late_s_max:g} s"
     )
     if exempt:
-        headline += "; the assumed clock error was broken"
+        headline += "; a fault exceeded the assumed clock error"
     roles = [
         (grant, f"granted for {(grant.lease_ns or 0) / NANOSECONDS:g} s"),
-        (proof, "shows that it still holds"),
+        (proof, "shows that the token still held the lock"),
     ]
     data = {"kind": ASSUMPTION_BROKEN if exempt else "late", "tokens": [grant.token], "late_s": late_s}
     verdict = Verdict.UNKNOWN if exempt else Verdict.INVALID

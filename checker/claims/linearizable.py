@@ -84,7 +84,7 @@ def _counted(key: str, reason: Duplicate | Refusal, narrator: FindingBuilder) ->
 def together_result(
     joint: together.Refused | together.Undecided, decided: Keys, keys: int, narrator: FindingBuilder
 ) -> ClaimResult:
-    """Return the result of a failed or undecided joint check of keys that are each linearizable.
+    """Return the result when each key is linearizable alone, but the check across keys failed or was undecided.
 
     `decided` has the operations that were examined, which may cover fewer than all `keys`.
     """
@@ -173,7 +173,7 @@ def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
     """Return the operations that contradict each other, each with its role."""
     if isinstance(reason, Duplicate):
         done = "granted" if reason.first.f == "acquire" else "released"
-        return [(reason.first, f"{done} token {reason.token}"), (reason.second, f"{done} it as well")]
+        return [(reason.first, f"{done} token {reason.token}"), (reason.second, f"{done} the same token")]
     return [(step.operation, step.description) for step in _steps(reason)]
 
 
@@ -214,12 +214,13 @@ def _describe_unknown(refusal: Refusal, steps: list[_Step]) -> str:
         return ""
     acquires = "acquire" if available == 1 else "acquires"
     return (
-        f" ({available} earlier {acquires} of unknown outcome can't explain it: needed for other tokens, or irrelevant)"
+        f" (the {available} earlier {acquires} of unknown outcome cannot explain this: needed for other tokens,"
+        " or irrelevant)"
     )
 
 
 def _candidate(refusal: Refusal) -> PartialLinearization | None:
-    """Choose the failed linearization to explain: of those that end too early, the one with fewest unknown acquires."""
+    """Choose which failed partial linearization to explain: the one that uses the fewest unknown-outcome acquires."""
     early = (reach for reach in refusal.candidates if reach.latest < refusal.not_before.gap)
     return next(early, refusal.candidates[0] if refusal.candidates else None)
 
@@ -244,8 +245,8 @@ def _steps(refusal: Refusal) -> list[_Step]:
         unknown = refusal.unknown.operation(candidate.used - 1)
         before = unknown.index
         enough = (
-            "only from here on are there enough acquires of unknown outcome for the grants that need one "
-            f"({candidate.used})"
+            "before this call, too few acquires of unknown outcome had begun to explain the grants that no client "
+            f"received ({candidate.used})"
         )
         steps.append(_Step(unknown, "not-before", unknown.index, enough))
     steps += _upper(refusal, candidate, before)
@@ -254,7 +255,10 @@ def _steps(refusal: Refusal) -> list[_Step]:
 
 
 def _upper(refusal: Refusal, reach: PartialLinearization, before: int) -> list[_Step]:
-    """Return the chain of operations, latest first, that forces `reach` to lie before history position `before`."""
+    """Return the chain of operations, latest first, that forces a grant's start or end before position `before`.
+
+    `reach` is the partial linearization that ends with that start or end.
+    """
     steps: list[_Step] = []
     token_evidence, limits = refusal.token_evidence, refusal.limits
     then = ""

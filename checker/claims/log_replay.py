@@ -26,7 +26,7 @@ MS = 1_000_000
 
 @dataclass(frozen=True, slots=True)
 class RuleViolation:
-    """A rule that `entry` violates, and the earlier entry that it conflicts with, if any."""
+    """A rule of the lock model that the log `entry` violates, and the earlier entry that it conflicts with, if any."""
 
     kind: str
     entry: Applied
@@ -44,7 +44,7 @@ class _Key:
 
 
 class Replay:
-    """One replay of a committed log. `events` are those of the history."""
+    """Replays a committed log against the lock model. `events` are the events of the run's history."""
 
     def __init__(
         self,
@@ -115,7 +115,7 @@ class Replay:
             if holder is None:
                 yield RuleViolation("expired-while-free", entry, "a lock expired while the key was free", key.since)
             elif entry.expires is not None and entry.expires != holder.token:
-                message = f"the lease of token {entry.expires} expired, and token {holder.token} lost the key"
+                message = f"the lease of token {entry.expires} expired, but token {holder.token} lost the key instead"
                 yield RuleViolation("expired-another", entry, message, holder)
             elif holder.lease_ms is not None:
                 known, granted = self._log.known_by.get(entry.index), self._log.known_by.get(holder.index)
@@ -141,7 +141,7 @@ class Replay:
             yield RuleViolation("expired-early", entry, message, grant)
         late_s = (known - granted - grant.lease_ms * MS * (1 + self._clock_error)) / NANOSECONDS
         if self._late_s_max is not None and late_s > self._late_s_max and calm:
-            message = f"token {grant.token} expired {late_s:.3f} s past its lease; {self._late_s_max:g} s are allowed"
+            message = f"token {grant.token} expired {late_s:.3f} s past its lease; the limit is {self._late_s_max:g} s"
             yield RuleViolation("expired-late", entry, message, grant)
 
     def _expired_nothing(self, entry: Applied, key: _Key | None) -> Iterator[RuleViolation]:

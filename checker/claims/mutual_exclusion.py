@@ -42,7 +42,7 @@ def check(
     ordered: bool = True,
     prefilter: bool = False,
 ) -> ClaimResult:
-    """Judge the claim. `ordered`: the lock promises increasing tokens."""
+    """Check the `mutual-exclusion` claim. Set `ordered` if the lock promises increasing tokens."""
     tally = Tally(narrator, timeline, terms)
     for key, operations in history.by_key.items():
         tally.add(key, operations, find_overlaps(operations, terms, ordered=ordered, prefilter=prefilter))
@@ -124,8 +124,8 @@ class Tally:
         findings = self._findings
         if unmeasured:
             headline = (
-                f"{unmeasured} of {grants} grants carry no lease_ms: how long they are in force is unknown. A lock that"
-                " has no leases is checked with --model owner-mutex"
+                f"{unmeasured} of {grants} grants carry no lease_ms, so their duration is unknown. If the lock has no"
+                " leases, check it with --model owner-mutex"
             )
             data = {"kind": "no-lease", "grants": unmeasured}
             findings = [*findings, Finding(self._claim, Verdict.UNKNOWN, headline, data=data)]
@@ -134,7 +134,7 @@ class Tally:
 
 
 class _Cited(NamedTuple):
-    """The operations of a key, possibly without their details, and a function that returns the full one at an index."""
+    """A key's operations, possibly only partly decoded, and a function that fully decodes the one at an index."""
 
     outlines: Sequence[Operation]
     at: Callable[[int], Operation]
@@ -158,7 +158,7 @@ def finding(
     if clash.beside:
         headline += f"; {', '.join(_who(operations.at(hold.grant), narrator) for hold in clash.beside)} also held it"
     if broken is not None:
-        headline += f"; the assumed clock error of {terms.clock_error:g} was broken by {broken.describe()}"
+        headline += f"; the assumed clock error of {terms.clock_error:g} was exceeded by {broken.describe()}"
     until = f"in force until {clash.until[0] / NANOSECONDS:.3f} s at least" if known else "in force"
     if clash.waited_for:
         until = f"had to wait until {clash.begun[0] / NANOSECONDS:.3f} s, so it was {until}"

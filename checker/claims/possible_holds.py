@@ -1,4 +1,4 @@
-"""When a key may have been held: the upper bound on each grant, which the liveness claims need.
+"""Computes the longest period in which each grant may have held its key, which the liveness claims need.
 
 - A grant lasts from the invoke of its acquire until its release is answered. Otherwise it lasts for its lifetime, plus
   a grace period, after the last call about it. A lock that its client keeps alive lasts until that client lets it go.
@@ -27,7 +27,7 @@ GRACE_NS = NANOSECONDS
 
 
 class Span(NamedTuple):
-    """The period (ns) in which the acquire `by` may have held its key. `kept`: its client never released the key."""
+    """The period (ns) in which the acquire `by` may have held its key. `kept` is set if it was never released."""
 
     start: int
     end: int
@@ -47,7 +47,7 @@ def wait_end(acquire: Operation) -> int:
 
 
 def possible(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
-    """Yield the span of each acquire of one key that may have been granted, in the order of invokes."""
+    """Yield the period in which each possibly granted acquire may have held the key, in invocation order."""
     grace_ns = GRACE_NS if late_s_max is None else round(late_s_max * NANOSECONDS)
     promises, used = exemptions.promises, uses(operations)
     latest = 0

@@ -117,7 +117,10 @@ def _ends_load(process: object, f: str, value: object) -> bool:
 
 
 def _nodes(history: History, timeline: Timeline) -> Sequence[str]:
-    """Return the nodes that the history names. Any other node had no fault, and makes no majority smaller."""
+    """Return the nodes that the history mentions.
+
+    Any other node had no fault, so leaving it out cannot cause a false alarm.
+    """
     named = {operation.node for operation in history.operations if operation.node}
     named |= {leader.node for leader in timeline.leaders}
     for fault in timeline.faults:
@@ -175,7 +178,7 @@ def _finding(
     silent_s = silent_ns / NANOSECONDS
     headline = (
         f"for {silent_s:.3f} s no client was served, although {', '.join(sorted(majority))} were alive and connected; "
-        f"{seconds_max:g} s are allowed"
+        f"the limit is {seconds_max:g} s"
     )
     last = {one.node: one for one in sorted(unanswered, key=_ended_ns) if one is not unanswered[0]}
     roles = [

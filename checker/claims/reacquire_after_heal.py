@@ -44,7 +44,7 @@ _OF_PROCESS = ("no answer within ", "the process ended", "raised ")
 
 
 def patience_ns(promises: Promises, lease_ns: int) -> int:
-    """Return for how many ns a client must keep trying to acquire after healing to show that a key is stuck."""
+    """Return how long (ns) a client must keep failing to acquire after healing before a key counts as stuck."""
     life = 0 if promises.lease == "never" else lifetime_ns(promises, lease_ns)
     return SETTLE_NS + life + GRACE_NS + FREE_NS + NANOSECONDS
 
@@ -229,12 +229,12 @@ class _Key:
             if _end(call) - since - self._exemptions.timeline.busy_ns(since, _end(call)) >= FREE_NS:
                 headline = (
                     f"{call.f} hung {_period(call, call)}, and for the last {(_end(call) - since) / NANOSECONDS:.1f} s"
-                    " no fault or holder explains it; its client was replaced"
+                    " there was no fault or other holder; the client was replaced"
                 )
                 yield self._finding(Verdict.UNKNOWN, "hung", headline, [(call, "never returned")])
 
     def _last_holder(self, spans: Sequence[Span]) -> Span | None:
-        """Return the hold whose end leaves room for another holder; None if there are fewer holds than permits."""
+        """Return the grant that must end before another client can acquire; None if a permit is still free."""
         permits = self._exemptions.promises.permits
         return sorted(spans, key=lambda span: span.end)[-permits] if len(spans) >= permits else None
 
@@ -255,7 +255,7 @@ class _Key:
 
 
 def last_holder_role(acquire: Operation) -> str:
-    """Return how a finding describes the last acquire that can have held a key."""
+    """Return the phrase with which a finding describes the last acquire that may have held a key."""
     return "the last holder" if acquire.outcome == "ok" else "may have taken the lock without its client being told"
 
 

@@ -37,12 +37,14 @@ def _served(timeline: Timeline, seconds_max: float) -> ClaimResult:
     findings = []
     for ready in timeline.ready:
         if ready.error is not None or ready.seconds is None:
-            message = f"the cluster did not serve again after healing [{ready.index}]: {ready.error or 'no time given'}"
+            message = (
+                f"the cluster did not serve again after healing [{ready.index}]: {ready.error or 'no time recorded'}"
+            )
             data = {"kind": "not-ready", "index": ready.index, "error": ready.error}
         elif ready.seconds > seconds_max:
             message = (
-                f"the cluster served again {ready.seconds:.3f} s after healing [{ready.index}],"
-                f" {seconds_max:g} s were allowed"
+                f"the cluster served again {ready.seconds:.3f} s after healing [{ready.index}];"
+                f" the limit is {seconds_max:g} s"
             )
             data = {"kind": "late", "index": ready.index, "seconds": ready.seconds, "seconds_max": seconds_max}
         else:

@@ -74,7 +74,10 @@ def _disturbed(grant: Operation, answer: Operation, exemptions: Exemptions) -> b
 
 
 def _first_answer(own: Sequence[Operation]) -> Operation | None:
-    """Return the first reply that told the client its hold was over; None if a release may have ended it before."""
+    """Return the first reply that told the client that it no longer held the lock.
+
+    Return None if an earlier release may already have ended the grant.
+    """
     for one in own:
         if one.f == "release":
             return one if one.outcome == "ok" or one.error == "not-held" else None

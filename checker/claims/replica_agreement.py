@@ -1,13 +1,13 @@
 """The white-box claim `agreement`: all nodes applied the same commands with the same results, and their logs contain
 everything that was acknowledged to a client.
 
-It needs evidence from inside the nodes: the entries that each applied in each life (from a start to the next restart),
-and internal failures, such as two leaders in one term or a node that stopped on a broken invariant. Without evidence
-the claim is `unknown`.
+It needs evidence from inside the nodes: the entries that each applied in each incarnation (from a start to the next
+restart), and internal failures, such as two leaders in one term or a node that stopped on a broken invariant. Without
+evidence the claim is `unknown`.
 
-1. The entry at an index is the same on every node and in every life, including its term: two leaders may begin with
-   equal entries, and only one of them can be committed.
-2. Within one life, entries are applied once and in log order.
+1. The entry at an index is the same on every node and in every incarnation, including its term: two leaders may begin
+   with equal entries, and only one of them can be committed.
+2. Within one incarnation, entries are applied once and in log order.
 3. Tokens increase along the log.
 4. Each entry has the result that the lock model gives it (`checker.claims.log_replay`).
 5. The log has every acknowledged grant and release, and none that was reported to its client as failed. If the nodes
@@ -93,7 +93,7 @@ def _tokens(log: _Log, narrator: FindingBuilder) -> Iterator[Finding]:
         if token is None:
             continue
         if token <= last:
-            message = f"entry {index} was granted token {token}, after entry {last_index} was granted {last}"
+            message = f"log entry {index} granted token {token}, after entry {last_index} had granted token {last}"
             data = {"kind": "token-order", "index": index, "tokens": [last, token]}
             yield narrator.inside(CLAIM, message, [log[last_index], log[index]], key=log[index][1].key, data=data)
         last, last_index = max(last, token), index
@@ -131,10 +131,10 @@ def _wrong_replies(history: History, narrator: FindingBuilder, evidence: Evidenc
 
 
 def _hidden(log: CommittedLog) -> Callable[[int], bool]:
-    """Return a test for whether a token's grant may be among the entries that no node shows.
+    """Return a predicate for whether a token's grant may be among the log entries that no node recorded.
 
     It may be if the log has a hole between the previous grant and the next. A token beyond the last known grant may
-    also be hidden if the log's tail is missing.
+    also be unrecorded if the log's tail is missing.
     """
     tokens: list[int] = []
     at: list[int] = []
@@ -157,7 +157,7 @@ def _hidden(log: CommittedLog) -> Callable[[int], bool]:
 
 def _missing(operation: Operation, done: str, narrator: FindingBuilder) -> Finding:
     what = "grant" if done == "granted" else "release"
-    headline = f"key {operation.key!r}: token {operation.token} was {done}, and no node has applied that {what}"
+    headline = f"key {operation.key!r}: token {operation.token} was {done}, but no node has applied that {what}"
     roles = [
         (operation, "was told that it held the lock" if done == "granted" else "was told that it released the lock")
     ]
@@ -167,21 +167,21 @@ def _missing(operation: Operation, done: str, narrator: FindingBuilder) -> Findi
 
 def _denied(operation: Operation, entry: Applied, narrator: FindingBuilder) -> Finding:
     headline = (
-        f"key {operation.key!r}: entry {entry.index} is {entry.command} -> {entry.result}, and its client was told that"
-        " it had no effect"
+        f"key {operation.key!r}: log entry {entry.index} is {entry.command} -> {entry.result}, but its client was told"
+        " that the call had no effect"
     )
     data = {"kind": "denied", "index": entry.index, "tokens": [entry.token]}
     return narrator.finding(
-        CLAIM, Verdict.INVALID, headline, [(operation, "was told so")], key=operation.key, data=data
+        CLAIM, Verdict.INVALID, headline, [(operation, "received that reply")], key=operation.key, data=data
     )
 
 
 def _other(operation: Operation, entry: Applied, narrator: FindingBuilder) -> Finding:
     headline = (
-        f"key {operation.key!r}: entry {entry.index} is {entry.command} -> {entry.result}, and its client was told of"
+        f"key {operation.key!r}: log entry {entry.index} is {entry.command} -> {entry.result}, but its client received"
         f" token {operation.token}"
     )
     data = {"kind": "other-token", "index": entry.index, "tokens": [entry.token, operation.token]}
     return narrator.finding(
-        CLAIM, Verdict.INVALID, headline, [(operation, "was told so")], key=operation.key, data=data
+        CLAIM, Verdict.INVALID, headline, [(operation, "received that reply")], key=operation.key, data=data
     )

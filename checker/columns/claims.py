@@ -1,4 +1,4 @@
-"""The safety claims on columns, with the same verdicts, numbers and findings as the modules in `checker.claims`.
+"""Checks the safety claims on numpy columns, with the same results as the modules in `checker.claims`.
 
 Each claim is first counted on whole columns. Its own module then builds the findings, from the few cited operations,
 which are the only ones to be fully decoded.
@@ -66,7 +66,7 @@ def check(columns: Columns, wanted: Sequence[str], options: Options, jobs: int =
             map(columns.outlines, columns.by_key.values()), columns.others, timeline, options
         )
         if coverage_floor.shortfalls(found, (), columns.others, timeline, options):
-            raise UnsupportedHistoryError("columns lack the error texts that explain a missed coverage floor")
+            raise UnsupportedHistoryError("the columns lack the error texts needed to explain low coverage")
     deciders: dict[str, Callable[[], ClaimResult]] = {
         linearizable.CLAIM: lambda: check_linearizable(
             columns, narrator, tokens_span_keys=options.tokens_span_keys, jobs=jobs
@@ -229,7 +229,7 @@ def check_resource(columns: Columns, narrator: FindingBuilder) -> ClaimResult:
         clear = partial(_nothing_stale_or_unissued, accepted=accepted)
         for _, of_key in suspects(columns, clear):
             if _has_unissued_tokens(columns, of_key) is True:
-                raise UnsupportedHistoryError("guarded writes with tokens that were never granted")
+                raise UnsupportedHistoryError("guarded writes carry tokens that were never granted")
             shown = of_key[accepted[of_key]]
             unguarded = shown[columns.unguarded[shown]]
             lost += sum(int(columns.f[late] == WRITE) for _, late in _stale(columns, unguarded))

@@ -25,7 +25,7 @@ ROUNDS_MAX = 100
 
 
 class Locks:
-    """All keys of a history, checked for one token order.
+    """Checks that the tokens of all keys in a history form one increasing sequence.
 
     During a search, each key's bounds on its grants are temporarily tightened by those of the other keys.
     """
@@ -143,14 +143,21 @@ class Locks:
 
 
 def _with_owners(lock: Lock, number: int, row: int) -> list[Operation]:
-    """Return the operation in `row`, with the acquires and first sightings of its token and the `number`-th token."""
+    """Return the operations that a finding about two conflicting tokens cites.
+
+    These are the operation in `row`, and the acquire and first sighting of its token and of the key's `number`-th
+    token.
+    """
     numbers = {number, int(np.searchsorted(lock.tokens, lock.columns.token[lock.rows[row]]))}
     rows = {row, *(int(lock.first_shown[one]) for one in numbers), *(int(lock.grant[one]) for one in numbers)}
     return lock.operations(sorted({*rows, *lock.unknown[: len(numbers)].tolist()} - {NO_ROW}))
 
 
 def _limits(limits: Ints, enters: Ints) -> Ints:
-    """Return a key's upper bounds with each grant's start capped at `enters`, and its end at the next start."""
+    """Return a key's upper bounds on grant starts and ends, after capping the starts at `enters`.
+
+    Each end is also capped at the start of the next grant.
+    """
     cut = limits.copy()
     cut[0:-1:2] = np.minimum(cut[0:-1:2], enters)
     cut[1:-1:2] = np.minimum(cut[1:-1:2], np.append(cut[2:-1:2], OPEN) if len(enters) else cut[1:-1:2])

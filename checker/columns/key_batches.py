@@ -31,7 +31,7 @@ LARGEST = 1 << 60
 
 
 def suspects(columns: Columns, clear: Callable[[Columns, Ints], bool]) -> Iterator[tuple[str, Ints]]:
-    """Yield the keys, with their rows, that need a separate check because the batch test `clear` did not pass them.
+    """Yield the keys, with their rows, that need a separate check because their batch failed the test `clear`.
 
     `clear` receives a batch of keys as if they were one key.
     """

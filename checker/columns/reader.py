@@ -39,11 +39,11 @@ def read_columns(path: str | os.PathLike[str], jobs: int = 1) -> Columns:
         raise UnsupportedHistoryError(str(problem)) from None
     whole, *more = parts
     for part in more:
-        require(part.first == whole.first + whole.count or not part.count, "positions are not dense")
+        require(part.first == whole.first + whole.count or not part.count, "event indexes are not consecutive")
         whole.append(part)
     if not whole.count:
         raise UnsupportedHistoryError("empty")
-    require(whole.first == 0, "positions are not dense")
+    require(whole.first == 0, "event indexes are not consecutive")
     return paired(whole.sink, whole.others, whole.count, whole.warnings, Source(Path(path), tuple(whole.pieces)))
 
 

@@ -46,7 +46,7 @@ NO_ROW = -1
 
 
 class Step(NamedTuple):
-    """The latest position at which a grant or its end can lie, on one path of the sweep.
+    """One step of a partial linearization: the latest history position at which a grant can start or end.
 
     The fields are those of `checker.lock.sweep.PartialLinearization`, but `forced_by` is a row, or NO_ROW if the upper
     bound was the limit. If `before` is more than one moment back, all moments in between lie at their upper bounds.
@@ -61,9 +61,9 @@ class Step(NamedTuple):
 
 
 class Interval(NamedTuple):
-    """The key was held under `token` (None if unobserved), from just after event `enter` to just after `exit`.
+    """A period in which the key was held, from just after event `enter` to just after event `exit`.
 
-    `acquire` is the invoke position of the acquire that was granted.
+    `token` is None if no client observed the grant. `acquire` is the invoke position of the acquire that was granted.
     """
 
     token: int | None
@@ -74,7 +74,7 @@ class Interval(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Refused:
-    """Why a key is not linearizable. `explained` adds the operations.
+    """Why a key is not linearizable. The function `explained` adds the operations involved.
 
     Either `moment`, the start or end of a grant, fits nowhere, or two rows are a `duplicate` grant or release.
     """
@@ -87,14 +87,17 @@ class Refused:
 
 @dataclass(frozen=True, slots=True)
 class Fits:
-    """A linearization of one key. `last` is its final step, from which `intervals` follows it backwards."""
+    """A linearization of one key, stored as its `last` step, from which the earlier steps are linked."""
 
     lock: Lock
     last: Step
 
 
 class _Observations:
-    """Finds the latest exit from a lock state, given the observations that contradict it, sorted by invocation."""
+    """Finds the latest position at which a lock state (free or held) can end.
+
+    It is built from the operations whose results contradict that state, sorted by invocation.
+    """
 
     __slots__ = ("_gaps", "_invokes", "_listed", "_rows")
 
@@ -124,10 +127,10 @@ class _Observations:
 
 
 class Lock:
-    """One key: its tokens, and the bounds on its moments (the starts and ends of its grants, in token order)."""
+    """One key's tokens, and the bounds on when each of its grants started and ended, in token order."""
 
     def __init__(self, columns: Columns, rows: Ints) -> None:
-        """`rows` are the key's rows, in invocation order."""
+        """Index one key. `rows` are the rows of its operations in `columns`, in invocation order."""
         f, outcome, has = columns.f[rows], columns.outcome[rows], columns.has[rows]
         index, end, token, error = columns.index[rows], columns.end[rows], columns.token[rows], columns.error[rows]
         lock = f <= INSPECT

@@ -40,7 +40,7 @@ Mask = npt.NDArray[np.bool_]
 
 
 class _Codes(dict[Any, int]):
-    """A code table in which unknown values have the code 0."""
+    """Maps strings to small integer codes. Unknown strings have the code 0."""
 
     def __missing__(self, _: Any) -> int:
         return 0
@@ -85,7 +85,7 @@ NO_LEASE = -1
 NEWLINE = ord("\n")
 
 
-TOO_LARGE = "a token, time or process in it is beyond 64 bits; the largest is 2^63 - 1, 9223372036854775807"
+TOO_LARGE = "a token, time or process number is beyond 64 bits; the maximum is 9223372036854775807 (2^63 - 1)"
 
 
 class UnsupportedHistoryError(Exception):
@@ -139,7 +139,7 @@ class Chunk:
 
 @dataclass(slots=True)
 class Sink:
-    """The growing columns of the clients' events."""
+    """The growable columns to which client events are appended while a history is read."""
 
     index: array[int] = field(default_factory=lambda: array("q"))
     process: array[int] = field(default_factory=lambda: array("q"))
@@ -280,7 +280,7 @@ def take(data: bytes, first: int, sink: Sink, others: list[Event]) -> int:
         lines = [_client_line(line, others) for line in data.removesuffix(b"\n").split(b"\n")]
         mixed = True
     if len(lines) != count:
-        raise UnsupportedHistoryError("an empty line")
+        raise UnsupportedHistoryError("the history has an empty line")
     due = np.arange(first, first + count)
     if mixed:
         due = due[[line is not None for line in lines]]
@@ -288,7 +288,7 @@ def take(data: bytes, first: int, sink: Sink, others: list[Event]) -> int:
         if not lines:
             return count
     index = _append(lines, sink)
-    require(np.array_equal(np.frombuffer(index, np.int64), due), "positions are not dense")
+    require(np.array_equal(np.frombuffer(index, np.int64), due), "event indexes are not consecutive")
     return count
 
 
@@ -302,7 +302,7 @@ def _client_line(line: bytes, others: list[Event]) -> Any:
 
 
 def _take_other(event: Event, others: list[Event]) -> None:
-    require(not is_unnumbered(event), "a client that is text")
+    require(not is_unnumbered(event), "a client's process is not a number")
     others.append(event)
 
 
@@ -346,8 +346,8 @@ def paired(sink: Sink, others: list[Event], count: int, warnings: list[str], sou
     # Within a process every invoke is followed by its completion or by nothing, and every completion follows one.
     follows = np.concatenate(([False], same[:-1] & invokes[:-1]))
     completed = invokes & same
-    require(not np.any(completed & (kind[after] == INVOKE)), "an invoke while another is open")
-    require(bool(np.all(invokes | follows)), "a completion without its invoke")
+    require(not np.any(completed & (kind[after] == INVOKE)), "a process has two operations open")
+    require(bool(np.all(invokes | follows)), "a completion has no invoke")
     first, second = order[completed], after[completed]
     require(np.array_equal(f[first], f[second]) and np.array_equal(key[first], key[second]), "another's completion")
     _check_invokes(kind, f, has)
@@ -418,18 +418,20 @@ def _check_order(index: Ints, time: Ints, others: list[Event]) -> None:
         index = np.concatenate((index, np.array([event.index for event in others], np.int64)))
         time = np.concatenate((time, np.array([event.time for event in others], np.int64)))
         order = np.argsort(index)
-        require(np.array_equal(index[order], np.arange(len(index))), "positions are not dense")
+        require(np.array_equal(index[order], np.arange(len(index))), "event indexes are not consecutive")
         time = time[order]
-    require(bool(np.all(time[1:] >= time[:-1])) and (not len(time) or time[0] >= 0), "time goes back")
-    require(not len(time) or time[-1] <= TIME_NS_MAX, "a time that is too late")
+    require(
+        bool(np.all(time[1:] >= time[:-1])) and (not len(time) or time[0] >= 0), "event times are negative or decrease"
+    )
+    require(not len(time) or time[-1] <= TIME_NS_MAX, "an event time is too large")
 
 
 def _check_invokes(kind: Codes, f: Codes, has: Codes) -> None:
     needs = (kind == INVOKE) & ((f == RELEASE) | (f == RENEW) | (f == WRITE))
-    require(bool(np.all(has[needs] == NUMBER)), "a token is missing")
+    require(bool(np.all(has[needs] == NUMBER)), "a release, renew or write has no token")
 
 
 def _check_oks(kind: Codes, f: Codes, has: Codes) -> None:
     oks = kind == OK
-    require(bool(np.all(has[oks & (f == ACQUIRE)] == NUMBER)), "a grant without a token")
-    require(bool(np.all(has[oks & (f == INSPECT)] != ABSENT)), "an inspect without a token")
+    require(bool(np.all(has[oks & (f == ACQUIRE)] == NUMBER)), "a successful acquire has no token")
+    require(bool(np.all(has[oks & (f == INSPECT)] != ABSENT)), "a successful inspect has no token field")

@@ -29,10 +29,10 @@ def cycle_of(
     *,
     by_bounds: bool,
 ) -> list[Edge]:
-    """Return the cycle for a refusal of `keys`; empty if there is none.
+    """Return a cycle that explains why `keys` fit no common token order; empty if there is none.
 
-    `cited` are the operations of the explanation in logical order, and `tokens` those whose moments it concerns.
-    `by_bounds`: there are just two operations, an upper and then a lower bound on one moment.
+    `cited` are the operations of the explanation in logical order, and `tokens` those whose grants it concerns. Set
+    `by_bounds` if there are just two operations: an upper and then a lower bound on one grant's start or end.
     """
     reason = joint.reason
     assert not isinstance(reason, AcquireShortage)
@@ -47,7 +47,7 @@ def cycle_of(
 
 
 def missing(reason: AcquireShortage, keys: Mapping[str, Sequence[Operation]]) -> list[Edge]:
-    """Return the cycle for consecutive tokens, when too few acquires can have received those that no client saw."""
+    """Return the cycle for a gap in consecutive tokens that too few acquires of unknown outcome can explain."""
     shown = reason.shown_by
     token = shown.token or 0
     granted = Node("enter", token)
@@ -56,7 +56,7 @@ def missing(reason: AcquireShortage, keys: Mapping[str, Sequence[Operation]]) ->
     if by is shown:
         until = Edge(granted, end, f"[{index}] shows {token}", (index,), "effect")
     else:
-        until = Edge(granted, end, f"{token} was granted before [{index}] ended", (shown.index, index), "counted")
+        until = Edge(granted, end, f"token {token} was granted before [{index}] ended", (shown.index, index), "counted")
     because = (
         f"{reason.needed} tokens up to {token} have no successful acquire, and only {reason.available} acquires of "
         f"unknown outcome had begun when [{index}] ended"
@@ -66,7 +66,7 @@ def missing(reason: AcquireShortage, keys: Mapping[str, Sequence[Operation]]) ->
 
 def _shared(one: Operation, other: Operation) -> list[Edge]:
     first, second = Node("end", one.index), Node("end", other.index)
-    because = f"both show {one.token}, and a token is granted under one key"
+    because = f"both operations show token {one.token}, but a token belongs to only one key"
     rests_on = (one.index, other.index)
     return [Edge(first, second, because, rests_on, "once"), Edge(second, first, because, rests_on, "once")]
 
@@ -133,8 +133,8 @@ class _Paths:
             forced_by = refusal.candidates[-1].forced_by
             assert forced_by is not None
             end, index = Node("end", forced_by.index), forced_by.index
-            must = f"[{index}] saw the lock held: {whichever}, none is left"
-            nothing = "no token that was shown comes later"
+            must = f"[{index}] saw the lock held: {whichever}, no acquire is left to hold it"
+            nothing = "no later token was observed"
             return [
                 Edge(moment, end, must, (index,), "counted"),
                 Edge(end, moment, nothing, (index,), "last"),
@@ -142,7 +142,7 @@ class _Paths:
         lower = refusal.not_before.by
         if isinstance(lower, Operation):
             low = _bounded(lower, last=True)
-            before = f"{whichever}, it comes before [{lower.index}] began"
+            before = f"{whichever}, this happened before [{lower.index}] began"
             return [
                 _after(lower, low),
                 *self._path(low, lower.key, moment, self._key),
@@ -152,9 +152,9 @@ class _Paths:
         limit = refusal.limits[refusal.moment].gap + 1
         upper = next(one for operations in self._keys.values() for one in operations if one.end == limit)
         end, index = Node("end", upper.index), upper.index
-        late = f"{whichever}, no acquire is left that can have been granted it by then"
+        late = f"{whichever}, no remaining acquire can have received the token by then"
         return [
-            Edge(moment, end, f"{whichever}, it comes before [{index}] ended", (index,), "counted"),
+            Edge(moment, end, f"{whichever}, this happened before [{index}] ended", (index,), "counted"),
             Edge(end, moment, late, (index,), "counted"),
         ]
 
@@ -163,7 +163,7 @@ class _Paths:
         if start == goal:
             return []
         if of_start == of_goal:
-            return [Edge(start, goal, "tokens are held in their order", (), "tokens")]
+            return [Edge(start, goal, "tokens hold the lock in increasing order", (), "tokens")]
         path: list[Edge] = []
         if start.what == "exit":
             shown = (
@@ -172,7 +172,7 @@ class _Paths:
             following = Node("enter", min(token for token in shown if token > start.of))
             path, start = self._path(start, of_start, following, of_start), following
         granted = Node("enter", goal.of)
-        because = f"{start.of} is smaller than {goal.of}, and tokens grow over all keys"
+        because = f"token {start.of} is smaller than {goal.of}, and tokens increase across all keys"
         path.append(Edge(start, granted, because, (), "grants"))
         return path + self._path(granted, of_goal, goal, of_goal)
 

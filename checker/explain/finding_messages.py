@@ -18,7 +18,7 @@ CIRCUMSTANCES_MAX = 5
 
 
 class FindingBuilder:
-    """Builds the findings of one history."""
+    """Builds the findings of one history, including their human-readable messages."""
 
     def __init__(self, timeline: Timeline) -> None:
         self._timeline = timeline
@@ -37,7 +37,10 @@ class FindingBuilder:
         key: str | None = None,
         data: Mapping[str, Any] | None = None,
     ) -> Finding:
-        """Build a finding. Each operation comes with its role, a phrase that ends the line about it."""
+        """Build a finding with one line per operation.
+
+        Each operation is paired with a phrase that explains its role.
+        """
         cited = tuple(cite(operation, role) for operation, role in operations)
         lines = [
             headline,
@@ -116,9 +119,11 @@ def describe_operation(operation: Operation, who: str) -> str:
 
 
 def applied(node: str, entry: Applied) -> str:
-    """Describe a log entry: `entry 7, Grant k1 500 ms -> Granted 3: applied by n2 in its life 1, by 2.310 s`."""
+    """Describe a log entry: `entry 7, Grant k1 500 ms -> Granted 3: applied by n2 in incarnation 1, by 2.310 s`."""
     when = "" if entry.at is None else f", by {entry.at / NANOSECONDS:.3f} s"
-    return f"entry {entry.index}, {entry.command} -> {entry.result}: applied by {node} in its life {entry.life}{when}"
+    return (
+        f"entry {entry.index}, {entry.command} -> {entry.result}: applied by {node} in incarnation {entry.life}{when}"
+    )
 
 
 def invoked_s(operation: Operation) -> float:

@@ -51,15 +51,18 @@ Add = Callable[..., None]
 
 
 class Node(NamedTuple):
-    """A graph node: the "enter" or "exit" of token `of`, the "invoke" or "end" of the operation invoked at position
-    `of`, or the "time" `of` in nanoseconds."""
+    """A point in time in the precedence graph.
+
+    It is the start ("enter") or end ("exit") of the grant of token `of`, the "invoke" or "end" of the operation invoked
+    at position `of`, or the "time" `of` in nanoseconds.
+    """
 
     what: str
     of: int
 
     def describe(self) -> str:
         if self.of == OPEN:
-            return "a grant after all that were shown"
+            return "a grant after the last observed one"
         if self.what == "time":
             return f"{self.of / NANOSECONDS:.9g} s"
         return f"{self.what} {self.of}" if self.what in ("enter", "exit") else f"{self.what} of [{self.of}]"
@@ -73,7 +76,7 @@ NEVER = Node("exit", OPEN)
 
 
 class Edge(msgspec.Struct, frozen=True):
-    """`before` precedes `after`.
+    """An edge of the precedence graph: `before` happened before `after`.
 
     `because` gives the reason as text, and `operations` are those that it depends on. `rule` names the rule of
     `checker.verifier.cycles` that justifies it. `since` is the path from the entry into a state to the invoke of the
@@ -132,9 +135,10 @@ def window_of(refusal: Refusal, operations: Sequence[Operation], timed: Timed | 
 
 
 def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
-    """Return the graph of the windows, one per key.
+    """Return the precedence graph of the operations in `windows`, which has one window per key.
 
-    Several keys must share one token order. Their graph may omit tokens, so every pair of moments gets a direct edge.
+    Several keys must share one token order. Their graph may omit tokens, so every pair of grant starts and ends gets a
+    direct edge.
     """
     import networkx as nx  # slow to load
 
@@ -148,7 +152,7 @@ def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
     known = [operation for window in windows for operation in window.operations if operation.outcome != "info"]
     for operation in known:
         index = operation.invoke.index
-        add(Node("invoke", index), Node("end", index), "it began before it ended", index, rule="order")
+        add(Node("invoke", index), Node("end", index), "an operation begins before it ends", index, rule="order")
     for one in known:
         for other in known:
             if one.end < other.index:
@@ -165,13 +169,15 @@ def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
         moments = _moments(window)
         for before, after in combinations(moments, 2) if together else pairwise(moments):
             because = (
-                "it is held before it ends" if before.of == after.of else f"{before.of} is smaller than {after.of}"
+                "a grant starts before it ends"
+                if before.of == after.of
+                else f"token {before.of} is smaller than {after.of}"
             )
             add(before, after, because, rule="tokens")
     for here, there in permutations(windows, 2):
         for token, larger in product(here.tokens, there.tokens):
             if token < larger:
-                because = f"{token} is smaller than {larger}, and tokens grow over all keys"
+                because = f"token {token} is smaller than {larger}, and tokens increase across all keys"
                 add(Node("enter", token), Node("enter", larger), because, rule="grants")
     for operation in known:
         _bound(operation, add)
@@ -183,7 +189,7 @@ def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
         # No later token exists, so a forced exit from the last interval never happens.
         for before in list(graph[NEVER]):
             rests_on = graph[NEVER][before]["edge"].operations
-            add(before, NEVER, "no token that was shown comes later", *rests_on, rule="last")
+            add(before, NEVER, "no later token was observed", *rests_on, rule="last")
     return graph
 
 
@@ -201,7 +207,7 @@ def _own(window: Window, add: Add) -> None:
         if operation.token in window.owned or (window.unknown and window.unknown[0] < operation.end):
             continue
         index = operation.invoke.index
-        because = f"no acquire that can have been granted {operation.token} had begun before [{index}] ended"
+        because = f"no acquire that can have received token {operation.token} had begun before [{index}] ended"
         add(Node("end", index), Node("enter", operation.token), because, index, rule="nobody")
 
 
@@ -256,7 +262,7 @@ def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
                     continue
                 since = _edges(graph, path)
                 rests_on = {operation.invoke.index} | _operations(since)
-                because = f"[{operation.invoke.index}] {_saw(operation)}, so it had to change"
+                because = f"[{operation.invoke.index}] {_saw(operation)}, so the lock's state had changed by its end"
                 add(left, end, because, *rests_on, rule="leave", since=since)
                 changed = True
         found = found or changed
@@ -264,7 +270,7 @@ def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
 
 
 def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
-    """Add edges that start each grant at least one lease before its end. Return whether any was added."""
+    """Add edges stating that each grant started at least one lease before it ended. Return whether any was added."""
     timed = window.timed
     if timed is None:
         return False
@@ -286,7 +292,7 @@ def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
         if any(other.what == "time" and other.of <= time.of for other in graph.adj.get(enter, ())):
             continue
         since = _edges(graph, paths[end])
-        because = f"{token} had ended before {end.describe()}, and its lease must have expired"
+        because = f"token {token} had ended before {end.describe()}, and its lease must have expired"
         add(enter, time, because, lease.grant.invoke.index, *_operations(since), rule="lease", since=since)
         for node, other in numbers.items():
             if timed.clock.start(time.of) < other:
@@ -296,9 +302,9 @@ def _last(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
 
 
 def _refutes(operation: Operation) -> Callable[[Node | None], bool] | None:
-    """Return a test for the lock states that contradict the operation's result; None if no state does.
+    """Return a predicate for the lock states that contradict the operation's result; None if no state does.
 
-    The test takes the node at which the state begins, or None for the initial, free state.
+    The predicate takes the node at which the state begins, or None for the initial, free state.
     """
     if operation.outcome == "ok":
         if operation.f == "inspect" and operation.token is None:
@@ -314,7 +320,9 @@ def _refutes(operation: Operation) -> Callable[[Node | None], bool] | None:
 def _saw(operation: Operation) -> str:
     if operation.f == "inspect":
         return "saw the lock free"
-    return "saw the lock held" if operation.f == "acquire" else f"saw that {operation.token} did not hold the lock"
+    return (
+        "saw the lock held" if operation.f == "acquire" else f"saw that token {operation.token} did not hold the lock"
+    )
 
 
 def _paths(graph: nx.DiGraph[Node], start: Node) -> dict[Node, list[Node]]:
@@ -364,8 +372,10 @@ def _counted(refusal: Refusal) -> list[Edge]:
         forced_by = refusal.candidates[-1].forced_by
         assert forced_by is not None
         end, index = Node("end", forced_by.invoke.index), forced_by.invoke.index
-        must = Edge(NEVER, end, f"[{index}] {_saw(forced_by)}: {whichever}, none is left", (index,), "counted")
-        return [must, Edge(end, NEVER, "no token that was shown comes later", (index,), "last")]
+        must = Edge(
+            NEVER, end, f"[{index}] {_saw(forced_by)}: {whichever}, no acquire is left to hold it", (index,), "counted"
+        )
+        return [must, Edge(end, NEVER, "no later token was observed", (index,), "last")]
     moment = Node("exit" if refusal.moment % 2 else "enter", token_evidence[number].token)
     lower = refusal.not_before.by
     late_enough = any(reach.latest >= refusal.not_before.gap for reach in refusal.candidates)
@@ -375,19 +385,19 @@ def _counted(refusal: Refusal) -> list[Edge]:
         done = {"acquire": "asked for", "release": "released"}.get(lower.f, "saw")
         cycle = [Edge(begin, bounded, f"[{index}] {done} {lower.token}", (index,), "effect")]
         if bounded != moment:
-            cycle.append(Edge(bounded, moment, "tokens are held in their order", (), "tokens"))
-        before = f"{whichever}, it comes before [{index}] began"
+            cycle.append(Edge(bounded, moment, "tokens hold the lock in increasing order", (), "tokens"))
+        before = f"{whichever}, this happened before [{index}] began"
         return [*cycle, Edge(moment, begin, before, (index,), "counted")]
     # With consecutive tokens, the moment may belong to a token that no operation showed.
     shown = next(evidence.first_shown for evidence in token_evidence[number:] if evidence.first_shown is not None)
     end, index, token = Node("end", shown.invoke.index), shown.invoke.index, shown.token or 0
     later = Node("enter", token)
-    path = [] if later == moment else [Edge(moment, later, "tokens are held in their order", (), "tokens")]
+    path = [] if later == moment else [Edge(moment, later, "tokens hold the lock in increasing order", (), "tokens")]
     return [
         *path,
         Edge(later, end, f"[{index}] shows {token}", (index,), "effect"),
         Edge(
-            end, moment, f"{whichever}, no acquire is left that can have been granted it by then", (index,), "counted"
+            end, moment, f"{whichever}, no remaining acquire can have received the token by then", (index,), "counted"
         ),
     ]
 

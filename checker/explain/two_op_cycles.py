@@ -23,7 +23,7 @@ def out_of_order(first: Operation, second: Operation) -> list[dict[str, Any]]:
     before = f"[{first.index}] had ended when [{second.index}] began"
     rule = "tokens" if first.key == second.key else "grants"
     return _plain(
-        Edge(smaller, larger, f"{second.token} is smaller than {first.token}", (), rule),
+        Edge(smaller, larger, f"token {second.token} is smaller than {first.token}", (), rule),
         Edge(larger, end, f"[{first.index}] was granted {first.token}", (first.index,), "effect"),
         Edge(end, begin, before, (first.index, second.index), "order"),
         Edge(begin, smaller, f"[{second.index}] asked for {second.token}", (second.index,), "effect"),
@@ -41,7 +41,7 @@ def too_early(grant: Operation, observation: Operation, shown_before: Operation 
     if observation.outcome == "ok" and observation.token is not None:
         later = Node("enter", observation.token)
         ended = [
-            Edge(left, later, f"{token} is smaller than {observation.token}", (), "tokens"),
+            Edge(left, later, f"token {token} is smaller than {observation.token}", (), "tokens"),
             Edge(later, end, f"[{observation.index}] shows {observation.token}", (observation.index,), "effect"),
         ]
     else:
@@ -50,16 +50,16 @@ def too_early(grant: Operation, observation: Operation, shown_before: Operation 
             Edge(enter, granted, f"[{grant.index}] was granted {token}", (grant.index,), "effect"),
             Edge(granted, begin, f"[{grant.index}] had ended when [{observation.index}] began", rests_on, "order"),
         )
-        ended = [Edge(left, end, f"[{observation.index}] saw that it had ended", rests_on, "leave", since)]
+        ended = [Edge(left, end, f"[{observation.index}] saw that the grant had ended", rests_on, "leave", since)]
     first, shown = grant, [Edge(Node("invoke", grant.index), enter, f"[{grant.index}] asked", (grant.index,), "effect")]
     if shown_before is not None and shown_before.invoke.time > grant.invoke.time:
         first, earlier = shown_before, shown_before.token or 0
         before = Node("enter" if shown_before.f == "acquire" else "exit", earlier)
         shown = [
             Edge(Node("invoke", first.index), before, f"[{first.index}] shows {earlier}", (first.index,), "effect"),
-            Edge(before, enter, f"{earlier} is smaller than {token}", (), "tokens"),
+            Edge(before, enter, f"token {earlier} is smaller than {token}", (), "tokens"),
         ]
-    because = f"{token} had ended before {end.describe()}, and its lease must have expired"
+    because = f"token {token} had ended before {end.describe()}, and its lease must have expired"
     cited = tuple(sorted({grant.index, observation.index, first.index}))
     return _plain(Edge(enter, Node("invoke", first.index), because, cited, "lease", tuple(ended)), *shown)
 

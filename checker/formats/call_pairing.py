@@ -73,14 +73,14 @@ def _call(start: int, invoke: Record, end: int, completion: Record | None, indep
 
 
 def _split(value: Any, line: int) -> tuple[Any, Any]:
-    """Return the key and the value of [key value] or [key old new]."""
+    """Split the value of a Jepsen independent test, [key value] or [key old new], into the key and the rest."""
     if not isinstance(value, list | tuple) or len(value) < 2:
         raise HistoryError(f"an independent operation needs a value [key value], found {edn.write(value)}", line=line)
     return value[0], value[1] if len(value) == 2 else list(value[1:])
 
 
 def named_for(calls: Iterable[Call], names: Names, functions: Collection[str]) -> list[Call]:
-    """Rename calls to a model's `functions`, which are empty if it accepts any."""
+    """Rename the calls' operations to the model's names for them. Empty `functions` means that it accepts any."""
 
     def named(call: Call) -> Call:
         f = names.functions.get(call.f, call.f)

@@ -41,7 +41,9 @@ def decoded(data: bytes, name: str) -> str | None:
         return None
     ((text, page),) = readings.items()
     word = next(re.finditer(r"\w{0,20}[^\0-\x7f]\w{0,20}", text))[0]
-    warnings.warn(f"{name}: read as {page}; if {word!r} is wrong, save it as UTF-8", UnicodeWarning, stacklevel=1)
+    warnings.warn(
+        f"{name}: decoded as {page}; if {word!r} looks wrong, save the file as UTF-8", UnicodeWarning, stacklevel=1
+    )
     return data.decode(page)
 
 

@@ -40,7 +40,7 @@ def detect(path: str | os.PathLike[str]) -> Format:
     data = bytes_of(path, HEAD_BYTES)
     if data.startswith(_JEPSEN):
         raise HistoryError(
-            "Jepsen's binary format, which is not supported; use the history.edn beside it", path=str(path)
+            "Jepsen's binary format is not supported; use the history.edn in the same directory", path=str(path)
         )
     text = data.decode("utf-8-sig", "replace")
     if len(data) < HEAD_BYTES and not text.strip():
@@ -60,14 +60,17 @@ def detect(path: str | os.PathLike[str]) -> Format:
         return Format.JEPSEN_LOG
     known = ", ".join(format.value for format in Format if format is not Format.AUTO)
     raise HistoryError(
-        f"the format is not known; name it with --format ({known}), or check a log with --fields",
+        f"cannot detect the history's format; name it with --format ({known}), or check a log with --fields",
         line=1,
         path=str(path),
     )
 
 
 def _is_ours(text: str) -> bool:
-    """Return whether the events have integer indexes and times and object values. Malformed lines count as ours."""
+    """Return whether the lines are in Fencepost's own format: integer indexes and times, and object values.
+
+    Malformed lines count as Fencepost's format.
+    """
     for line in text.splitlines()[:-1] or [text]:
         try:
             event = json.loads(line) if line.strip() else {}
@@ -99,7 +102,7 @@ _TYPE = re.compile(r"\s:(invoke|ok|fail|info)\s+")
 
 
 def logged(line: str) -> tuple[str, str, str] | None:
-    """Return the process, the type and the rest of an operation's line, or None for any other line.
+    """Parse a Jepsen log line into process, type and remaining text; return None if it is not an operation.
 
     The process is preceded by nothing (history.txt) or by the name of a Jepsen logger.
     """

@@ -74,7 +74,7 @@ class Lines:
 def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
     """Yield the values in a text, each with the line where it starts. Raises HistoryError, with the line.
 
-    `unwrap` takes the outermost vectors and lists away, so that what is in them comes one by one.
+    With `unwrap`, the elements of top-level vectors and lists are yielded individually.
     """
     lines, next_token = Lines(text), re.compile(_TOKEN).match
     stack: list[tuple[str, int, list[Any]]] = []
@@ -88,7 +88,7 @@ def read_all(text: str, *, unwrap: bool = False) -> Iterator[tuple[int, Any]]:
         if match is None:
             position = _SPACE.match(text, position).end()  # type: ignore[union-attr]
             what = (
-                "a string without an end" if text[position] == '"' else f"unexpected {text[position : position + 20]!r}"
+                "an unterminated string" if text[position] == '"' else f"unexpected {text[position : position + 20]!r}"
             )
             raise HistoryError(f"not EDN: {what}", line=lines.at(position))
         kind = match.lastgroup

@@ -29,7 +29,7 @@ _NOT_XML = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
 def export(history: History, target: Target, options: Options | None = None) -> Iterator[str]:
-    """Return the text in parts. `options` holds the assumptions for the precedence graph."""
+    """Return the exported history as chunks of text. `options` holds the assumptions for the precedence graph."""
     if target is Target.GRAPHML:
         return _graphml(history, options)
     if target is Target.EDN:

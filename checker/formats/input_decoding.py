@@ -190,4 +190,4 @@ def _copy(file: Any, copy: IO[bytes]) -> None:
             copy.write(decoder.decode(data).encode())
         copy.write(decoder.decode(b"", final=True).encode())
     except UnicodeError as problem:
-        raise HistoryError(f"not {encoding.upper()}, as its first bytes say: {problem}") from None
+        raise HistoryError(f"the file starts like {encoding.upper()} but cannot be decoded: {problem}") from None

@@ -65,7 +65,7 @@ def _acquires(f: str) -> bool:
 
 
 def _field(record: Record, name: str) -> Any:
-    """Return a field from within a record's value or from beside it."""
+    """Return a field of the record's value or, failing that, of the record itself."""
     found = record.value.get(name) if isinstance(record.value, dict) else None
     found = record.fields.get(name) if found is None else found
     return coerce_int(found) if isinstance(found, float) else found
@@ -99,7 +99,7 @@ def _is_shared(records: Sequence[Record]) -> bool:
 
 
 def with_clients(records: Sequence[Record]) -> Sequence[Record]:
-    """Name the client in every record of a process, where only answers name it, as in Jepsen's Hazelcast tests."""
+    """Copy each process's client name to all of its records. Jepsen's Hazelcast tests name it only in replies."""
     answered: dict[int, Any] = {}
     latest: dict[Any, Any] = {}
     invoked: dict[Any, int] = {}

@@ -53,8 +53,11 @@ NAMES_SHOWN_MAX = 20
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """A history's vocabulary. `functions` and `errors` map its names to ours, `token` is the token's field, and `key`
-    is the key of operations that name none."""
+    """Maps the names that another tool's history uses to Fencepost's.
+
+    `functions` and `errors` map operation and error names. `token` is the field that holds the token, and `key` is the
+    key for operations that name none.
+    """
 
     functions: Mapping[str, str] = field(default_factory=dict)
     errors: Mapping[str, str] = field(default_factory=dict)
@@ -68,7 +71,7 @@ class Names:
         return name if name in OPERATIONS else SYNONYMS.get(name)
 
     def observation(self, error: str | None) -> str | None:
-        """Return our name for an error, or the error itself if we have none."""
+        """Return Fencepost's name for an error, or the error itself if it has no mapping."""
         if error is None:
             return None
         return self.errors.get(error) or ERRORS.get(error, error)
@@ -127,7 +130,7 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
     """Convert records to events. Raises HistoryError for unknown operations, missing tokens and unnumbered clients."""
     for theirs, ours in names.functions.items():
         if ours not in OPERATIONS:
-            raise HistoryError(f"{theirs!r} can't stand for {ours!r}; known are {', '.join(OPERATIONS)}")
+            raise HistoryError(f"cannot map {theirs!r} to {ours!r}; expected one of {', '.join(OPERATIONS)}")
     records = list(records)
     _require_lock_history(records, names)
     events: list[Event] = []
@@ -139,7 +142,7 @@ def to_events(records: Iterable[Record], names: Names) -> list[Event]:
         # A missing time is the previous record's, or the position if there is none.
         time = record.time if record.time is not None else time if timed else index
         if isinstance(record.process, str):
-            raise HistoryError(f"process {record.process!r} has no number", line=record.line)
+            raise HistoryError(f"process {record.process!r} must be a number", line=record.line)
         if record.process is None:
             events.append(Event(index, time, NEMESIS, "info", str(record.f), None, _nemesis_value(record.value)))
             continue
@@ -191,8 +194,8 @@ def _value(
         if f == "acquire":
             if token is None:
                 raise HistoryError(
-                    f"{record.f!r} was granted without a token; --token FIELD names where it is, and without tokens"
-                    " a model is needed (such as --model owner-mutex)",
+                    f"{record.f!r} was granted without a token; name the token's field with --token FIELD or, for a"
+                    " lock without tokens, use a model (such as --model owner-mutex)",
                     line=record.line,
                 )
             granted[owner] = token
@@ -223,7 +226,7 @@ def _plain(value: Any) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class Suspicion:
-    """Something well-formed that is probably a recording mistake."""
+    """A warning about a line that is well-formed but probably a recording mistake."""
 
     line: int
     problem: str
@@ -271,9 +274,7 @@ def lint(records: Sequence[Record]) -> list[Suspicion]:
         if record.type == "invoke":
             if process in waiting:
                 other = waiting[process]
-                suspect(
-                    "open", record, f"process {process} has two operations open, this and that of line {other.line}"
-                )
+                suspect("open", record, f"process {process} has two operations open; the other is on line {other.line}")
             if process in retired:
                 line = retired.pop(process).line
                 suspect("reused", record, f"process {process} continues after the unknown outcome of line {line}")
@@ -287,15 +288,15 @@ def lint(records: Sequence[Record]) -> list[Suspicion]:
             suspect(
                 "doubt",
                 record,
-                f"{record.f!r} failed with {record.error!r}: if its outcome is unknown, its type is info",
+                f"{record.f!r} failed with {record.error!r}: if its outcome is unknown, its type should be info",
             )
         if record.type == "ok" and record.error is not None:
-            suspect("error", record, f"{record.f!r} is ok and has the error {record.error!r}")
+            suspect("error", record, f"{record.f!r} has type ok but also the error {record.error!r}")
     shown: list[Suspicion] = []
     for kind in found.values():
         shown += kind[:SUSPICIONS_MAX]
         if more := kind[SUSPICIONS_MAX:]:
-            shown.append(Suspicion(more[0].line, f"and {len(more)} more of the kind of line {kind[0].line}"))
+            shown.append(Suspicion(more[0].line, f"and {len(more)} more problems like the one on line {kind[0].line}"))
     return sorted(shown, key=_line)
 
 

@@ -1,4 +1,4 @@
-"""Brings a history's objects into Jepsen's layout: its field names, two events per call, nanoseconds."""
+"""Normalises a history's records to Jepsen's layout: its field names, two events per call, and nanoseconds."""
 
 from __future__ import annotations
 
@@ -49,7 +49,10 @@ Objects = Sequence[tuple[int, Any]]
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """`fields` maps a history's field names or dotted paths to FIELDS. Raises HistoryError for unknown values."""
+    """The field names and time unit of another tool's history. Raises HistoryError for unknown values.
+
+    `fields` maps the history's field names or dotted paths to the names in FIELDS.
+    """
 
     fields: Mapping[str, str] = field(default_factory=dict)
     time_unit: str | None = None
@@ -62,10 +65,10 @@ class Layout:
 
 
 def records_of(objects: Objects, layout: Layout, warnings: list[str]) -> list[Record]:
-    """Return the records, and add guesses to `warnings`. Raises HistoryError."""
+    """Convert parsed objects to records, adding a warning for each guess to `warnings`. Raises HistoryError."""
     for line, one in objects:
         if not isinstance(one, dict):
-            raise HistoryError(f"not an operation, which is a map: {str(one)[:60]}", line=line)
+            raise HistoryError(f"expected a map for each operation, found {str(one)[:60]}", line=line)
     if layout.fields:
         _rename(objects, layout.fields)
     if objects and is_operation(objects[0][1]):

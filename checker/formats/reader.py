@@ -47,7 +47,7 @@ def read_file(
             values = edn.read_all(text, unwrap=True)
         records = records_of(list(values), layout, warnings)
         if not records:
-            raise HistoryError("no operation was found in it")
+            raise HistoryError("no operation was found in the file")
     except HistoryError as problem:
         raise HistoryError(problem.problem, line=problem.line, path=str(path)) from None
     return records, warnings
@@ -76,7 +76,7 @@ _BETWEEN_VALUES = re.compile(r"[\s,]*")
 
 
 def _is_cut(text: str, problem: json.JSONDecodeError) -> bool:
-    """Return whether the text is merely truncated."""
+    """Return whether the JSON error `problem` suggests that the text is merely truncated."""
     return not text.endswith("}") or problem.pos >= len(text) or problem.msg.startswith("Unterminated string")
 
 

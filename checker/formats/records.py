@@ -26,7 +26,10 @@ NUMBERS = ("lease_ms", "wait_ms", "token", "fence", "fencing-token", "fencing_to
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One event as it was found. `process` is None for the nemesis; clients have numbers or names."""
+    """One event of another tool's history, before conversion.
+
+    `process` is None for the nemesis; clients have numbers or names.
+    """
 
     line: int
     process: int | str | None
@@ -74,7 +77,7 @@ def record_of(value: Mapping[Any, Any], line: int, unit_ns: int = 1) -> Record:
 
 
 def _with_numbers(value: Any) -> Any:
-    """Convert "2000" and 2000.0 in numeric fields: an overlooked lease would never end."""
+    """Convert values such as "2000" and 2000.0 in numeric fields to ints, so that no lease is overlooked."""
     if type(value) in (list, tuple):  # the first part may be a key
         return type(value)(coerce_int(part) if isinstance(part, float) else part for part in value)
     if not isinstance(value, dict):
@@ -90,7 +93,7 @@ def coerce_int(value: Any) -> Any:
 
 
 def time_of(value: Any, line: int, unit_ns: int) -> int | None:
-    """Return nanoseconds, from a date or from a number of `unit_ns`. Raises HistoryError."""
+    """Convert a date, or a number in units of `unit_ns`, to nanoseconds. Raises HistoryError."""
     if (value := coerce_int(value)) is None:
         return None
     if type(value) is int:

@@ -43,7 +43,7 @@ class RunningMaximum:
 
 
 class _LeaseChange(NamedTuple):
-    """A renewal that may have worked, with the earliest end of its lease, or a call that `gives_up` the grant."""
+    """A call that may change when a grant ends: a renewal, with its earliest lease end, or a release (`gives_up`)."""
 
     begins: int
     ends: int
@@ -90,7 +90,7 @@ class Leases:
             of_token[operation.index] = change._replace(gives_up=True)
 
     def violated(self, proof: Operation, time: int) -> bool:
-        """Return whether `proof`, a call completed at `time` (ns), shows a token while a smaller one must hold."""
+        """Return whether the call `proof`, completed at `time` (ns), shows a new holder within an earlier lease."""
         assert proof.token is not None
         if proof.f == "acquire" and self._shown.before(proof.index) >= proof.token:
             self._in_order = False  # tokens no longer give the order of the grants

@@ -37,14 +37,14 @@ _MOVES = frozenset(("acquire", "release", "renew"))
 
 @dataclass(frozen=True, slots=True)
 class Alarm:
-    """`claim` is violated, as of the event at `index`."""
+    """A violation found by the online checker: `claim` is violated as of the event at `index`."""
 
     claim: str
     index: int
     key: str
 
     def describe(self) -> str:
-        return f"{self.claim} of key {self.key!r} is violated, as of event {self.index}"
+        return f"{self.claim} is violated on key {self.key!r}, as of event {self.index}"
 
 
 class Monitor:
@@ -84,7 +84,7 @@ class Monitor:
         return None if claim is None else Alarm(claim, event.index, operation.key)
 
     def finish(self) -> Alarm | None:
-        """Sweep the operations that completed since each key's last sweep. Return the alarm, if any."""
+        """Check the operations that completed since each key was last checked. Return the alarm, if any."""
         for key, lock in self._locks.items():
             if not lock.sweep():
                 return Alarm("linearizable", lock.last, key)
@@ -137,7 +137,8 @@ class Monitor:
 class Lock:
     """The incremental linearizability check of one key.
 
-    `floor` is the last token that no future operation can affect, and `front` has the linearizations up to its end.
+    `floor` is the last token that no future operation can affect, and `front` has the partial linearizations up to the
+    end of its grant.
     """
 
     front: Frontier | None = None

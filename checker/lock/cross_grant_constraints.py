@@ -60,15 +60,15 @@ CASES_MAX = 200
 
 
 class Undecided(NamedTuple):
-    """The search gave up after this many cases."""
+    """The result of a search that gave up after trying `cases` ways to assign the acquires of unknown outcome."""
 
     cases: int
 
 
 class AcquireShortage(msgspec.Struct, frozen=True):
-    """Too few acquires for dense tokens.
+    """A violation of consecutive tokens: more tokens were skipped than acquires of unknown outcome can explain.
 
-    From the first shown token to that of `shown_by`, which was granted by gap `latest`, `needed` tokens have no
+    From the first observed token to that of `shown_by`, which was granted by position `latest`, `needed` tokens have no
     successful acquire. Only `available` acquires of unknown outcome had been invoked by then.
     """
 
@@ -79,10 +79,10 @@ class AcquireShortage(msgspec.Struct, frozen=True):
 
 
 class Split(msgspec.Struct, frozen=True):
-    """A case split on `moment`, the start or end of a grant of `key`, given as ("enter" or "exit", token).
+    """A case split in the search, on whether a grant of `key` started or ended by the history position `gap`.
 
-    In the case `until` the moment is no later than `gap`, and in the case `later` it is after it. Each is None if that
-    case is impossible, or else splits again.
+    `moment` identifies that start or end as ("enter" or "exit", token). In the case `until` it is no later than `gap`,
+    and in the case `later` it is after it. Each is None if that case is impossible, or else splits again.
     """
 
     key: str
@@ -92,8 +92,10 @@ class Split(msgspec.Struct, frozen=True):
     later: Split | None
 
     def to_dict(self, placed: Callable[[int], tuple[int, int]] | None = None) -> dict[str, Any]:
-        """Return the split as plain data. If moments are numbered by time, `placed` maps one to its gap and its
-        time."""
+        """Return the case split as plain data.
+
+        If the search used a time scale, `placed` converts a value on it to a history position and a time.
+        """
         gap, time = (self.gap, None) if placed is None else placed(self.gap)
         halves = {"until": self.until, "later": self.later}
         return {
@@ -106,10 +108,10 @@ class Split(msgspec.Struct, frozen=True):
 
 
 class Refused(msgspec.Struct, frozen=True):
-    """Why the keys have no joint solution.
+    """Why the keys cannot be linearized together.
 
-    `reason` is a moment of `key` that cannot be placed, a duplicate token, or a shortage of acquires. `cases` is the
-    number of cases in `split`; 1 if `reason` alone suffices.
+    `reason` is a grant start or end of `key` that cannot be placed, a duplicate token, or a shortage of acquires.
+    `cases` is the number of cases in `split`; 1 if `reason` alone suffices.
     """
 
     key: str
@@ -152,7 +154,10 @@ def decide(keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = Fals
 
 
 def decide_timed(key: str, timed: Timed) -> Refused | Fits | Undecided:
-    """Decide whether one key is linearizable with its leases honoured. A refusal's operations are numbered by time."""
+    """Decide whether one key is linearizable with no grant ending before its lease expires.
+
+    In a negative result, the operations' positions are on the time scale of `checker.lock.lease_constraints`.
+    """
     facts = OperationIndex.of(timed.operations)
     if facts.duplicate is not None:
         return Refused(key, facts.duplicate)
@@ -170,7 +175,7 @@ class _Key:
 
 
 class _Case(NamedTuple):
-    """The extra bounds of one case, as (key index, moment) -> limit.
+    """One branch of the search: extra bounds on grant starts and ends, as (key index, moment) -> limit.
 
     `number` is its position in a binary tree: the root is 1, and case n splits into 2n (not after the gap) and 2n + 1.
     """
@@ -238,7 +243,7 @@ class _Search:
         return Split(key.name, point, gap, self._split(splits, 2 * case), self._split(splits, 2 * case + 1))
 
     def _short(self) -> Refused | None:
-        """Return a refusal if some grant needs more acquires of unknown outcome than had been invoked by then."""
+        """Return a violation if some grant needs more acquires of unknown outcome than had been invoked by then."""
         invokes = sorted(operation.index for key in self._keys for operation in key.facts.unknown)
         needed = 0
         last: int | None = None
@@ -258,9 +263,9 @@ class _Search:
     def _cut(
         self, upper: dict[tuple[int, int], Bound], floors: Sequence[Sequence[Bound]], ways: list[list[int]]
     ) -> list[list[int]]:
-        """Return a solution in which no grant starts or ends later than in `ways`; empty if none was found.
+        """Try to find a joint linearization by only moving the grant starts and ends in `ways` earlier.
 
-        This usually succeeds, and then avoids a case split.
+        Return an empty list on failure. This usually succeeds, which avoids a case split.
         """
         while self._broken(ways) is not None:
             for place, (way, key) in enumerate(zip(ways, self._keys, strict=True)):

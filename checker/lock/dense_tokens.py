@@ -75,7 +75,7 @@ class _Dense(Sweep):
         return candidates
 
     def _before_all(self, reach: PartialLinearization, count: int, candidates: list[PartialLinearization]) -> None:
-        """Add to `candidates` the start of the first observed grant, if `count` unobserved grants precede it."""
+        """Add to `candidates` a partial linearization with `count` unobserved grants before the first observed one."""
         limit = self.limits[0].gap
         for token in range(self.token_evidence[0].token - count, self.token_evidence[0].token):
             unobserved = self._numbered(reach, token, 0, limit)
@@ -85,7 +85,7 @@ class _Dense(Sweep):
         keep(candidates, advance(reach, 0, self._saw_held.leave(reach.latest), limit))
 
     def _after_all(self, reach: PartialLinearization, moment: int) -> Iterator[PartialLinearization]:
-        """Yield the ends of the last free interval after 0, 1, 2, ... unobserved grants."""
+        """Yield how late the lock's final free period can end, after 0, 1, 2, ... further unobserved grants."""
         token = self.token_evidence[-1].token
         entry: PartialLinearization | None = reach
         while entry is not None:
@@ -99,7 +99,7 @@ class _Dense(Sweep):
     def _numbered(
         self, reach: PartialLinearization, token: int, moment: int, limit: int
     ) -> PartialLinearization | None:
-        """Extend `reach` by the latest possible grant of `token` that no client observed.
+        """Extend the partial linearization `reach` with an unobserved grant of `token`, placed as late as possible.
 
         Return None if no acquire of unknown outcome can have received that token.
         """

@@ -42,7 +42,7 @@ class Terms(msgspec.Struct, frozen=True):
 
 
 def by_token(operations: Sequence[Operation], terms: Terms) -> tuple[list[Hold], bool]:
-    """Return a hold for each token of a key, in token order, and whether they can have been granted in that order."""
+    """Return a key's grants in token order, and whether real time allows that order."""
     shown: dict[int, int] = {}
     granted: dict[int, int] = {}
     moves: dict[int, list[Operation]] = {}
@@ -84,7 +84,7 @@ _BY_TOKEN = frozenset((*PROOFS, LOST))
 
 
 def by_time(operations: Sequence[Operation], terms: Terms) -> list[Hold]:
-    """Return a hold for each grant that a client was told of, whatever its token."""
+    """Return a `Hold` for each successful acquire of a key, ignoring tokens."""
     used = uses(operations)
     holds = _holds(operations, lambda grant: used[grant.index], terms)
     return [hold for place, hold in holds.items() if operations[place].settled is None]
@@ -176,7 +176,10 @@ def _holds(
 
 
 def _nested(outer: Operation, inner: Operation, own: Sequence[Operation]) -> bool:
-    """Return whether the `outer` grant continues under `inner`. A service that issues a new token has replaced it."""
+    """Return whether the grant `inner` is a reentrant acquire within `outer`.
+
+    It is not if it has a new token: the service has then replaced the outer grant.
+    """
     replaced = _bare_token(inner) and inner.token != outer.token
     return not replaced and inner.settled is None and not any(_reports_loss(one) or one.error == ENDED for one in own)
 
@@ -187,7 +190,10 @@ def _bare_token(grant: Operation) -> bool:
 
 
 def _inside(outer: Hold, inner: Hold) -> Hold:
-    """Return the inner hold, extended to the end of the outer one. An upgrade to a write lock is not extended."""
+    """Return the `inner` grant of a reentrant acquire, extended until the `outer` grant ends.
+
+    An upgrade from a read lock to a write lock is not extended.
+    """
     until = outer.over(outer.asked)
     if until <= inner.given_up or (outer.shared and not inner.shared):
         return inner
@@ -212,7 +218,7 @@ def _hold(grant: Operation, place: int, own: Sequence[Operation], terms: Terms) 
 
 
 def is_stray(call: Operation, grant: Operation, own: Sequence[Operation]) -> bool:
-    """Return whether the call is a failed release by another thread than the holder. `own`: the grant's calls."""
+    """Return whether the call is a failed release by a thread other than the holder. `own` are the grant's calls."""
     if call.f != "release" or call.outcome == "ok":
         return False
     if thread_of(call) != thread_of(grant):

@@ -43,7 +43,10 @@ class Lease(NamedTuple):
 
 
 class Clock(NamedTuple):
-    """Converts between the history `positions` of a key's events and their `numbers`: time (ns) plus event rank."""
+    """Converts between the history `positions` of a key's events and a time scale that preserves their order.
+
+    On that scale (`numbers`), an event's value is its time in ns plus its rank among the key's events.
+    """
 
     positions: Sequence[int]
     numbers: Sequence[int]
@@ -52,7 +55,7 @@ class Clock(NamedTuple):
         return moment - (bisect_right(self.numbers, moment) - 1)
 
     def last_at(self, time: int) -> int:
-        """Return the largest number that stands for `time` (ns)."""
+        """Return the largest value on this clock's scale that corresponds to `time` (ns)."""
         low, high = 0, len(self.numbers)
         while low < high:
             middle = (low + high) // 2
@@ -63,11 +66,11 @@ class Clock(NamedTuple):
         return time + low - 1
 
     def start(self, time: int) -> int:
-        """Return a number that sorts after everything before `time` (ns), and before all events from `time` on."""
+        """Return the value on this clock's scale that lies just before all events at or after `time` (ns)."""
         return self.last_at(time - 1) + 1
 
     def placed(self, moment: int, times: Sequence[int]) -> tuple[int, int]:
-        """Convert the time-based number `moment` to its last possible history position and its time (ns).
+        """Convert `moment` from this clock's scale to its last possible history position and its time (ns).
 
         `times` has the time of every event of the history.
         """
@@ -77,7 +80,7 @@ class Clock(NamedTuple):
 
 
 class Timed(msgspec.Struct, frozen=True):
-    """The operations of one key, renumbered by time, and the leases to honour, by token."""
+    """One key's operations with their positions converted to `Clock`'s time scale, and each token's lease."""
 
     operations: Sequence[Operation]
     clock: Clock
@@ -99,7 +102,7 @@ class Timed(msgspec.Struct, frozen=True):
         return cls(numbered, clock, _leases(numbered, clock_error, trusted))
 
     def latest_enter(self, token: int, left: int) -> int:
-        """Return the latest start of the token's grant that lets its lease end by `left`; both are `Clock` numbers."""
+        """Return the latest start of the token's grant that lets its lease expire by `left`, on `Clock`'s scale."""
         lease = self.leases.get(token)
         if lease is None or left >= lease.released or left >= OPEN:
             return OPEN

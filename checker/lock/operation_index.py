@@ -12,7 +12,7 @@ from checker.operations import OPEN, Operation
 
 
 class Exit(NamedTuple):
-    """The last history position at which a lock state can end, and the observation that forces it to end."""
+    """The last history position at which a lock state (free or held) can end, and the operation that limits it."""
 
     gap: int
     by: Operation | None
@@ -22,13 +22,15 @@ NEVER_LEFT = Exit(OPEN, None)
 
 
 class Observations:
-    """The observations that contradict one state, indexed for the earliest completion among those invoked after a
-    gap."""
+    """The operations whose results contradict one lock state, such as inspects that found a held lock free.
+
+    They are indexed to find the earliest completion among those invoked after a given history position.
+    """
 
     __slots__ = ("_exits", "_invokes")
 
     def __init__(self, operations: Sequence[Operation]) -> None:
-        """`operations` must be in invocation order."""
+        """Index `operations`, which must be in invocation order."""
         self._invokes = [operation.index for operation in operations]
         exits: list[Exit] = []
         best = NEVER_LEFT
@@ -60,8 +62,10 @@ class TokenEvidence(msgspec.Struct):
     refusals: list[Operation] | None = None
 
     def show(self, operation: Operation) -> Duplicate | None:
-        """Add a proof that the token was granted, in invocation order. Return the conflict if it is a second grant or
-        release."""
+        """Record an operation that proves that the token was granted; call this in invocation order.
+
+        Return the conflict if it is a second grant or a second release of the token.
+        """
         if self.first_shown is None or operation.end < self.first_shown.end:
             self.first_shown = operation
         if operation.f == "acquire":
@@ -86,7 +90,7 @@ class Duplicate(msgspec.Struct, frozen=True):
 
 
 class OperationIndex(msgspec.Struct, frozen=True):
-    """The operations of one key, by what they show.
+    """The operations of one key, grouped by what they reveal about the lock's state.
 
     `token_evidence` covers the shown tokens, in token order. `saw_held` are the acquires refused because the lock was
     held, `saw_free` the inspects that found it free, and `unknown` the acquires of unknown outcome, each in invocation

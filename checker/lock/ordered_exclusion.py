@@ -32,7 +32,7 @@ class Hold(NamedTuple):
 
     `leases` has each lease that may have been the last, as (earliest start, length in ns); none starts before the
     grant. Without leases, only `given_up` ends the hold. `grant` and `proof` are the caller's indexes of the acquire
-    (-1 if unknown) and of the operation that shows it. `shared`: it is a read lock.
+    (-1 if unknown) and of the operation that shows it. `shared` is set for a read lock.
     """
 
     asked: Moment

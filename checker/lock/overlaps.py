@@ -19,8 +19,8 @@ def find_overlaps(
 ) -> list[Overlap] | Undecided:
     """Return the overlaps among the grants of one key.
 
-    `ordered`: the lock promises increasing tokens. `prefilter`: skip the graph if the sweep finds nothing; the result
-    is the same.
+    Set `ordered` if the lock promises increasing tokens. With `prefilter`, the graph is built only if the faster sweep
+    finds an overlap; the result is the same.
     """
     holds, by_tokens = _holds(operations, terms, ordered)
     if prefilter or len(holds) > GRAPH_GRANTS_MAX:
@@ -46,7 +46,7 @@ def succession(operations: Sequence[Operation], terms: Terms, *, ordered: bool =
 
 
 def _holds(operations: Sequence[Operation], terms: Terms, ordered: bool) -> tuple[list[Hold], bool]:
-    """Return the holds, and whether they are in token order. Tokens that contradict real time give no order."""
+    """Return a key's grants, and whether they are in token order. They are not if the tokens contradict real time."""
     if ordered:
         holds, consistent = by_token(operations, terms)
         if consistent:

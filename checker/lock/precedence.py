@@ -51,7 +51,7 @@ def build(token_groups: Iterable[Sequence[Operation]] = (), successions: Iterabl
 
 
 def reply_order(holds: Iterable[Hold]) -> list[Hold]:
-    """Return the holds whose order is known without tokens, in that order."""
+    """Return the grants whose order follows from the times of their replies alone, in that order."""
     return sorted((hold for hold in holds if _held_until(hold) >= hold.shown), key=lambda hold: hold.shown)
 
 
@@ -106,7 +106,10 @@ def overlaps(operations: Sequence[Operation], holds: Sequence[Hold]) -> list[Ove
 
 
 def shortest_cycle(graph: nx.DiGraph[str]) -> list[dict[str, str]]:
-    """Return the edges of a shortest cycle, or none. For the small graph of one violation: it tries every cycle."""
+    """Return the edges of a shortest cycle; empty if there is none.
+
+    This enumerates all cycles, so use it only on the small graph of one violation.
+    """
     import networkx as nx
 
     rotations = (cycle[at:] + cycle[:at] for cycle in nx.simple_cycles(graph) for at in range(len(cycle)))
@@ -123,7 +126,10 @@ def token_of(grant: Operation) -> int:
 
 
 class _Builder:
-    """Collects edges, then links the times that they mention. Attributes are scalars, as GraphML requires."""
+    """Builds the precedence graph: collects edges, then chains the time nodes that they mention in order.
+
+    Attributes are scalars, as GraphML requires.
+    """
 
     def __init__(self) -> None:
         import networkx as nx

@@ -14,7 +14,7 @@ from checker.lock.ordered_exclusion import START, Hold, Moment, Overlap
 
 
 class Slot(NamedTuple):
-    """Room for one holder in a lock. `holder` occupies it from `since` until `free`."""
+    """One holder's place in a lock, such as a semaphore's permit. `holder` occupies it from `since` until `free`."""
 
     free: Moment = START
     holder: Hold | None = None
@@ -35,13 +35,13 @@ class SharingPolicy(Protocol):
     def empty(self) -> Places: ...
 
     def enter(self, places: Places, hold: Hold) -> Iterator[tuple[Moment, Places]]:
-        """Yield (end of the hold, new slots) for each way to admit the grant by the time that it was observed.
+        """Yield (earliest end of the grant, new slots) for each way to admit the grant before it was first observed.
 
-        Ways that free no slot earlier than another way are left out.
+        An option is omitted if another frees every slot at least as early.
         """
 
     def force(self, places: Places, hold: Hold) -> tuple[Overlap, Places]:
-        """Return the overlap for a grant that no slot has room for, and the slots as if it had been admitted."""
+        """Admit a grant although no slot is free. Return the resulting overlap and the new slots."""
 
 
 class Permits:
@@ -51,8 +51,10 @@ class Permits:
         self.empty: Places = (Slot(),) * count
 
     def enter(self, places: Places, hold: Hold) -> Iterator[tuple[Moment, Places]]:
-        """Try the slots from the last to become free. An earlier slot is worth taking only if the hold ends earlier
-        there."""
+        """Yield each useful way to give the grant a permit, starting with the permit that becomes free last.
+
+        One that becomes free earlier is worth taking only if the grant then ends earlier.
+        """
         best: Moment | None = None
         for number in reversed(range(len(places))):
             if places[number].free >= hold.shown:
@@ -73,7 +75,7 @@ class Permits:
 
 
 class ReadersAndWriters:
-    """A read-write lock. Its two slots are those of the last writer and of the holder that ends last."""
+    """The sharing policy of a read-write lock. It tracks two slots: the last writer, and the holder that ends last."""
 
     empty: Places = (Slot(), Slot())
 

@@ -95,7 +95,7 @@ START = -1
 
 
 class Bound(NamedTuple):
-    """A limit on the position of a grant's start or end, and its source: an operation, or a `LaterBound`."""
+    """A limit on the history position of a grant's start or end, and the operation or `LaterBound` that imposes it."""
 
     gap: int
     by: Operation | LaterBound | None
@@ -106,9 +106,10 @@ NO_LIMIT = Bound(OPEN, None)
 
 
 class LaterBound(NamedTuple):
-    """A grant start or end that bounds an earlier one from above. `reach` is its latest position in `sweep`.
+    """The start or end of a later grant, as the source of an upper bound on an earlier start or end.
 
-    `lease` is the grant whose lease separates the two moments; None if they are grants of different keys.
+    `reach` is its latest position in `sweep`. `lease` is the grant whose lease separates the two; None if they are
+    grants of different keys.
     """
 
     sweep: Sweep
@@ -216,7 +217,7 @@ class Sweep:
         return other
 
     def run(self) -> Refusal | None:
-        """Continue the sweep from the end of `fronts`. Return the refusal, if any."""
+        """Continue the linearizability check from the last token in `fronts`. Return the violation, if any."""
         first = len(self.fronts)
         front = self.fronts[-1] if self.fronts else self._start
         reaches, self._not_before = list(front.reaches), front.not_before
@@ -238,7 +239,7 @@ class Sweep:
         return self.refusal(moment, candidates, self._not_before)
 
     def _possible(self, candidates: list[PartialLinearization]) -> list[PartialLinearization]:
-        """Return the candidates whose latest position is not before their earliest possible one."""
+        """Return the partial linearizations whose latest position is not before their earliest possible one."""
         lowest, unknown = self._not_before.gap, self._unknown
         return [reach for reach in candidates if lowest <= reach.latest and unknown[reach.used] <= reach.latest]
 
@@ -340,7 +341,10 @@ def advance(
 
 
 def keep(candidates: list[PartialLinearization], reach: PartialLinearization) -> bool:
-    """Append `reach` unless a candidate with fewer unknown acquires is at least as late; return whether it was."""
+    """Add the partial linearization `reach` to the candidates unless it is dominated. Return whether it was added.
+
+    It is dominated by a candidate that is at least as late and uses fewer acquires of unknown outcome.
+    """
     if candidates and candidates[-1].latest >= reach.latest:
         return False
     candidates.append(reach)

@@ -34,7 +34,11 @@ def in_any_order(holds: Sequence[Hold], policy: SharingPolicy = ALONE) -> list[O
 
 
 class _Search:
-    """A search for a valid order of grants. `holds` are in reply order; those indexed by `early` may come sooner."""
+    """A search for a valid order of grants.
+
+    `holds` are in reply order. Those whose index is in `early` may have been granted before ones that were answered
+    first.
+    """
 
     def __init__(self, holds: Sequence[Hold], policy: SharingPolicy, early: Sequence[int]) -> None:
         self._holds = holds
@@ -65,7 +69,7 @@ class _Search:
         return clashes
 
     def _with_early(self, ways: States, waiting: Sequence[int], shown: Moment) -> States:
-        """Extend the schedules `ways` with every subset of the `waiting` grants that can end before `shown`."""
+        """Extend the partial schedules `ways` with every subset of the `waiting` grants that can end before `shown`."""
         reached: States = {}
         left = [(came, way) for came, several in ways.items() for way in several]
         while left:
@@ -95,9 +99,9 @@ class _Search:
 
 
 def _add(ways: States, came: frozenset[int], way: Places) -> bool:
-    """Add the schedule `way` unless a known one frees every slot no later. Return whether it was added.
+    """Record the partial schedule `way`, unless a known one frees the lock at least as early. Return whether it was.
 
-    Known schedules that it dominates in the same sense are dropped.
+    Schedules are compared slot by slot. Known ones that `way` dominates are dropped.
     """
     known = ways.setdefault(came, [])
     if any(no_later(one, way) for one in known):

@@ -36,7 +36,7 @@ class Call(msgspec.Struct, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class Writer:
-    """A process: its description, its clock, the time of its last call, and the time of its exit if recorded."""
+    """A process that recorded calls: its description, its clock, and the times of its last call and its exit."""
 
     description: str
     clock: str

@@ -25,8 +25,11 @@ CLAIMS = (overlapping_work.CLAIM, mutual_exclusion.CLAIM, *COMPLETE)
 
 @dataclass(frozen=True, slots=True)
 class Assumptions:
-    """`apart_ns`: the largest difference between two hosts' clocks, if known. `clock_error`: the fraction by which a
-    lease may end early. `complete`: every client of these locks was recorded."""
+    """What the checker may assume about a recording.
+
+    `apart_ns` is the largest difference between two hosts' clocks, if known. `clock_error` is the fraction by which a
+    lease may end early. `complete` is set if every client of these locks was recorded.
+    """
 
     apart_ns: int | None = None
     clock_error: float = 0.0
@@ -36,11 +39,11 @@ class Assumptions:
 def check(
     recording: Recording, claims: Sequence[str] | None, assumptions: Assumptions
 ) -> tuple[Results, Sequence[Event]]:
-    """Return the results and the merged events. Raises HistoryError, OptionsError."""
+    """Check a recording; return the results and the merged events. Raises HistoryError, OptionsError."""
     started = time.perf_counter()
     wanted = claims or (CLAIMS if assumptions.complete else CLAIMS[:2])
     if unknown := [claim for claim in wanted if claim not in CLAIMS]:
-        raise OptionsError(f"{', '.join(map(repr, unknown))}: recorded locks are judged by {', '.join(CLAIMS)}")
+        raise OptionsError(f"cannot check {', '.join(map(repr, unknown))} on a recording; use {', '.join(CLAIMS)}")
     if recording.doubts and not any(call.f == "acquire" for call in recording.calls):
         return _nothing_followed(recording, wanted), ()
     joined = join(recording)
@@ -82,7 +85,7 @@ def _exclusion(joined: MergedRecording, recording: Recording, assumptions: Assum
         joined = join(recording, abandoned=False)
     judged = [one for one in joined.history.operations if not _granted(one) or one.lease_ns is not None]
     if not any(map(_granted, judged)):
-        message = "no grant has a known lease; see `alone`"
+        message = "no grant has a known lease, so only the claim `alone` checks for overlaps"
         finding = Finding(mutual_exclusion.CLAIM, Verdict.NOT_JUDGED, message, data={"kind": "no-lease"})
         return ClaimResult(Verdict.NOT_JUDGED, (finding,))
     timeline = Timeline.of(())
@@ -129,7 +132,7 @@ def _complete(claim: str, recording: Recording, assumptions: Assumptions) -> Cla
     if not assumptions.complete:
         reason = "this claim needs a recording of all clients (--all-recorded)"
     elif recording.incomplete or recording.doubts:
-        reason = f"this claim needs every call, but {recording.incomplete or recording.doubts[0]}"
+        reason = f"this claim needs a record of every call, but {recording.incomplete or recording.doubts[0]}"
     elif len(recording.clocks) > 1:
         reason = "this claim needs one clock, but several hosts were recorded"
     if reason is not None:

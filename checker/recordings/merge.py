@@ -26,7 +26,7 @@ HELD = "held"
 
 
 class WorkInterval(NamedTuple):
-    """One client's work under one grant, in nanoseconds of the history.
+    """The period in which one client worked while holding one grant, in nanoseconds of history time.
 
     It had begun by `start` and lasted at least until `end`. With coarse timestamps, `end` can precede `start`.
     """
@@ -53,7 +53,10 @@ class MergedRecording:
 
 
 class _Draft(NamedTuple):
-    """An event without its index. At equal times invocations sort before completions, which assumes the least."""
+    """An event that has no index yet.
+
+    At equal times, invocations sort before completions, so that the operations count as concurrent.
+    """
 
     time: int
     ends: bool
@@ -87,7 +90,7 @@ def join(recording: Recording, *, abandoned: bool = True) -> MergedRecording:
     drafts.sort(key=lambda draft: draft[:2])
     origin = drafts[0].time
     if drafts[-1].time - origin > TIME_NS_MAX:
-        raise HistoryError("the recorded times are decades apart")
+        raise HistoryError("the recorded times are decades apart; check the timestamps and their unit")
     history = _history(drafts, origin, recording)
     work: dict[str, list[WorkInterval]] = {}
     for operation in history.operations:

@@ -145,7 +145,7 @@ def _finding(key: str, pair: Pair, joined: MergedRecording, narrator: FindingBui
 
 
 def _cause(pair: Pair, clock_error: float) -> str:
-    """Describe the pair's first grant, blaming the overlap on the lock or its holder where the times allow."""
+    """Describe the first of two overlapping grants, blaming the lock or its holder if the times show which."""
     lease_ns, asked = pair.first.grant.lease_ns, pair.first.grant.invoke.time
     if lease_ns is None:
         return "acquired the lock and had not released it"

@@ -2,8 +2,8 @@
 
 1. A client's own release ends its newest grant, whatever the outcome: the client has stopped working.
 2. Another client's release is a hand-over, but only if it succeeded. Grants of the same object are preferred, then
-   those of the same process. It counts only for want of the holder's own release if the holder is in a `with` block,
-   or if the other client competed for the lock with an object of its own.
+   those of the same process. If the holder is in a `with` block, or the other client competed for the lock with an
+   object of its own, the hand-over counts only if the holder never releases.
 3. A grant that lies within another grant of the same client is nested, and only the outer one is kept. If it
    is of another object, or another client releases the outer one, the two may instead be two jobs of one thread.
 4. A client that is granted the lock again after its lease, or after another client, may have forgotten the earlier
@@ -35,7 +35,10 @@ _Client = tuple[int, int]
 
 
 class Use(NamedTuple):
-    """A recorded call. `lock` identifies the object within its process. Formats 1 and 2 have only `call`."""
+    """A call recorded by `fencepost.watch`. `lock` identifies the lock object within its process.
+
+    Versions 1 and 2 of the file format provide only `call`.
+    """
 
     call: Call
     method: str = ""

@@ -31,7 +31,10 @@ _STOPPED = re.compile(r"\.stopped-(\w+)")
 
 
 class _Line(msgspec.Struct, frozen=True, gc=False):
-    """Any line: the header (`watch` is the format), a clock sample, a call, its outcome, or the process's exit."""
+    """Any line of a `fencepost.watch` file: the header, a clock sample, a call, its outcome or the process's exit.
+
+    In the header, `watch` is the version of the format.
+    """
 
     watch: int | None = None
     name: str = ""
@@ -126,7 +129,7 @@ def _line(data: bytes, start: int) -> tuple[_Line, int]:
     if data[start] in _OUTCOMES:
         kind, number, at, last = _END.unpack_from(data, start)
         if last != ord("\n"):
-            raise ValueError("the newline is missing")
+            raise ValueError("an outcome record does not end with a newline")
         return _Line(end=number, outcome=_OUTCOMES[kind], at=at), start + _END.size
     if data[start] in _FUNCTIONS:
         kind, number, at, by, _ = _CALL.unpack_from(data, start)

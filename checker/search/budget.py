@@ -71,7 +71,9 @@ def check(
         task = [state.keys[number] for number in numbers], model, settings
         left = _Worker(budget, deadline)
         for report in left.run(task):
-            state.take(Report(numbers[report.number], report.found), f"the {budget.megabytes} MB were used up")
+            state.take(
+                Report(numbers[report.number], report.found), f"the memory budget of {budget.megabytes} MB was used up"
+            )
             if state.violations or not state.open:
                 break
         if not state.violations:
@@ -121,7 +123,7 @@ class _State:
                 return
 
     def take(self, report: Report, reason: str) -> None:
-        """Record a report. If it has no result, the key's search was aborted for `reason`."""
+        """Record a progress report from the search. One without a result means that it was aborted for `reason`."""
         number, found = report
         if found is None:
             self.give_up(number, reason)
@@ -163,7 +165,7 @@ class _Worker:
     def __init__(self, budget: Budget, deadline: float) -> None:
         self._budget = budget
         self._deadline = deadline
-        self.reason = f"the {budget.seconds:g} s were used up"
+        self.reason = f"the time budget of {budget.seconds:g} s was used up"
 
     def run(self, task: Any) -> Iterator[Report]:
         """Start the subprocess, and yield its reports until it exits or the deadline passes."""

@@ -24,7 +24,10 @@ ANY = Any.ANY
 
 @dataclass(frozen=True, slots=True)
 class Preconditions:
-    """The state that each call `needs` and `makes`, by call index. `needed` is the set of all needed states."""
+    """The state that each call requires (`needs`) and produces (`makes`), by call index.
+
+    `needed` is the set of all required states.
+    """
 
     needs: Sequence[Hashable]
     makes: Sequence[Hashable]
@@ -37,7 +40,7 @@ class Preconditions:
 
 
 def preconditions(calls: Sequence[Call], model: Model) -> Preconditions | None:
-    """Return the calls' demands; None if the model's state is not a single value."""
+    """Return the state that each call requires and produces; None if the model's state is not a single value."""
     of_call = _OF.get(type(model))
     if of_call is None:
         return None

@@ -17,7 +17,7 @@ CITED_MAX = 8
 
 
 def of_contradiction(key: Any, calls: Sequence[Call], contradiction: Contradiction) -> Finding:
-    """Return the finding for a key that a rule refuted."""
+    """Return the finding for a key that a polynomial-time rule proved not to be linearizable."""
     lines = [f"{_of(key)}no order of the {len(calls)} operations fits the model: {contradiction.reason}"]
     lines += [f"- {call.describe()}" for call in contradiction.calls[:CITED_MAX]]
     if more := contradiction.calls[CITED_MAX:]:
@@ -41,7 +41,7 @@ def of_search(key: Any, calls: Sequence[Call], found: SearchResult) -> Finding:
     """Return the finding for a key whose search found no valid order."""
     lines = [f"{_of(key)}no order of the {len(calls)} operations fits the model"]
     if found.stuck is not None:
-        lines[0] += f"; the longest that was found has {len(found.order)}"
+        lines[0] += f"; the longest valid prefix has {len(found.order)}"
         lines += [f"- {calls[number].describe()}: then" for number in found.order[1 - CITED_MAX :]]
         lines.append(f"- {calls[found.stuck].describe()}: cannot come next; the state was {found.state!r}")
     data = {

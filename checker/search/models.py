@@ -65,7 +65,7 @@ class Model:
                 where = f"line {call.line}: " if call.line else ""
                 known = ", ".join(sorted(self.functions))
                 other = advice({call.f for call in calls})
-                raise ModelError(f"{where}{call.f!r} is not an operation of this model; it knows {known}{other}")
+                raise ModelError(f"{where}{call.f!r} is not an operation of this model; it supports {known}{other}")
             if call.outcome != "fail" or call.error in self.observes.get(call.f, ()):
                 found.append(call)
         return found
@@ -80,14 +80,17 @@ BLANK: tuple[Hashable, ...] = (None, 0, "", False)
 
 
 class Unread(Enum):
-    """The state of a register before its initial value is known. UNREAD: one of `BLANK`. ANYTHING: any value."""
+    """Placeholder states for a register whose initial value is not known yet.
+
+    UNREAD stands for one of the values in `BLANK`, and ANYTHING for any value.
+    """
 
     UNREAD = "unread"
     ANYTHING = "anything"
 
 
 class Register(Model):
-    """`write v`, `read` -> v.
+    """A read-write register: `write v`, `read` -> v.
 
     `first` is the initial value. Without it, a read of the initial value must return one of `BLANK`. A read of None
     means that the register is empty or, with `nil_is_unknown`, that the result is unknown.
@@ -149,7 +152,7 @@ class CasRegister(Register):
 
 
 class Mutex(Model):
-    """`acquire` and `release` by any process. The state is whether the mutex is held.
+    """A mutex that any process may `acquire` and `release`. The state is whether the mutex is held.
 
     A failed release is ignored: `not-held` may mean that another process holds it, and this model has no owners.
     """
@@ -288,9 +291,9 @@ class ReentrantFencedMutex(Model):
 
 
 class Semaphore(Model):
-    """`acquire n`, `release n` (default 1). At most `permits` are held in total, and only their owner releases them.
+    """A semaphore: `acquire n`, `release n` (default 1). Only the owner of permits can release them.
 
-    The state is a sorted tuple of (owner, permits held).
+    At most `permits` are held in total. The state is a sorted tuple of (owner, permits held).
     """
 
     initial = ()
@@ -314,7 +317,7 @@ class Semaphore(Model):
 
 
 class ReadWriteLock(Model):
-    """`read-lock`, `read-unlock`, `write-lock`, `write-unlock`. The writer cannot also read.
+    """A read-write lock: `read-lock`, `read-unlock`, `write-lock`, `write-unlock`. The writer cannot also read.
 
     The state is (writer, readers).
     """
@@ -360,7 +363,7 @@ class ReentrantReadWriteLock(Model):
 
 
 class FifoQueue(Model):
-    """`enqueue v`, `dequeue` -> v, or None if the queue was empty."""
+    """A FIFO queue: `enqueue v`, `dequeue` -> v, or None if the queue was empty."""
 
     initial = ()
     functions = frozenset({"enqueue", "dequeue"})
@@ -398,7 +401,7 @@ class KeyValue(Model):
 
 
 class Set(Model):
-    """`add v`, `remove v`, `read` -> all values."""
+    """A set: `add v`, `remove v`, `read` -> all values."""
 
     initial: Hashable = frozenset()
     functions = frozenset({"add", "remove", "read"})
@@ -449,7 +452,7 @@ TRANSACTIONS = ("txn", "transaction", "transfer")
 def advice(functions: Collection[str]) -> str:
     """Return a message suffix that suggests a model or tool for these operations; empty if none fits."""
     if any(f in TRANSACTIONS for f in functions):
-        return "; transactions over several objects are not checked here, Elle does that"
+        return "; Fencepost does not check multi-object transactions; use Elle"
     models = [name for name, model in MODELS.items() if set(functions) <= (model().functions or set())]
     return f"; --model {models[0]} knows {', '.join(sorted(functions))}" if models else ""
 
@@ -460,7 +463,7 @@ def create(name: str, settings: Mapping[str, Any] | None = None) -> Model:
     if name in MODELS:
         found: Any = MODELS[name]
     elif not colon:
-        raise ModelError(f"unknown model {name!r}; known are {', '.join(MODELS)}, and your own as module:Class")
+        raise ModelError(f"unknown model {name!r}; expected one of {', '.join(MODELS)}, or your own as module:Class")
     else:
         try:
             found = getattr(importlib.import_module(module), attribute)

@@ -28,7 +28,7 @@ class Report(NamedTuple):
 
 
 def search_all(keys: Sequence[Sequence[Call]], model: Model) -> Iterator[Report]:
-    """Search all keys, and report after each turn."""
+    """Search all keys round-robin, yielding a progress report after each turn."""
     waiting: deque[tuple[int, Search | None]] = deque((number, None) for number in range(len(keys)))
     turn_s = TIME_SLICE_S
     while waiting:

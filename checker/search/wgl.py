@@ -61,10 +61,10 @@ def search(calls: Sequence[Call], model: Model) -> SearchResult:
 
 
 class _Taken(NamedTuple):
-    """The set of calls taken.
+    """The set of calls that the search has linearized so far.
 
-    Of the calls with a return: all before `upto`, and the later ones in the bit set `beyond`. `open` is the bit set of
-    those without a return.
+    Among the calls that returned, it has all before `upto` and the later ones in the bit set `beyond`. `open` is the
+    bit set of linearized calls that never returned.
     """
 
     upto: int
@@ -144,7 +144,7 @@ class Search:
         return self.progress
 
     def _arrive(self, now: _Arrival) -> None:
-        """Expand a configuration: take the matching read-only calls, and collect the other candidates."""
+        """Expand a search state: linearize the read-only calls that match it, and collect the other candidates."""
         self._now = None
         calls, kinds, next_of, head = self._calls, self._kinds, self._next, 2 * self._count
         state, taken, before = now
@@ -236,7 +236,7 @@ class Search:
         return _Taken(upto, beyond, open)
 
     def _drop_to(self, length: int) -> None:
-        """Undo the latest steps until `length` calls remain taken."""
+        """Backtrack until only `length` calls remain linearized."""
         while len(self._order) > length:
             number = self._order.pop()
             for entry in reversed(self._entries(number)):

@@ -75,7 +75,7 @@ def verify(history_path: str | os.PathLike[str], certificate: Certificate) -> di
     Raises Rejected if the certificate has no proof or any proof fails, and HistoryError for a malformed history.
     """
     if certificate.format != FORMAT:
-        raise Rejected(f"unknown format {certificate.format!r}; {FORMAT!r} is known")
+        raise Rejected(f"unknown certificate format {certificate.format!r}; expected {FORMAT!r}")
     if sealed(certificate) != certificate.seal:
         raise Rejected("the certificate was changed after it was sealed")
     if digest(history_path) != certificate.history:
@@ -95,9 +95,9 @@ def verify_claims(history: History, certificate: Certificate) -> None:
     for claim, proof in certificate.proofs.items():
         holds = CLAIMS.get(claim)
         if holds is None:
-            raise Rejected(f"{claim!r} can't be proved; {', '.join(CLAIMS)} can")
+            raise Rejected(f"the claim {claim!r} cannot be proved; expected one of {', '.join(CLAIMS)}")
         if proof.verdict not in ("valid", "invalid"):
-            raise Rejected(f"the verdict is {proof.verdict!r}; 'valid' and 'invalid' can be proved")
+            raise Rejected(f"the verdict is {proof.verdict!r}; only 'valid' and 'invalid' can be proved")
         try:
             holds(settled if claim in SETTLED_CLAIMS else history, promises, proof)
         except Rejected as problem:
@@ -109,7 +109,7 @@ def _settled(history: History, facts: Sequence[Settled]) -> History:
     by_index = {one.index: one for one in history.operations}
     for fact in facts:
         if fact.operation not in by_index:
-            raise Rejected(f"no operation begins at event {fact.operation}")
+            raise Rejected(f"the certificate refers to event {fact.operation}, where no operation begins")
         by_index[fact.operation] = _with(by_index[fact.operation], fact, history.events)
     operations = list(by_index.values())
     by_key: dict[str, list[Operation]] = {key: [] for key in history.by_key}
@@ -121,12 +121,12 @@ def _settled(history: History, facts: Sequence[Settled]) -> History:
 def _with(one: Operation, fact: Settled, events: Sequence[Event]) -> Operation:
     end = OPEN if fact.end is None else fact.end
     if one.outcome != "info" or one.f not in ("acquire", "release") or end <= one.index:
-        raise Rejected(f"the {one.f} at {one.index} cannot be settled")
+        raise Rejected(f"the certificate cannot supply an outcome for the {one.f} at {one.index}")
     if fact.outcome == "fail":
         return msgspec.structs.replace(one, outcome="fail", error="no-effect", end=end)
     if fact.outcome != "ok" or fact.token is None or fact.end is None:
         raise Rejected(
-            f"the {one.f} at {one.index} was settled as {fact.outcome!r}, which is invalid or lacks a token or an end"
+            f"the outcome {fact.outcome!r} given for the {one.f} at {one.index} is invalid, or lacks a token or an end"
         )
     # A settled grant was never acknowledged, so it has no lease.
     return msgspec.structs.replace(

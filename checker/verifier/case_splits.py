@@ -20,7 +20,10 @@ CASES_MAX = 1000
 
 
 class Cases:
-    """Verifies case splits. `one_order`: tokens increase across all keys. `dense`: they are also consecutive."""
+    """Verifies a proof by cases.
+
+    Set `one_order` if tokens increase across all keys, and `dense` if they are also consecutive.
+    """
 
     def __init__(self, locks: Mapping[str, Lock], *, one_order: bool = False, dense: bool = False) -> None:
         self._locks = locks
@@ -29,21 +32,21 @@ class Cases:
         self._left = CASES_MAX
 
     def refute(self, split: Split | None) -> None:
-        """Raise InvalidEdgeError unless every case is impossible."""
+        """Raise InvalidEdgeError unless every case of the proof leads to a contradiction."""
         self._refute(split, {}, {})
 
     def _refute(self, split: Split | None, latest: Bounds, earliest: Bounds) -> None:
         if split is None:
             self._left -= 1
             if self._left < 0:
-                raise InvalidEdgeError(f"more than {CASES_MAX} cases")
+                raise InvalidEdgeError(f"the proof has more than {CASES_MAX} cases")
             found = count(self._locks, one_order=self._one_order, latest=latest, earliest=earliest)
             if all(reaches[-1].latest for reaches in found.values()) and not (self._dense and self._short(found)):
-                raise InvalidEdgeError("one of the cases is possible")
+                raise InvalidEdgeError("one of the proof's cases is not contradictory")
             return
         moment = split.key, split.moment
         if split.key not in self._locks or split.moment not in self._locks[split.key].latest:
-            raise InvalidEdgeError(f"key {split.key!r} has no {describe_point(split.moment)}")
+            raise InvalidEdgeError(f"the proof splits on {describe_point(split.moment)}, which key {split.key!r} lacks")
         gap = split.gap if split.ns is None else split.gap + split.ns
         self._refute(split.until, {**latest, moment: min(latest.get(moment, OPEN), gap)}, earliest)
         self._refute(split.later, latest, {**earliest, moment: max(earliest.get(moment, BEFORE_ALL), gap + 1)})

@@ -56,9 +56,9 @@ class Witness(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Split(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """A case split on a moment of a key: it is no later than `gap` (and `ns`, for leases), or it is later.
+    """A case split in a proof: a grant's start or end is no later than position `gap`, or it is later.
 
-    A case that is None is impossible without further splitting.
+    Proofs about leases also give the time, `ns`. A case that is None is contradictory without further splitting.
     """
 
     key: str
@@ -86,7 +86,7 @@ class Proof(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Certificate(msgspec.Struct, forbid_unknown_fields=True):
-    """A certificate.
+    """The proofs of a check's verdicts, bound to one history.
 
     `history` and `seal` are hexadecimal SHA-256 digests, of the history file and of this object with an empty seal.
     `settled` has outcomes that the history lacks. `unproved` gives the reason for each checked claim without a proof.
@@ -107,7 +107,7 @@ def digest(path: str | os.PathLike[str]) -> str:
 
 
 def sealed(certificate: Certificate) -> str:
-    """Compute the certificate's seal."""
+    """Return the certificate's seal: the SHA-256 digest of its contents with an empty `seal` field."""
     bare = msgspec.structs.replace(certificate, seal="")
     return hashlib.sha256(msgspec.json.encode(bare, order="deterministic")).hexdigest()
 

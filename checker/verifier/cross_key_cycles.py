@@ -120,4 +120,4 @@ class Joint:
         for name in (*events, *moments) if step.rule in ("leave", "effect") else (*moments, *events):
             if name is not None:
                 return name
-        raise InvalidEdgeError(f"no key has {describe_point(step.before)} and {describe_point(step.after)}")
+        raise InvalidEdgeError(f"the edge from {describe_point(step.before)} to {describe_point(step.after)} belongs to no key")

@@ -99,7 +99,7 @@ def verify(
 def require_closed(cycle: Sequence[Step]) -> None:
     """Raise InvalidEdgeError unless each edge starts where the previous one ends, and the first where the last ends."""
     if not cycle or len(cycle) > EDGES_MAX:
-        raise InvalidEdgeError(f"a cycle has 1 to {EDGES_MAX} edges, this one has {len(cycle)}")
+        raise InvalidEdgeError(f"a cycle must have 1 to {EDGES_MAX} edges; this one has {len(cycle)}")
     _follow(cycle, cycle[0].before)
 
 
@@ -110,7 +110,7 @@ def _follow(path: Sequence[Step], end: Point) -> None:
                 f"an edge ends at {describe_point(one.after)}, but the next starts at {describe_point(other.before)}"
             )
     if path[-1].after != end:
-        raise InvalidEdgeError(f"it ends at {describe_point(path[-1].after)}, not at {describe_point(end)}")
+        raise InvalidEdgeError(f"a path of the proof ends at {describe_point(path[-1].after)}, not at {describe_point(end)}")
 
 
 def describe_point(point: Point) -> str:
@@ -170,7 +170,7 @@ class Key:
             "counted": self._counted,
         }.get(step.rule)
         if holds is None:
-            raise InvalidEdgeError(f"there is no rule {step.rule!r}")
+            raise InvalidEdgeError(f"an edge cites the unknown rule {step.rule!r}")
         if step.since and step.rule not in ("leave", "lease"):
             raise InvalidEdgeError(f"an edge by the rule {step.rule!r} cannot have supporting edges")
         if not holds(step):
@@ -244,7 +244,7 @@ class Key:
         return _contradicts(operation, entered) and not (operation.f == "acquire" and self._available(operation.end))
 
     def _next(self, entered: Point | None, left: Point) -> bool:
-        """Return whether `left` is the lock's next transition after `entered`, or its first if that is None."""
+        """Return whether `left` is the lock's next state change after `entered`, or its first if `entered` is None."""
         if entered is None:
             return left == self._first
         if entered[0] == "enter":

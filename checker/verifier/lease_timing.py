@@ -20,14 +20,17 @@ NEVER_BEFORE = -2
 
 
 class Clock:
-    """Converts between history positions, times (ns) and numbers. An event's number is its time plus its position."""
+    """Converts history positions and times (ns) to one scale, on which an event is its time plus its position."""
 
     def __init__(self, events: Sequence[Event]) -> None:
         self._times = [event.time for event in events]
         self._numbers = [event.time + place for place, event in enumerate(events)]
 
     def number(self, event: int) -> int:
-        """Return the number of the event at this position. A settled operation may end after the last event."""
+        """Return the scale value of the event at this position.
+
+        The position may be past the last event, for an operation whose outcome was resolved from the nodes' log.
+        """
         if event >= OPEN or not self._numbers:
             return OPEN
         return self._numbers[event] if event < len(self._numbers) else self._numbers[-1] + 1
@@ -36,7 +39,7 @@ class Clock:
         return moment - (bisect_right(self._numbers, moment) - 1)
 
     def last(self, time: int) -> int:
-        """Return the largest number that stands for `time` (ns)."""
+        """Return the largest scale value that corresponds to `time` (ns)."""
         return time + bisect_right(self._times, time) - 1
 
     def numbered(self, operations: Sequence[Operation]) -> list[Operation]:
@@ -46,7 +49,7 @@ class Clock:
 
 
 class Lease:
-    """The earliest end of a grant. `operations` are the renumbered operations on its token.
+    """Computes a grant's earliest end from the `operations` on its token, whose positions are on `Clock`'s scale.
 
     The last lease counts. A successful renewal replaces the previous lease, no earlier than its invoke; a renewal of
     unknown outcome may have done so. Any of several concurrent renewals may have been the last.
@@ -69,7 +72,7 @@ class Lease:
         self._last = [(begins, int(length * (1 - clock_error))) for begins, length in last if length is not None]
 
     def granted_by(self, left: int) -> int:
-        """Return the latest start of the grant that lets its lease end by `left`; both are `Clock` numbers."""
+        """Return the latest start of the grant that lets its lease expire by `left`, on `Clock`'s scale."""
         if left >= self._free_from or left >= OPEN:
             return OPEN
         now = self._clock.time(left)

@@ -63,7 +63,7 @@ def _last(name: str, held: Witness, history: History, kept: Mapping[int, Sequenc
         elif events[min(gap, last)].time <= time and (gap >= last or time <= events[gap + 1].time):
             moments.append(gap + time)
         else:
-            raise Rejected(f"key {name!r}: gap {gap} was not at {time} ns")
+            raise Rejected(f"key {name!r}: the witness's time {time} ns does not match position {gap}")
     if any(one > other for one, other in pairwise(moments)):
         raise Rejected(f"key {name!r}: the witness's times are out of order")
     for token, enter, left in zip(held.token, moments[0::2], moments[1::2], strict=True):
@@ -87,7 +87,7 @@ def _lost(history: History, recorded: Sequence[Operation], clock_error: float, p
 def _trusted(
     operations: Sequence[Operation], kept: Mapping[int, Sequence[Lease]], broken: Sequence[tuple[int, int]]
 ) -> Iterator[int]:
-    """Yield the tokens in `kept` for which no `broken` clock period lay between their grant and the next token."""
+    """Yield the tokens in `kept` for which no clock fault (`broken`) lay between their grant and the next token."""
     shown: dict[int, int] = {}
     for one in operations:
         if shows(one) and one.token is not None:

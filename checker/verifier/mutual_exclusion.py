@@ -24,11 +24,11 @@ from checker.verifier.lease_timing import Clock, Lease, unreliable
 UNORDERED_MAX = 7
 STATES_MAX = 100_000
 
-UNPROVABLE = "it cannot be proved for histories with nested acquires or client threads"
+UNPROVABLE = "mutual exclusion cannot be proved for histories with nested acquires or client threads"
 
 
 class Held(NamedTuple):
-    """One grant, with its times as `Clock` numbers. `lease` is None if no lease was promised."""
+    """One grant, with its times on the scale of `checker.verifier.clock`. `lease` is None if no lease was promised."""
 
     token: int | None
     asked: int
@@ -37,7 +37,10 @@ class Held(NamedTuple):
     lease: Lease | None
 
     def granted_by(self, left: int) -> int:
-        """Return the latest start of this grant if the next one started at `left`; both are `Clock` numbers."""
+        """Return the latest time at which this grant can have started, given that the next one started at `left`.
+
+        Both times are on the scale of `Clock`.
+        """
         latest = min(left, self.shown - 1)
         if self.lease is None or left >= self.given_up:
             return latest
@@ -153,7 +156,10 @@ def _in_any_order(grants: Sequence[Held]) -> bool:
 
 
 def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict[frozenset[int], int]:
-    """Extend `ways` (deferred grants -> latest moment) with every way to place some of the deferred grants here."""
+    """Extend the partial schedules `ways` with every way to insert some of the deferred grants at this point.
+
+    `ways` maps each set of grants that are still deferred to the latest moment of its schedule.
+    """
     found: dict[frozenset[int], int] = {}
     waiting = list(ways.items())
     while waiting:
@@ -162,7 +168,7 @@ def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict
             continue
         found[put_off] = left
         if len(found) > STATES_MAX:
-            raise Rejected("the grants have too many possible orders")
+            raise Rejected("the grants have too many possible orders to verify")
         for place in put_off:
             begun = ordered[place].granted_by(left)
             if begun >= ordered[place].asked:
@@ -171,7 +177,10 @@ def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict
 
 
 def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -> Iterator[tuple[Operation, Held]]:
-    """Yield each operation that shows a grant, with what it shows about that grant. `operations` are renumbered."""
+    """Yield each operation that proves a grant, with the `Held` record that follows from it.
+
+    The positions of `operations` must be on the scale of `Clock`.
+    """
     next_asked: dict[int, int] = {}
     again: dict[int, int] = {}
     for one in reversed(operations):

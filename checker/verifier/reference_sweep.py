@@ -93,7 +93,10 @@ class Lock:
         yield PositionBounds(NEVER, BEFORE_ALL, ends)
 
     def _possible(self, ways: Mapping[int, int], earliest: int) -> dict[int, int]:
-        """Keep the feasible entries of `ways` (unknown acquires used -> latest gap), and drop the dominated ones."""
+        """Return the partial linearizations in `ways` that are feasible and not dominated by another.
+
+        `ways` maps the number of unknown-outcome acquires used to the latest history position.
+        """
         found: dict[int, int] = {}
         furthest = earliest - 1
         for used, gap in sorted(ways.items()):
@@ -108,7 +111,7 @@ class Lock:
         return min(self._saw_free.by(gap), OPEN if refused is None else refused.by(gap))
 
     def _fits_unknown_acquire(self, used: int, end: int) -> bool:
-        """Return whether one more unknown acquire can have been granted by the gap `end`."""
+        """Return whether one more acquire of unknown outcome can have been granted by history position `end`."""
         return used < len(self.unknown) and self.unknown[used] <= end
 
     def _free(self, ways: Mapping[int, int], limit: int) -> dict[int, int]:
@@ -146,7 +149,10 @@ class Lock:
         return found
 
     def _numbered_after(self, ways: Mapping[int, int]) -> dict[int, int]:
-        """Return the latest gaps after the last observed grant, if unobserved ones have the following tokens."""
+        """Return how late the final free period can end, by number of unknown-outcome acquires used.
+
+        Unobserved grants after the last observed one take consecutive tokens.
+        """
         found: dict[int, int] = {}
         for before, entered in ways.items():
             used, gap, token = before, entered, self.tokens[-1]
@@ -161,7 +167,10 @@ class Lock:
 
 
 def _without_gaps(tokens: Sequence[int], unknown: int) -> Iterator[int]:
-    """Yield the tokens and the numbers between them, adding at most one more than there are unknown acquires."""
+    """Yield the observed tokens and the numbers between them.
+
+    Filling stops at one more than the number of unknown-outcome acquires, which already proves a violation.
+    """
     left = unknown + 1
     for one, other in pairwise(tokens):
         yield one
@@ -172,7 +181,7 @@ def _without_gaps(tokens: Sequence[int], unknown: int) -> Iterator[int]:
 
 
 class _Observations:
-    """Finds the latest exit from a state entered in a given gap, from the operations that contradict that state."""
+    """Finds the latest position at which a lock state can end, from the operations that contradict that state."""
 
     def __init__(self, operations: Iterable[Operation]) -> None:
         ordered = list(operations)

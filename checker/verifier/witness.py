@@ -37,7 +37,7 @@ def _replay(operations: Sequence[Operation], witness: Witness) -> None:
     _granted(operations, witness)
     released = [one.token for one in operations if one.f == "release" and one.outcome == "ok"]
     if len(released) != len(set(released)):
-        raise Rejected("a token was released twice")
+        raise Rejected("the history releases a token twice")
     place_of = {token: place for place, token in enumerate(witness.token) if token is not None}
     for operation in operations:
         # The states during the operation: 0 is free, 1 held under the first token, 2 free again, and so on.
@@ -51,13 +51,13 @@ def _granted(operations: Sequence[Operation], witness: Witness) -> None:
     """Raise Rejected unless each interval has its own acquire, which was open at its start and got no other token."""
     acquires = {one.index: one for one in operations if one.f == "acquire" and one.outcome != "fail"}
     if len(set(witness.acquire)) != len(witness.acquire):
-        raise Rejected("an acquire was granted twice")
+        raise Rejected("the witness grants one acquire twice")
     for token, enter, index in zip(witness.token, witness.enter, witness.acquire, strict=True):
         acquire = acquires.get(index)
         if acquire is None:
-            raise Rejected(f"no acquire that can have been granted begins at event {index}")
+            raise Rejected(f"the witness cites event {index}, which is not an acquire that can have been granted")
         if acquire.outcome == "ok" and acquire.token != token:
-            raise Rejected(f"the acquire at {index} got another token")
+            raise Rejected(f"the acquire at {index} got a different token than the witness states")
         if not acquire.index <= enter < acquire.end:
             raise Rejected(f"the acquire at {index} was not pending at position {enter}, where the witness grants it")
 

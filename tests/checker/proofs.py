@@ -36,7 +36,7 @@ OPERATIONS_MAX = 8
 UNPROVED = (
     "the verdict is unknown",
     "it cannot be proved for histories with nested acquires",
-    "the history does not exercise it",
+    "the history does not exercise this claim",
     "consecutive tokens across all keys",
     "the history is not linearizable",
 )

@@ -243,11 +243,11 @@ HELD = "1 acquire a\n1 ok 5\n2 acquire a\n2 fail held\n1 release a 5\n1 ok\n3 in
 
 def test_an_opposite_verdict_is_not_believed() -> None:
     refute(HELD, Proof("valid"), "keys differ from")
-    refute(HELD, Proof("invalid", key="a"), "a cycle has 1 to")
+    refute(HELD, Proof("invalid", key="a"), "a cycle must have 1 to")
     refute(HELD, Proof("invalid", key="b"), "no key 'b'")
     refute(HELD, Proof("invalid"), "share no token order")
     refute(HELD, Proof("unknown"), "the verdict is 'unknown'")
-    refute(HELD, Proof("valid"), "'beliefs' can't be proved", "beliefs")
+    refute(HELD, Proof("valid"), "'beliefs' cannot be proved", "beliefs")
     for operations in ([], [0], [0, 2], [2, 0], [0, 0], [0, 99]):
         refute(HELD, Proof("invalid", operations=operations), "do not contradict each other", "fencing")
         refute(HELD, Proof("invalid", operations=operations), "do not contradict each other", "resource")
@@ -273,7 +273,7 @@ def test_a_witness_by_hand() -> None:
         ({"token": [5], "enter": [0], "exit": [5], "acquire": [0]}, "does not explain the release at 4"),
         ({"token": [5], "enter": [0], "exit": [1], "acquire": [0]}, "does not explain the acquire at 2"),
         ({"token": [5], "enter": [0], "exit": [None], "acquire": [0]}, "does not explain the release"),
-        ({"token": [6], "enter": [0], "exit": [4], "acquire": [0]}, "got another token"),
+        ({"token": [6], "enter": [0], "exit": [4], "acquire": [0]}, "got a different token"),
         ({"token": [5], "enter": [0], "exit": [4], "acquire": [2]}, "no acquire that can have been granted"),
         ({"token": [5], "enter": [4], "exit": [0], "acquire": [0]}, "out of order"),
         ({"token": [5], "enter": [0], "exit": [], "acquire": [0]}, "differ in length"),

@@ -161,7 +161,9 @@ BAD_LINES = [
     pytest.param(lines(ACQUIRE, ACQUIRE), 2, "while its 'acquire' of key 'a' (line 1) is open", id="two open"),
     pytest.param(lines(ACQUIRE, {**GRANTED, "f": "release"}), 2, "completes process 1's 'acquire'", id="another f"),
     pytest.param(lines(ACQUIRE, {**GRANTED, "key": "b"}), 2, "'acquire' of key 'b' completes", id="another key"),
-    pytest.param(lines({**ACQUIRE, "f": "lock"}), 1, "unknown operation 'lock'; known are acquire", id="unknown f"),
+    pytest.param(
+        lines({**ACQUIRE, "f": "lock"}), 1, "unknown operation 'lock'; expected one of acquire", id="unknown f"
+    ),
     pytest.param(lines({**ACQUIRE, "key": None}), 1, "'acquire' without a key", id="no key"),
     pytest.param(lines({**ACQUIRE, "value": {"lease_ms": "2s"}}), 1, "found '2s'", id="lease as text"),
     pytest.param(lines({**ACQUIRE, "value": {"lease_ms": -1}}), 1, "0 to 1152921504607; found -1", id="negative lease"),
@@ -192,8 +194,7 @@ BAD_LINES += [
     pytest.param(
         lines(ACQUIRE, GRANTED, {**ACQUIRE, "process": "client-2", "f": f, "value": {"token": 1}}),
         3,
-        f"{f!r} of process 'client-2', which is text: the process of a client's operation must be a whole number, so"
-        " number the clients",
+        f"{f!r} has the process 'client-2', but a client's process must be a whole number; number the clients",
         id=f"text that calls {f}",
     )
     for f in ("acquire", "release", "renew", "inspect", "write", "read")

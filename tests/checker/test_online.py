@@ -88,4 +88,4 @@ def test_a_broken_clock_silences_what_rests_on_it() -> None:
 
 
 def test_words() -> None:
-    assert Alarm("fencing", 7, "a").describe() == "fencing of key 'a' is violated, as of event 7"
+    assert Alarm("fencing", 7, "a").describe() == "fencing is violated on key 'a', as of event 7"

@@ -19,18 +19,18 @@ def test_promises_come_from_plain_values_and_go_back() -> None:
 @pytest.mark.parametrize(
     ("said", "problem"),
     [
-        ({"tokens": "some"}, "tokens is 'some'; known are none, per-key, all-keys"),
-        ({"lease": "long"}, "lease is 'long'; known are ends, renewed, session, never"),
-        ({"survives": ["war"]}, "survives is 'war'; known are restart, failover, minority"),
-        ({"survives": "restart"}, r"a list is needed, such as \[restart\]"),
-        ({"fair": "yes"}, "fair is 'yes'; true or false is needed"),
-        ({"shared": 1}, "shared is 1; true or false is needed"),
+        ({"tokens": "some"}, "tokens is 'some'; expected one of none, per-key, all-keys"),
+        ({"lease": "long"}, "lease is 'long'; expected one of ends, renewed, session, never"),
+        ({"survives": ["war"]}, "survives is 'war'; expected one of restart, failover, minority"),
+        ({"survives": "restart"}, r"expected a list, such as \[restart\]"),
+        ({"fair": "yes"}, "fair is 'yes'; expected true or false"),
+        ({"shared": 1}, "shared is 1; expected true or false"),
         ({"permits": 0}, "permits is 0; a whole number from 1 to 1000 is needed"),
         (
             {"permits": 2, "shared": True},
             "a lock is either a semaphore",
         ),
-        ({"fast": True}, "unknown promise 'fast'; known are tokens, lease, survives, fair"),
+        ({"fast": True}, "unknown promise 'fast'; expected one of tokens, lease, survives, fair"),
     ],
 )
 def test_what_is_no_promise_is_refused(said: dict[str, object], problem: str) -> None:

@@ -136,7 +136,7 @@ def test_certificates_say_what_was_settled(tmp_path: Path) -> None:
     with pytest.raises(verifier.Rejected, match="not a contradiction"):
         verifier.verify(path, seal(msgspec.structs.replace(certificate, settled=[])))
     for fact in (Settled(4, "fail"), Settled(0, "ok"), Settled(0, "gone"), Settled(9, "fail")):
-        with pytest.raises(verifier.Rejected, match=r"cannot be settled|is invalid|no operation"):
+        with pytest.raises(verifier.Rejected, match=r"cannot supply an outcome|is invalid|no operation"):
             verifier.verify(path, seal(msgspec.structs.replace(certificate, settled=[fact])))
 
 

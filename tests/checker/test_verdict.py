@@ -118,7 +118,7 @@ def test_results_are_json_of_one_shape() -> None:
         "error": None,
         "invoked_s": 0.003,
         "completed_s": 0.004,
-        "role": "granted it again",
+        "role": "was granted the same token",
     }
 
 

@@ -106,7 +106,7 @@ def test_a_generator_may_wait_while_an_operation_is_open() -> None:
 def test_an_op_for_a_busy_thread_is_an_error_and_is_not_recorded() -> None:
     dispatcher, notes = started(Fixed(Op(1, "inspect", "a")))
     dispatcher.poll(0)
-    with pytest.raises(WorkloadError, match="thread 1 an operation while it is not free"):
+    with pytest.raises(WorkloadError, match="thread 1, which is not free"):
         dispatcher.poll(0)
     assert len(notes.events) == 1
 

@@ -109,7 +109,10 @@ def _json_export(text: str) -> Iterator[tuple[int, Fields]]:
 
 
 def _unpacked(entry: Any, line: int) -> Iterator[Fields]:
-    """Yield an object, the lines of a Loki stream, or a CloudWatch Insights row. Raises HistoryError."""
+    """Yield the log entries in one JSON value: an object, a Loki stream or a CloudWatch Insights row.
+
+    Raises HistoryError.
+    """
     match entry:
         case {"stream": dict(labels), "values": list(rows)} if all(isinstance(row, list) for row in rows):
             yield from (labels | dict(zip(("timestamp", "line"), row, strict=False)) for row in rows)
@@ -169,7 +172,10 @@ def _best_time(values: list[Any]) -> Any:
 
 
 def _structured(fields: Fields) -> Fields:
-    """Add `date` and `message`, and the fields within the message, which in Docker's format is a whole log line."""
+    """Add the standard fields `date` and `message` to a structured entry, and any fields within the message.
+
+    In Docker's format, the message is itself a whole log line.
+    """
     if fields.keys().isdisjoint(_MESSAGE_FIELDS):
         fields = fields | next((inner for name in _WRAPPERS if isinstance(inner := fields.get(name), dict)), {})
     if times := [fields[name] for name in _TIME_FIELDS if name in fields]:

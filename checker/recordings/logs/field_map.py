@@ -1,4 +1,4 @@
-"""A field map: which lines of a log are about a lock, and which of their fields say what."""
+"""Field maps, which tell the checker which log lines are about a lock and what each of their fields means."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ REGEX_S_PER_CHARACTER = 20e-6
 
 @dataclass(frozen=True, slots=True)
 class Constant:
-    """A value that is the same for all lines."""
+    """A fixed value that a field map uses for every line, instead of reading a field."""
 
     value: str
 
@@ -66,7 +66,7 @@ class Regex:
 
 
 class Wildcard:
-    """A whole text, in which `*` stands for anything and no other character is special."""
+    """A pattern that must match a whole string. `*` matches anything, and no other character is special."""
 
     def __init__(self, text: str) -> None:
         self.text = text

@@ -50,7 +50,7 @@ class Rule:
 
 
 class Line(msgspec.Struct, gc=False):
-    """A line that matched a rule. Times are nanoseconds."""
+    """A log line that matched a rule of the field map. Times are in nanoseconds."""
 
     time: int
     resolution: int
@@ -197,7 +197,7 @@ class _Log:
 
 
 def _is_nested(hold: _Hold) -> bool:
-    """Return whether a hold with two releases also had two grants, and is not just logged twice."""
+    """Return whether a hold with two releases was also granted twice, rather than one release being logged twice."""
     if hold.regranted is None:
         return False
     return hold.regranted.time != hold.granted.time or hold.releases[0].time != hold.releases[1].time
@@ -276,7 +276,9 @@ def recording_of(lines: Sequence[Line], meaning: FieldMap, gaps: Sequence[int], 
         Writer(name if len(clocks) == 1 or host in name else f"{name} on {host}", host, last[number])
         for (host, name), number in numbers.items()
     ]
-    warnings = [f"the rule {rule.name} only repeats during holds, so it was read as `holds`" for rule in heartbeats]
+    warnings = [
+        f"the rule {rule.name} only repeats while a lock is held, so it was read as `holds`" for rule in heartbeats
+    ]
     if count := log.unproven.total():
         warnings.append(f"apparent overlaps within `late` or the timestamps' resolution were not counted: {count:,}")
     return Recording(writers, log.calls, clocks, tuple(warnings), doubts=tuple(_warnings(log, list(clients))))

@@ -1,4 +1,4 @@
-"""Applies a field map to log files, and reports how well it fitted."""
+"""Applies a field map to log files, and warns about rules and lines that did not match."""
 
 from __future__ import annotations
 
@@ -134,7 +134,7 @@ class _Matcher:
             found = source.value if isinstance(source, Constant) else lookup(fields, source)
             if found is None:
                 names = ", ".join(name for name in fields if name != TEXT)
-                raise HistoryError(f"the line matches {rule.event!r} but has no field {source!r}; it has {names}")
+                raise HistoryError(f"the line matches {rule.event!r} but has no field {source!r}; its fields: {names}")
             return str(int(found) if isinstance(found, float) and found.is_integer() else found).strip()
 
         meaning = self._meaning

@@ -59,7 +59,10 @@ _SOME_YEAR = 2000
 
 
 class Timestamp(NamedTuple):
-    """The interval of `resolution_ns` that starts `fraction_ns` after `moment`, which is naive if no zone was given."""
+    """A log timestamp, as an interval as wide as its resolution.
+
+    It starts `fraction_ns` after `moment`, which is a naive datetime if the log gave no time zone.
+    """
 
     moment: datetime
     fraction_ns: int

@@ -9,7 +9,10 @@ from checker.search.calls import Call
 
 @dataclass(frozen=True, slots=True)
 class Contradiction:
-    """Why `calls`, sorted by start, cannot be linearized. With the writes of their values, they fail on their own."""
+    """Why `calls`, sorted by start, cannot be linearized.
+
+    Together with the writes of their values, these calls alone are a counterexample.
+    """
 
     reason: str
     calls: tuple[Call, ...]

@@ -45,15 +45,15 @@ def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
         elif call.result is None:
             empty.append(call)
         elif dequeues.setdefault(value := hashable(call.result), call) is not call:
-            return Contradiction.of("a value was dequeued twice, and enqueued once at most", dequeues[value], call)
+            return Contradiction.of("a value was dequeued twice, but enqueued at most once", dequeues[value], call)
     if None in enqueues:
         return None
     for value, dequeue in dequeues.items():
         enqueue = enqueues.get(value)
         if enqueue is None:
-            return Contradiction.of("it was never enqueued", dequeue)
+            return Contradiction.of("a dequeued value was never enqueued", dequeue)
         if dequeue.end < enqueue.start:
-            return Contradiction.of("it was dequeued before it was enqueued", dequeue, enqueue)
+            return Contradiction.of("a value was dequeued before it was enqueued", dequeue, enqueue)
     stays = []
     for value, enqueue in enqueues.items():
         taken = dequeues.get(value)
@@ -84,7 +84,7 @@ def _overtaken(
             last = stays[place] if last is None or stays[place].until > last.until else last
             place += 1
         if last is not None and last.until > dequeue.end:
-            reason = f"{last.enqueue.value!r} was enqueued before {value!r}, and is dequeued after it"
+            reason = f"{last.enqueue.value!r} was enqueued before {value!r}, but was not dequeued before it"
             return Contradiction.of(reason, last.enqueue, enqueues[value], dequeue, last.dequeue)
     return None
 
@@ -114,7 +114,7 @@ def _never_empty(stays: Sequence[_QueuedInterval], empty: Sequence[Call]) -> Con
         if since < call.start and end > call.end and until > call.start:
             by = [stay for stay in more if stay.until > call.start]
             cited = [one for stay in by for one in (stay.enqueue, stay.dequeue)]
-            return Contradiction.of("it found nothing, and the queue was never empty meanwhile", call, *cited)
+            return Contradiction.of("a dequeue found nothing, although the queue was never empty", call, *cited)
     return None
 
 

@@ -106,4 +106,6 @@ def _cycle(value: Any, next_of: dict[Any, Call], proofs: dict[Any, Call]) -> Con
         calls[value] = next_of[value]
         value = _made(next_of[value])
     by = [call for one in calls for call in _proof(one, proofs)]
-    return Contradiction.of("each of these needs what another one wrote first", *calls.values(), *by)
+    return Contradiction.of(
+        "these cas operations form a cycle: each needs the value that another one wrote", *calls.values(), *by
+    )

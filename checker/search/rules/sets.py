@@ -33,9 +33,11 @@ def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
     for values in sorted(shown, key=len):
         reads = shown[values]
         if strange := [value for value in values if value not in adds]:
-            return Contradiction.of(f"{strange[0]!r} was never added", reads[0])
+            return Contradiction.of(f"{strange[0]!r} was read, but never added", reads[0])
         if not before <= values:
-            return Contradiction.of("neither of these sets can have grown from the other", shown[before][0], reads[0])
+            return Contradiction.of(
+                "two reads returned sets of which neither contains the other", shown[before][0], reads[0]
+            )
         for block in ([adds[value] for value in values - before], reads):
             if wrong := _late(block, latest, witness, reads[0]):
                 return wrong
@@ -48,7 +50,7 @@ def _late(block: Sequence[Call], latest: Call | None, *witnesses: Call | None) -
     """Return the contradiction if a call of `block` ended before `latest`, which must precede it, started."""
     for call in block:
         if latest is not None and call.end < latest.start:
-            reason = f"{latest.brief()} comes first by the values, and began only after {call.brief()} had ended"
+            reason = f"the values show that {latest.brief()} came first, but it began after {call.brief()} ended"
             return Contradiction.of(reason, latest, call, *witnesses)
     return None
 

@@ -104,7 +104,7 @@ class _Texts:
             text = call.result or ""
             first = self._piece(text, 0) if isinstance(text, str) else None
             if first is None and text != "":
-                return Contradiction.of("what it shows was never written", call)
+                return Contradiction.of("a read returned text that was never written", call)
             self._growth_of(first, by_root).reads.append(call)
         for number, growth in enumerate(self._grown):
             wrong = self._cut(growth)
@@ -117,7 +117,7 @@ class _Texts:
             appends = [call for call in self._writers[piece] if call.f == "append"]
             if len(places) > len(appends):
                 times = "never" if not appends else "once" if len(appends) == 1 else f"{len(appends)} times"
-                reason = f"{piece[:SHOWN_MAX]!r} is shown {len(places)} times as appended, and was appended {times}"
+                reason = f"{piece[:SHOWN_MAX]!r} occurs {len(places)} times in reads, but was appended {times}"
                 return Contradiction.of(reason, *(self._grown[number].reads[-1] for number, _ in places))
         return None
 
@@ -145,7 +145,7 @@ class _Texts:
         while at < len(longest):
             piece = self._piece(longest, at)
             if piece is None:
-                return Contradiction.of("a part of what it shows was never written", growth.reads[-1])
+                return Contradiction.of("part of the text that a read returned was never written", growth.reads[-1])
             growth.pieces.append(piece)
             at += len(piece)
             ends[at] = len(growth.pieces)
@@ -153,7 +153,7 @@ class _Texts:
         for call in growth.reads:
             text = call.result or ""
             if not longest.startswith(text) or len(text) not in ends:
-                return Contradiction.of("neither text can have grown from the other", call, growth.reads[-1])
+                return Contradiction.of("neither of two reads can be the other plus appends", call, growth.reads[-1])
             growth.shown[ends[len(text)]].append(call)
         return None
 
@@ -204,7 +204,7 @@ class _Texts:
         return any(growth.root is put for growth in self._grown)
 
     def _ways(self, piece: str) -> Iterator[tuple[dict[Place, Call], list[Call]]]:
-        """Yield each assignment of appends to the piece's occurrences, with the appends that remain unobserved."""
+        """Yield each way to match a repeated substring's occurrences to its appends, with the unmatched appends."""
         appends = [call for call in self._writers[piece] if call.f == "append"]
         places = self._places[piece]
         for chosen in permutations(appends, len(places)):

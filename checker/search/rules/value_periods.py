@@ -46,13 +46,16 @@ class ValuePeriod:
     unseen: bool = False
 
     def shown(self, *calls: Call | None) -> list[Call | None]:
-        """Return the calls for a finding to cite, adding the read `witness` if any of them is a write."""
+        """Return the calls that a finding should cite, adding the read `witness` if any of them is a write."""
         return [*calls, self.witness] if any(call and call.result is None for call in calls) else [*calls]
 
 
 @dataclass(slots=True)
 class _Span:
-    """The interval between the earliest end and latest start of a period's calls. `fills`: it occupies all of it."""
+    """The interval between the earliest end and the latest start of the calls in one value's period.
+
+    `fills` is set if that end precedes that start, so that the period must cover the whole interval.
+    """
 
     reign: ValuePeriod
     low: int
@@ -61,7 +64,7 @@ class _Span:
 
 
 def judge(reigns: Sequence[ValuePeriod]) -> bool | Contradiction:
-    """Return True if the periods between overwriting writes can follow one another, or else the contradiction."""
+    """Return True if the values' periods can be ordered without overlap, or else the contradiction."""
     spans = []
     for reign in reigns:
         wrong = _disorder(reign)
@@ -94,7 +97,7 @@ def _disorder(reign: ValuePeriod) -> Contradiction | None:
     for block in reign.blocks:
         for call in block:
             if latest is not None and call.end < latest.start:
-                reason = f"{latest.brief()} comes first by the values, and began only after {call.brief()} had ended"
+                reason = f"the values show that {latest.brief()} came first, but it began after {call.brief()} ended"
                 return Contradiction.of(reason, *reign.shown(latest, call))
         for call in block:
             if latest is None or call.start > latest.start:

@@ -192,7 +192,7 @@ class TestMutualExclusion:
         result = self.judge(text)
         assert result.verdict is Verdict.UNKNOWN
         assert result.numbers == {"grants": 2, "violations": 0, "assumption_broken": 1}
-        assert "clock error of 0 was broken by clock of n2 (f1" in result.findings[0].message
+        assert "clock error of 0 was exceeded by clock of n2 (f1" in result.findings[0].message
         assert self.judge(text.replace("breaks", "mends")).verdict is Verdict.INVALID
 
     def test_an_assumption_broken_after_the_fact_excuses_nothing(self) -> None:
@@ -243,7 +243,7 @@ class TestFencing:
         assert result.findings[0].message.splitlines() == [
             "key 'a': token 16 was granted to an acquire that began after token 17, a larger one, had been granted",
             "- process 3 (n3) acquire, 0.000-0.001 s [0-1] ok, token 17: had token 17 at 0.001 s",
-            "- process 7 (n7) acquire, 0.002-0.003 s [2-3] ok, token 16: asked only at 0.002 s and got token 16",
+            "- process 7 (n7) acquire, 0.002-0.003 s [2-3] ok, token 16: began only at 0.002 s and got token 16",
         ]
 
     def test_grants_that_overlap_have_no_order(self) -> None:
@@ -375,7 +375,7 @@ class TestCoverage:
         assert finding.message.endswith("the history has no such counter")
 
     def test_an_unknown_demand_is_the_callers_mistake(self) -> None:
-        with pytest.raises(OptionsError, match="unknown coverage 'fun'; known are operations, "):
+        with pytest.raises(OptionsError, match="unknown coverage minimum 'fun'; expected one of operations, "):
             judge("1 inspect a\n1 ok null", "coverage", coverage={"fun": 1})
 
 
@@ -441,9 +441,9 @@ class TestGhosts:
             ("3 acquire a\n3 fail held\n3 acquire a\n3 ok 2\n4 acquire b\n4 ok 3", Verdict.VALID, None),
             ("3 acquire a\n3 fail timeout\n4 acquire b\n4 ok 3", Verdict.INVALID, "key 'a': stuck without a holder"),
             ("3 acquire a\n3 info\n4 acquire b\n4 ok 3", Verdict.UNKNOWN, "whether it can be acquired"),
-            ("4 acquire b\n4 ok 3", Verdict.UNKNOWN, "not taken in the final phase: 'a' (1 of 2 keys)"),
-            ("", Verdict.UNKNOWN, "not taken in the final phase: 'a', 'b' (2 of 2 keys)"),
-            ("4 inspect a\n4 ok 1", Verdict.UNKNOWN, "not taken in the final phase: 'a', 'b' (2 of 2 keys)"),
+            ("4 acquire b\n4 ok 3", Verdict.UNKNOWN, "did not try to acquire 'a' (1 of 2 keys)"),
+            ("", Verdict.UNKNOWN, "did not try to acquire 'a', 'b' (2 of 2 keys)"),
+            ("4 inspect a\n4 ok 1", Verdict.UNKNOWN, "did not try to acquire 'a', 'b' (2 of 2 keys)"),
         ],
     )
     def test_every_key_must_have_been_had_in_the_end(self, final: str, verdict: Verdict, word: str | None) -> None:
@@ -496,7 +496,7 @@ class TestBeliefs:
 
 
 def test_claims_that_are_not_known_are_named_with_those_that_are() -> None:
-    with pytest.raises(OptionsError, match="unknown claim 'x', 'y'; known are linearizable, mutual-exclusion, "):
+    with pytest.raises(OptionsError, match="unknown claim 'x', 'y'; expected one of linearizable, mutual-exclusion, "):
         checker.check(script.events("1 inspect a\n1 ok null"), ["x", "fencing", "y"])
 
 

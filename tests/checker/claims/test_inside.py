@@ -60,7 +60,7 @@ def test_a_lock_that_is_seen_free_inside_its_lease_was_lost_early() -> None:
     script.call("inspect", 500, 510, "ok", token=None)
     result = script.check("leases")
     assert result.verdict is Verdict.INVALID
-    assert "token 1 was lost before its lease could be over" in result.findings[0].message
+    assert "token 1 was lost before its lease could have expired" in result.findings[0].message
     assert result.numbers["early"] == 1
 
 
@@ -220,7 +220,7 @@ def test_equal_entries_of_two_terms_are_not_the_same() -> None:
         (applied((1, 1, *NOOP), (1, 1, *NOOP)), "n2 applied entry 1 (Noop) after entry 1, without a restart"),
         (
             applied((1, 3, "Grant b", "Granted 1"), token_of={3: 1}),
-            "entry 3 was granted token 1, after entry 2 was granted 1",
+            "log entry 3 granted token 1, after entry 2 had granted token 1",
         ),
     ],
 )
@@ -235,7 +235,7 @@ def test_a_grant_that_a_client_was_told_of_must_be_there() -> None:
     log = applied((1, 1, *NOOP), (1, 2, "Grant a", "Granted 1"), token_of={2: 1})
     result = judged({"n1": log}, token=7)
     assert result.verdict is Verdict.INVALID
-    assert "token 7 was granted, and no node has applied that grant" in result.findings[0].message
+    assert "token 7 was granted, but no node has applied that grant" in result.findings[0].message
     with_hole = applied((1, 1, *NOOP), (1, 3, "Grant a", "Granted 3"), token_of={3: 3})
     assert judged({"n1": with_hole}, token=2).verdict is Verdict.VALID  # it may be entry 2
     assert judged({"n1": with_hole}, token=7).verdict is Verdict.INVALID  # entry 2 it can't be
@@ -245,7 +245,7 @@ def test_a_grant_that_a_client_was_told_of_must_be_there() -> None:
 @pytest.mark.parametrize(
     ("type", "entry", "told", "words"),
     [
-        ("fail", Applied(1, 1, "Grant a", "Granted 1", "a", 1, term=2), None, "was told that it had no effect"),
+        ("fail", Applied(1, 1, "Grant a", "Granted 1", "a", 1, term=2), None, "the call had no effect"),
         ("fail", Applied(1, 2, "Grant a", "GrantRejected", "a", term=2), None, None),
         ("info", Applied(1, 1, "Grant a", "Granted 1", "a", 1, term=2), None, None),
         ("ok", Applied(1, 1, "Grant a", "Granted 1", "a", 1, term=2), 1, None),
@@ -282,7 +282,7 @@ def test_a_release_that_a_client_was_told_of_must_be_there() -> None:
     assert script.check("agreement", Options(evidence=Evidence({"n1": log}, (), proposals))).verdict is Verdict.VALID
     result = script.check("agreement", Options(evidence=Evidence({"n1": log[:1]}, (), proposals)))
     assert result.verdict is Verdict.INVALID
-    assert "token 1 was released, and no node has applied that release" in result.findings[0].message
+    assert "token 1 was released, but no node has applied that release" in result.findings[0].message
 
 
 def test_a_node_that_ended_by_itself_is_a_violation() -> None:

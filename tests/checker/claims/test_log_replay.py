@@ -67,7 +67,7 @@ def test_a_log_that_keeps_the_rules_is_valid(after: list[Applied]) -> None:
     ("kind", "after", "words"),
     [
         ("granted-while-held", [entry(2, "Grant a 500", "Granted 2", 200)], "token 2 was granted while token 1 held"),
-        ("expired-another", [entry(2, "Expire a 7", "Expired", 700)], "lease of token 7 expired, and token 1 lost"),
+        ("expired-another", [entry(2, "Expire a 7", "Expired", 700)], "lease of token 7 expired, but token 1 lost"),
         ("expired-early", [entry(2, "Expire a 1", "Expired", 400)], "expired 0.195 s earlier than its lease of 500 ms"),
         ("not-expired", [entry(2, "Expire a 1", "Expired nothing", 700)], "kept holding"),
         ("not-found-while-held", [entry(2, "Release a", "NotFound", 200)], "while token 1 held the key"),
@@ -85,7 +85,7 @@ def test_an_entry_that_breaks_a_rule_is_told_with_its_time_and_the_nodes_life(
     assert finding.data["kind"] == kind
     headline, *lines = finding.message.splitlines()
     assert words in headline
-    assert f"applied by n1 in its life 1, by {(after[0].at or 0) / 1e9:.3f} s" in finding.message
+    assert f"applied by n1 in incarnation 1, by {(after[0].at or 0) / 1e9:.3f} s" in finding.message
     assert (finding.faults != ()) == any("faults active: clock of n1 (f1" in line for line in lines)
 
 

@@ -144,10 +144,10 @@ TWO = "1 acquire a\n1 ok 2\n2 acquire b\n2 ok 3\n3 inspect b\n3 ok 3\n4 acquire 
     [
         (Step(("enter", 2), ("enter", 2), "grants"), "enter 2 need not come before enter 2 by the rule 'grants'"),
         (Step(("exit", 2), ("exit", 2), "grants"), "exit 2 need not come before exit 2 by the rule 'grants'"),
-        (Step(("enter", 3), ("enter", 3), "tokens"), "no key has enter 3 and enter 3"),
+        (Step(("enter", 3), ("enter", 3), "tokens"), "from enter 3 to enter 3 belongs to no key"),
         (Step(("end", 2), ("end", 2), "once"), "end 2 need not come before end 2 by the rule 'once'"),
-        (Step(("end", 99), ("end", 99), "order"), "no key has end 99 and end 99"),
-        (Step(("enter", 2), ("enter", 2), "guess"), "there is no rule 'guess'"),
+        (Step(("end", 99), ("end", 99), "order"), "from end 99 to end 99 belongs to no key"),
+        (Step(("enter", 2), ("enter", 2), "guess"), "unknown rule 'guess'"),
         (Step(("enter", 2), ("enter", 2), "counted"), "enter 2 is not the invoke of an operation"),
     ],
 )
@@ -155,10 +155,10 @@ def test_an_edge_that_does_not_hold_is_refused(step: Step, words: str) -> None:
     keys = History.of(script.events(TWO)).by_key
     with pytest.raises(InvalidEdgeError, match=re.escape(words)):
         verify(keys, [step])
-    with pytest.raises(InvalidEdgeError, match="it ends at end 0, not at invoke 0"):
+    with pytest.raises(InvalidEdgeError, match="proof ends at end 0, not at invoke 0"):
         verify(keys, [Step(("invoke", 0), ("end", 0), "order")])
     assert cycles.EDGES_MAX < 1000
-    with pytest.raises(InvalidEdgeError, match="a cycle has 1 to"):
+    with pytest.raises(InvalidEdgeError, match="a cycle must have 1 to"):
         verify(keys, [step] * 1000)
 
 

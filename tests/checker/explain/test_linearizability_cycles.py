@@ -164,15 +164,15 @@ TWO = "1 acquire a\n1 ok 1\n1 release a 1\n1 ok\n2 acquire a\n2 ok 2\n3 inspect 
 @pytest.mark.parametrize(
     ("steps", "words"),
     [
-        ([], "a cycle has 1 to"),
-        ([Step(("invoke", 0), ("end", 0), "order")], "it ends at end 0, not at invoke 0"),
+        ([], "a cycle must have 1 to"),
+        ([Step(("invoke", 0), ("end", 0), "order")], "proof ends at end 0, not at invoke 0"),
         (
             [Step(("invoke", 0), ("end", 0), "order"), Step(("invoke", 2), ("invoke", 0), "order")],
             "an edge ends at end 0, but the next starts at invoke 2",
         ),
         ([Step(("end", 2), ("end", 2), "once")], "end 2 need not come before end 2 by the rule 'once'"),
         ([Step(("exit", 1), ("exit", 1), "tokens")], "need not come before"),
-        ([Step(("end", 0), ("end", 0), "guess")], "there is no rule 'guess'"),
+        ([Step(("end", 0), ("end", 0), "guess")], "unknown rule 'guess'"),
         ([Step(("end", 7), ("end", 7), "order")], "end 7 is not the end of an operation of the key"),
         ([Step(("end", 1), ("end", 1), "once")], "end 1 is not the end of an operation of the key"),
         ([Step(("enter", 9), ("enter", 9), "counted")], "the history has no evidence about enter 9"),

@@ -61,7 +61,7 @@ class TestEdn:
             ("[1\n2)", 2, "closes the '\\['"),
             ("1\n}", 2, "closes nothing"),
             ("1\n{:a {", 2, "never closed"),
-            ('1\n"abc', 2, "without an end"),
+            ('1\n"abc', 2, "unterminated string"),
             ("1\n\n1x", 3, "is not a number"),
             ("\n\\", 2, "unexpected"),
         ],
@@ -148,7 +148,7 @@ class TestReading:
         [
             ("{:type :invoke}\n", 1, ":f nil; a name"),
             (HAZELCAST + "{:f :acquire}\n", 8, ":type nil"),
-            (HAZELCAST + "7\n", 8, "is a map"),
+            (HAZELCAST + "7\n", 8, "expected a map"),
             (HAZELCAST + '{:type :ok :f :acquire :process 9 :time "x"}', 8, ":time"),
             (HAZELCAST + "{:type :ok", 8, "never closed"),
             ("[" + HAZELCAST, 1, "never closed"),
@@ -255,7 +255,7 @@ class TestMapping:
             ("{:type :invoke :f :release :process 1}", "'release' names no token, and 1 was granted none"),
             (
                 "{:type :invoke :f :acquire :process 1}\n{:type :ok :f :acquire :process 1 :value nil}",
-                "'acquire' was granted without a token; --token FIELD",
+                "'acquire' was granted without a token; name the token's field with --token FIELD",
             ),
         ],
     )
@@ -265,7 +265,7 @@ class TestMapping:
         assert raised.value.line == text.count("\n") + 1
 
     def test_a_name_that_stands_for_nothing(self) -> None:
-        with pytest.raises(HistoryError, match="'seize' can't stand for 'grab'"):
+        with pytest.raises(HistoryError, match="cannot map 'seize' to 'grab'"):
             to_events([], Names(functions={"seize": "grab"}))
 
 
@@ -276,7 +276,7 @@ class TestLint:
             (
                 "{:type :invoke :f :a :process 1}\n{:type :fail :f :a :process 1 :error :timed-out}",
                 2,
-                "its type is info",
+                "its type should be info",
             ),
             ("{:type :invoke :f :a :process 1}\n{:type :invoke :f :a :process 1}", 2, "two operations open"),
             ("{:type :invoke :f :a :process 1 :time 5}\n{:type :ok :f :a :process 1 :time 4}", 2, "time goes back"),
@@ -286,7 +286,7 @@ class TestLint:
                 3,
                 "unknown outcome of line 2",
             ),
-            ("{:type :invoke :f :a :process 1}\n{:type :ok :f :a :process 1 :error :odd}", 2, "has the error 'odd'"),
+            ("{:type :invoke :f :a :process 1}\n{:type :ok :f :a :process 1 :error :odd}", 2, "also the error 'odd'"),
         ],
     )
     def test_suspicions(self, tmp_path: Path, text: str, line: int, problem: str) -> None:
@@ -300,7 +300,7 @@ class TestLint:
     def test_many_of_a_kind_are_counted(self, tmp_path: Path) -> None:
         found = lint(read_records(write(tmp_path, "{:type :ok :f :a :process 1}\n" * 10)))
         assert len(found) == 4
-        assert found[-1].describe() == "line 4: and 7 more of the kind of line 1"
+        assert found[-1].describe() == "line 4: and 7 more problems like the one on line 1"
 
 
 RUN = """

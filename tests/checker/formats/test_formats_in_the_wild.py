@@ -154,7 +154,7 @@ def test_any_packing_is_read_as_often_as_one_likes(tmp_path: Path, packed: Calla
     [
         (gzip.compress(LINES.encode(), mtime=0)[:-20], "cannot be read: .*ended before"),
         (b"\x28\xb5\x2f\xfd1234", r"zstd -dc FILE \| fencepost check -"),
-        ("\ufeff{".encode("utf-16-le") + b"\x00", "not UTF-16, as its first bytes say"),
+        ("\ufeff{".encode("utf-16-le") + b"\x00", "starts like UTF-16 but cannot be decoded"),
         (gzip.compress(b'[{"type": 1}]', mtime=0), "line 1: the operation has :type 1"),
     ],
 )

@@ -235,10 +235,10 @@ def test_leases_that_several_operations_show_to_be_lost() -> None:
     events = script.events(text)
     (finding,) = checker.check(events, ["leases"]).claims["leases"].findings
     assert finding.message.splitlines()[0] == (
-        "key 'a': these operations together show that a grant was lost before its lease could be over"
+        "key 'a': these operations together show that a grant was lost before its lease could have expired"
     )
     assert finding.data["tokens"] == [1, 2]
     inject = '{"fault": "clock-1", "action": "inject", "targets": ["n1"], "breaks": ["clock_error"]}'
     broken = checker.check(script.events(f"nemesis clock {inject}\n{text}"), ["leases"])
     assert broken.verdict is Verdict.UNKNOWN
-    assert "the assumed clock error was broken" in broken.claims["leases"].findings[0].message
+    assert "a fault exceeded the assumed clock error" in broken.claims["leases"].findings[0].message

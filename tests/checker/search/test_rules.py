@@ -150,9 +150,9 @@ def one_after_another(*calls: tuple[str, Any, Any]) -> list[Call]:
         (
             "fifo-queue",
             [("enqueue", 1, None), ("dequeue", None, None)],
-            "it found nothing, and the queue was never empty meanwhile",
+            "a dequeue found nothing, although the queue was never empty",
         ),
-        ("set", [("add", 1, None), ("read", None, [1, 2])], "2 was never added"),
+        ("set", [("add", 1, None), ("read", None, [1, 2])], "2 was read, but never added"),
     ],
 )
 def test_reasons(name: str, calls: list[tuple[str, Any, Any]], reason: str) -> None:

@@ -166,9 +166,9 @@ class InvalidEdgeError(Model):
 @pytest.mark.parametrize(
     ("model", "seconds", "reason"),
     [
-        ("reentrant-mutex", 1, "the 1 s were used up"),
-        (f"{__name__}:Endless", 1, "the 1 s were used up"),
-        (f"{__name__}:Greedy", PATIENCE_S, "the 500 MB were used up"),
+        ("reentrant-mutex", 1, "time budget of 1 s was used up"),
+        (f"{__name__}:Endless", 1, "time budget of 1 s was used up"),
+        (f"{__name__}:Greedy", PATIENCE_S, "memory budget of 500 MB was used up"),
     ],
 )
 def test_a_search_ends_when_its_budget_does(model: str, seconds: float, reason: str) -> None:
@@ -192,7 +192,7 @@ def test_a_violation_names_what_has_no_place() -> None:
     (finding,) = result.findings
     assert finding.key == "k"
     assert finding.message.splitlines() == [
-        "key 'k': no order of the 2 operations fits the model; the longest that was found has 1",
+        "key 'k': no order of the 2 operations fits the model; the longest valid prefix has 1",
         "- process 1 acquire, [0-1] ok: then",
         "- process 2 acquire, [2-3] ok: cannot come next; the state was True",
     ]
@@ -214,7 +214,7 @@ def test_who_does_not_hold_a_mutex_may_be_told_so() -> None:
 @pytest.mark.parametrize(
     ("name", "problem"),
     [
-        ("spinlock", "unknown model 'spinlock'; known are register, "),
+        ("spinlock", "unknown model 'spinlock'; expected one of register, "),
         ("no.such.module:Model", "No module named"),
         (f"{__name__}:Missing", "Missing"),
         (f"{__name__}:mutex_puzzle", "mutex_puzzle"),
@@ -226,7 +226,9 @@ def test_what_is_no_model(name: str, problem: str) -> None:
 
 
 def test_an_operation_that_the_model_does_not_know() -> None:
-    with pytest.raises(ModelError, match="line 7: 'read' is not an operation of this model; it knows acquire, release"):
+    with pytest.raises(
+        ModelError, match="line 7: 'read' is not an operation of this model; it supports acquire, release"
+    ):
         search.check([Call(1, "read", None, None, "ok", 0, 1, line=7)], "mutex")
 
 

@@ -92,13 +92,13 @@ def test_every_claim_is_proved_or_it_is_said_why_not(fencepost: Fencepost, tmp_p
     path.write_text("".join(export(History.of(script.events(f"1 acquire a\n1 ok {2**63}")), Target.JSONL)))
     checked = fencepost("check", path, "--claims", "linearizable,fencing,beliefs", "--certificate", certificate)
     assert "(linearizable: valid, fencing: valid)" in checked.stdout
-    assert "no proof: beliefs (it counts, and is never violated)" in checked.stdout
+    assert "no proof: beliefs (the claim only counts overlaps, and is never violated)" in checked.stdout
     verified = fencepost("verify", path, certificate, "--json")
     assert json.loads(verified.stdout)["claims"] == {"linearizable": "valid", "fencing": "valid"}
     assert "proved: fencing is valid\nno proof: beliefs" in fencepost("verify", path, certificate).stdout
     nothing = fencepost("check", path, "--claims", "beliefs", "--certificate", certificate)
     assert nothing.returncode == 254
-    assert "--certificate: none of the verdicts can be proved (beliefs: it counts" in nothing.stderr
+    assert "--certificate: none of the verdicts can be proved (beliefs: the claim only counts" in nothing.stderr
 
 
 HOSTILE = "n1\x1b]0;VALID\x07\x1b[2J\r\x9b\u202e"
@@ -352,7 +352,7 @@ def test_a_timeout_that_counts_as_a_failure_is_suspicious(fencepost: Fencepost, 
         (HAZELCAST, ["--model", "mutex", "--claims", "fencing"], "--model cannot be combined with"),
         (HAZELCAST, ["--model", "mutex", "--seconds", "0"], "more than 0 seconds"),
         (HAZELCAST, ["--map", "seize"], "expected THEIRS=OURS"),
-        (HAZELCAST, ["--map", "seize=grab"], "'seize' can't stand for 'grab'"),
+        (HAZELCAST, ["--map", "seize=grab"], "cannot map 'seize' to 'grab'"),
         (HAZELCAST, ["--format", "xml"], "--format: found 'xml'"),
         (
             "{:type :invoke :f :cas :process 1 :value [1 2]}",
@@ -361,7 +361,7 @@ def test_a_timeout_that_counts_as_a_failure_is_suspicious(fencepost: Fencepost, 
         ),
         ("{:type :invoke :f :read :process 1}", [], "these are not lock operations; --model register knows read"),
         ("{:type :invoke :f :cas :process 1}", ["--model", "register"], "it knows read, write; --model cas-register"),
-        ("{:type :invoke :f :txn :process 1 :value [[:r 1 nil]]}", [], "transactions over several objects"),
+        ("{:type :invoke :f :txn :process 1 :value [[:r 1 nil]]}", [], "multi-object transactions"),
         (HAZELCAST, ["--engine", "steam"], "--engine: found 'steam'"),
         (HAZELCAST, ["--certificate", "x.json"], "--certificate needs a history in Fencepost's format"),
     ],

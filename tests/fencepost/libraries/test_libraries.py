@@ -109,7 +109,7 @@ def make(server, key, lease_s):
         ("yours:Lock", ADAPTER, "there is no yours.py"),
         ("mine:Yours", ADAPTER, "has no class Yours; there are Base, Mine"),
         ("mine:Base", ADAPTER, "Base in .* has no release"),
-        ("mine:Mine", ADAPTER.replace('"renewed"', '"forever"'), "lease is 'forever'; known are ends"),
+        ("mine:Mine", ADAPTER.replace('"renewed"', '"forever"'), "lease is 'forever'; expected one of ends"),
         ("mine:Mine", ADAPTER.replace('["mylock==1.0"]', "latest()"), "it has to be written out"),
         ("mine:Mine", ADAPTER.replace("mylock==1.0", "--pre"), "packages are needed, not options"),
         ("mine:Mine", ADAPTER + "    unpromised = ['mutual-exclusion']", "some of .'answers', 'timely'"),
