@@ -1,4 +1,4 @@
-"""The look and the common options of the console scripts `fencepost` and `lockd`."""
+"""The help formatting and common options of the console scripts `fencepost` and `lockd`."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def _common(
 
 
 class RootGroup(TyperGroup):
-    """Accepts `help` and `version` as commands, like git and docker, and `--version` after any command."""
+    """The top-level command group. It accepts `help` and `version` as commands, and `--version` after any command."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         if args[:1] in (["help"], ["version"]):
@@ -44,7 +44,7 @@ class RootGroup(TyperGroup):
 
 
 def program(name: str, summary: str, epilog: str, group: type[RootGroup] = RootGroup) -> typer.Typer:
-    """Return the application of a console script, without commands."""
+    """Return a new Typer application for a console script, with no commands registered yet."""
     return typer.Typer(
         name=name,
         help=summary,

@@ -24,7 +24,7 @@ _OUTPUT_MARKERS = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Subject:
-    """One piece of code that took part in a run.
+    """The identity of one piece of code under test in a run, such as a library, a server or an image.
 
     `sha256` is the hex digest of the artefact: a file, a directory's files, or an image ID. `code_sha256` covers the
     installed files of a Python distribution, so it is equal for a folder and the wheel built from it. `modified` means
@@ -75,7 +75,7 @@ class Subject:
         return f"{self.release} ({self.revision})" if self.revision else self.release
 
     def same_code(self, other: Subject) -> bool:
-        """Compare by the most precise identity that both have."""
+        """Return whether both are the same code, judged by the most precise identifier that both have."""
         if self.code_sha256 and other.code_sha256:
             return self.code_sha256 == other.code_sha256
         if self.sha256 and other.sha256:
@@ -88,7 +88,7 @@ class SupportsSubjects(Protocol):
     """A place that can identify the code it runs."""
 
     def subjects(self) -> Sequence[Subject]:
-        """Return what ran, the most important first. Called before the start and again after the run."""
+        """Identify the code under test, most important first. Called before the start and again after the run."""
 
 
 def digest(path: Path) -> str:

@@ -55,9 +55,9 @@ async def within(work: Awaitable[T], limit_s: float) -> T:
         raise
     if not task.done():
         await _end(task)
-        raise DeadlineError(f"not within {limit_s:g} s")
+        raise DeadlineError(f"timed out after {limit_s:g} s")
     if task.cancelled():
-        raise RuntimeError("it cancelled itself")
+        raise RuntimeError("the awaited task cancelled itself")
     return task.result()
 
 

@@ -1,4 +1,4 @@
-"""A team's own containers, as `image:` or `compose:` in a scenario names them."""
+"""The description of a user's own containers, as given by `image:` or `compose:` in a scenario."""
 
 from __future__ import annotations
 

@@ -64,7 +64,7 @@ A_STEP = "a duration with a sign, such as +60s or -500ms"
 A_SPEED = "bytes a second, such as 20KB/s"
 A_SIZE = "bytes with a unit, such as 64MiB"
 A_RANGE = "a range such as 0..9"
-A_SHARE = "a percentage, such as 1%, or a share from 0 to 1, such as 0.01"
+A_SHARE = "a percentage, such as 1%, or a fraction from 0 to 1, such as 0.01"
 
 #: Characters that word processors insert and NFKC does not normalize.
 _TYPED = {ord("\u2212"): "-", ord("\u2013"): "-", ord("\u2014"): "-", ord("\u200b"): None, ord("\ufeff"): None}
@@ -87,7 +87,7 @@ def parse_duration_ns(text: str) -> int:
     total, smallest = Fraction(0), max(_UNITS_NS.values()) + 1
     for position, (number, word) in enumerate(parts):
         if word == "M":
-            raise ValueError(f"{A_DURATION}; M may be minutes or months, m and min are minutes")
+            raise ValueError(f"{A_DURATION}; M is ambiguous (minutes or months), so use m or min")
         unit = _TIMES.get(word.lower()) or _TIMES.get(word.lower().removesuffix("s"))
         if unit is None or _UNITS_NS[unit] >= smallest or ("." in number and position < len(parts) - 1):
             raise ValueError(A_DURATION)
@@ -99,7 +99,7 @@ def parse_duration_ns(text: str) -> int:
 
 
 def format_duration(ns: int) -> str:
-    """Format in the largest unit, up to seconds, that gives a whole number."""
+    """Format a duration in the largest unit, up to seconds, that gives a whole number."""
     for unit in ("s", "ms", "us"):
         if ns % _UNITS_NS[unit] == 0:
             return f"{ns // _UNITS_NS[unit]}{unit}"
@@ -144,7 +144,7 @@ def parse_size(text: str) -> int:
         _refuse(text, A_SIZE)
     number, word = match.groups()
     if word.lower() in ("k", "m", "g", "kb", "mb", "gb"):
-        raise ValueError(f"{A_SIZE}; {word} may count by 1000 or by 1024, and {word[0].upper()}iB counts by 1024")
+        raise ValueError(f"{A_SIZE}; {word} is ambiguous (powers of 1000 or 1024), so use {word[0].upper()}iB")
     size = _whole_bytes(number, word, _SIZE_UNITS, A_SIZE)
     if size == 0:
         raise ValueError(A_SIZE)
@@ -152,7 +152,7 @@ def parse_size(text: str) -> int:
 
 
 def format_size(size: int) -> str:
-    """Format in the largest unit that gives a whole number."""
+    """Format a size in the largest unit that gives a whole number."""
     unit = next(unit for unit in ("GiB", "MiB", "KiB", "B") if size % _SIZE_UNITS[unit] == 0)
     return f"{size // _SIZE_UNITS[unit]}{unit}"
 
@@ -176,7 +176,7 @@ def format_rate(rate: float) -> str:
 
 
 def parse_step_ns(text: str) -> int:
-    """Parse a duration with a mandatory sign."""
+    """Parse a signed duration, such as +60s or -500ms, into nanoseconds. The sign is mandatory."""
     text = normalize_characters(text)
     sign = {"+": 1, "-": -1}.get(text[:1])
     if sign is None:
@@ -196,7 +196,7 @@ def parse_speed(text: str) -> int:
         _refuse(text, A_SPEED)
     number, word = match.groups()
     if word.endswith("b"):
-        raise ValueError(f"{A_SPEED}; {word} may be bits or bytes, and B is bytes")
+        raise ValueError(f"{A_SPEED}; {word} is ambiguous (bits or bytes), so use B for bytes")
     return _whole_bytes(number, word, _BYTES, A_SPEED)
 
 
@@ -243,5 +243,5 @@ def _refuse(text: str, expected: str) -> NoReturn:
     if re.search(r"[0-9],[0-9]", text):
         raise ValueError(f"{expected}; a comma is ambiguous (decimals or thousands), so use a point for decimals")
     if re.fullmatch(r"[0-9]+(:[0-9]+)+", text):
-        raise ValueError(f"{expected}; {text} may be hours or minutes, which 1h30m and 1m30s tell apart")
+        raise ValueError(f"{expected}; {text} is ambiguous (hours or minutes), so use a form such as 1h30m or 1m30s")
     raise ValueError(expected)

@@ -19,7 +19,10 @@ ATTEMPT_INTERVAL_S = 0.05
 
 @dataclass(frozen=True, slots=True)
 class Readiness:
-    """The time spent waiting. `missing` has the state and log tail of each node that is not ready."""
+    """The result of waiting for a cluster: how long it took, and which nodes are not ready.
+
+    `missing` has the state and log tail of each such node.
+    """
 
     seconds: float
     missing: Mapping[str, str]
@@ -30,7 +33,7 @@ class Readiness:
 
     def describe(self) -> str:
         if self.complete:
-            return f"all nodes served after {self.seconds:.2f}s"
+            return f"all nodes were ready after {self.seconds:.2f}s"
         return f"not ready after {self.seconds:.2f}s:\n" + "\n".join(self.missing.values())
 
 

@@ -60,7 +60,7 @@ def resolve(what: str, builtin: Mapping[str, str], name: str) -> Any:
     module_name, colon, attribute = path.partition(":")
     if not (module_name and colon and attribute):
         choice = ", ".join(builtin)
-        raise UnknownNameError(f"no {what} {name!r}: there are {choice}; name your own as package.module:Class")
+        raise UnknownNameError(f"unknown {what} {name!r}: expected {choice}, or your own as package.module:Class")
     try:
         module = importlib.import_module(module_name)
     except ModuleNotFoundError as problem:
@@ -68,7 +68,7 @@ def resolve(what: str, builtin: Mapping[str, str], name: str) -> Any:
             raise UnknownNameError(
                 f"{what} {name!r}: module {module_name} needs {problem.name}: {problem}"
             ) from problem
-        where = "in the scenario's folder, in the current one, or installed (PYTHONPATH counts)"
+        where = "in the scenario's folder, in the current directory, on PYTHONPATH or installed"
         raise UnknownNameError(f"{what} {name!r}: there is no module {problem.name}; it has to be {where}") from problem
     except Exception as problem:  # a user's module may raise anything while it is imported
         why = f"{type(problem).__name__}: {problem}"

@@ -8,8 +8,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Trigger:
-    """A condition that a fault or client step waits for, from its planned time on: any node logs a line that matches
-    `log`, or its `counter` grows by `grows`. The action starts `after_ns` later."""
+    """A trigger that a fault or client step waits for, starting at its planned time.
+
+    It fires when any node logs a line that matches `log`, or when a node's `counter` grows by `grows`. The action
+    starts `after_ns` later.
+    """
 
     log: str | None = None
     counter: str | None = None

@@ -30,7 +30,7 @@ class Step:
     id: str | None = None
     #: Signals of other steps and faults to wait for; `at_ns` then counts from the last of them.
     after: tuple[str, ...] = ()
-    #: For so long, repeat an acquire until it is granted, or another call until its outcome is known.
+    #: For this long, repeat an acquire until it is granted, or another call until its outcome is known.
     retry_ns: int = 0
     #: The client's thread or task. None: the one that acquired `grant`, or else the main thread, 0.
     thread: int | None = None

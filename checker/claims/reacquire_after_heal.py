@@ -39,7 +39,7 @@ LONG_LEASE_NS = 300 * NANOSECONDS
 FAILURES_MIN = 3
 #: Outcomes that the workload or the testbed caused.
 _STAGED = ("killed", "died", "request-lost", "reply-lost", "unable", "its process is gone", CANCELLED, STEPPED_DOWN)
-#: How the errors begin after which a library's process may be replaced.
+#: The prefixes of the errors after which a library's process may be replaced.
 _OF_PROCESS = ("no answer within ", "the process ended", "raised ")
 
 

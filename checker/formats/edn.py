@@ -57,7 +57,7 @@ _CLOSES = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 _SPECIAL = {"##Inf": float("inf"), "##-Inf": float("-inf"), "##NaN": float("nan")}
 _NAMES = {"nil": None, "true": True, "false": False}
 
-#: Marks that what comes next is to be dropped.
+#: Marks that the next value is discarded (`#_`).
 _DISCARD = object()
 
 

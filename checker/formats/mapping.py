@@ -37,7 +37,7 @@ TOKEN_FIELDS = ("token", "fence", "fencing-token", "fencing_token", "revision", 
 #: Other fields of a value that claims use.
 KEPT_FIELDS = {"lease_ms": int | float, "wait_ms": int | float, "guarded": bool}
 
-#: Errors that are observations, under names that others give them.
+#: Other tools' names for the errors that report the lock's state.
 ERRORS: Mapping[str, str] = {
     "held": "held",
     "locked": "held",
@@ -249,7 +249,7 @@ _UNKNOWN_OUTCOME_HINTS = (
     "reset",
 )
 
-#: Suspicions of one kind that are shown; a mistake in a recorder repeats itself.
+#: The most warnings of one kind to show, since a recorder's mistake repeats.
 SUSPICIONS_MAX = 3
 
 

@@ -10,7 +10,7 @@ leader completeness    a leader has every entry that was committed in an earlier
 state machine safety   all nodes apply the same commands in the same order, with the results that the lock's
                        specification gives; so tokens strictly increase, a key has one holder, and a token expires once
 causes                 a confirmed grant ends by its client's release, or by the end of its lease
-acknowledged grants    what a client was told of is in the applied log
+acknowledged grants    every grant reported to a client is in the applied log
 one holder             no two clients believe that they hold the key at the same time
 no orphans             once the cluster is quiescent, a client was told of each grant that holds a lock
 reads                  a reply about the lock was true at some moment between the request and the reply
@@ -36,8 +36,11 @@ class InvariantError(Exception):
 
 
 class Committed(NamedTuple):
-    """An entry that some node has applied. `entry_term` is None if that node had already compacted it. `in_term` is the
-    term that the first node to apply it was in."""
+    """A log entry that some node has applied.
+
+    `entry_term` is the entry's term, or None if that node had already compacted it. `in_term` is the term that the
+    first node to apply it was in.
+    """
 
     command: Command
     result: Result
@@ -55,7 +58,7 @@ class Promises(NamedTuple):
 
 
 class Ledger:
-    """Numbers each distinct value of the history variables (`Promises`), and checks the invariants on each change."""
+    """Checks the invariants at each step, and interns each distinct value of the history variables as a number."""
 
     def __init__(self, key: str) -> None:
         self._key = key
@@ -93,8 +96,8 @@ class Ledger:
             if (known.command, known.result) != (one.command, one.result):
                 raise InvariantError(
                     "state machine safety",
-                    f"{node} applied {one.command} with {one.result} at {one.index}, where {known.command} with"
-                    f" {known.result} was applied",
+                    f"{node} applied {one.command} -> {one.result} at index {one.index}, but"
+                    f" {known.command} -> {known.result} had been applied there",
                 )
             return number
         if at > len(promises.committed):
@@ -134,7 +137,7 @@ class Ledger:
                 has = f"{entries[at].command} of term {entries[at].term}" if at < len(entries) else "nothing"
                 raise InvariantError(
                     "leader completeness",
-                    f"{node} leads term {term} and has {has} at {index}, where {known.command} of term"
+                    f"{node} leads term {term} and has {has} at index {index}, where {known.command} of term"
                     f" {known.entry_term} was committed in term {known.in_term}",
                 )
         return self.number(promises._replace(leaders=tuple(sorted({*promises.leaders, (term, node)}))))

@@ -52,7 +52,7 @@ class Step(NamedTuple):
 
 
 class Held(NamedTuple):
-    """A held lock's token and its client's node. `direct`: the client was connected to the granting leader."""
+    """A held lock's token and its client's node. `direct` is set if that node was the granting leader."""
 
     token: int
     node: str
@@ -61,7 +61,7 @@ class Held(NamedTuple):
 
 
 class NodeSummary(NamedTuple):
-    """The summary of a node state that the explorer needs."""
+    """A summary of one node's state, with the fields that the model checker needs to choose and check events."""
 
     up: bool
     leads: bool
@@ -69,7 +69,7 @@ class NodeSummary(NamedTuple):
     #: Whether it refuses to vote because it has recently heard from a leader.
     held_back: bool
     votes: bool
-    counting: tuple[int, ...]  # tokens whose countdown isn't over
+    counting: tuple[int, ...]  # tokens whose lease timer is running
     patient: bool  # a queue wait, acknowledgement or disown timer is pending
     writing: int
     log: int  # the number of its log
@@ -81,7 +81,10 @@ class NodeSummary(NamedTuple):
 
 @dataclass(slots=True)
 class Node:
-    """A core and its disk. `writing` holds the pending batches, each with the messages that wait for it."""
+    """One modelled node: its state machine and its disk.
+
+    `writing` holds the unfinished disk writes, each with the messages that must wait for it.
+    """
 
     core: Core | None
     disk: Contents
@@ -90,7 +93,7 @@ class Node:
 
 
 class Nodes:
-    """All node states seen so far. With `slow_disks`, completing a write is a separate event."""
+    """Interns node states and caches their transitions. With `slow_disks`, completing a write is a separate event."""
 
     def __init__(self, names: tuple[str, ...], core_type: type[Core], *, slow_disks: bool, snapshot_every: int) -> None:
         self._members = Members.of_voters(dict.fromkeys(names, ""))
@@ -159,7 +162,7 @@ class Nodes:
         return self._input(state, "beat", _beat)
 
     def expire_lease(self, state: int, token: int) -> Step:
-        """Expire this node's countdown for `token`."""
+        """Fire this node's lease timer for `token`."""
         return self._input(state, ("lease over", token), lambda core: _lease_over(core, token))
 
     def expire_waits(self, state: int) -> Step:

@@ -46,7 +46,7 @@ class Explored:
         if self.complete:
             return f"valid       in all {self.states:,} states within these bounds ({self.seconds:.1f} s)"
         return (
-            f"valid       in all states up to {self.depth} events from the beginning; {self.states:,} states seen, "
+            f"valid       in all states up to {self.depth} events from the start; {self.states:,} states seen, "
             f"{self.seconds:.1f} s. Longer traces were not checked"
         )
 
@@ -80,7 +80,7 @@ def explore(
     first = space.first()
     for event in begin:
         after = space.step(first, event)
-        assert after is not None, "the beginning lies within the bounds"
+        assert after is not None, "the initial events must stay within the bounds"
         first = after
     seen: set[State] = {first}
     parents, events = array("q", [-1]), [("", 0, 0)]

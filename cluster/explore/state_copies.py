@@ -1,4 +1,4 @@
-"""Copying and comparing cores.
+"""Copies and compares lockd state machines (`Core`) for the model checker.
 
 Copies are pickles. A request handler holds closures for its pending reads, which pickle rejects, so they are split into
 code and cells and rebuilt around the copied objects.
@@ -36,7 +36,7 @@ def pack(thing: object) -> bytes:
 
 
 def unpack(data: bytes) -> Any:
-    """Return a copy of a packed object. Works only in the process that packed it."""
+    """Return a new copy of a serialised state machine. Works only in the process that serialised it."""
     return pickle.loads(data)
 
 
@@ -105,8 +105,11 @@ def _freeze(thing: Any, met: dict[int, int]) -> Hashable:
 
 
 class _Shape(NamedTuple):
-    """How to freeze a class. `itself`: instances are immutable and compare by value. `immutable`: the identity of equal
-    instances does not matter."""
+    """How `freeze` converts instances of one class to hashable values.
+
+    With `itself`, instances are immutable and already compare by value. With `immutable`, the identity of equal
+    instances does not matter.
+    """
 
     name: str
     itself: bool

@@ -432,7 +432,10 @@ class Space:
         self._take(state, home, self.nodes.gone(state[home], session))
 
     def _cut_off(self, state: list[int], number: int) -> None:
-        """Start a new session. A pending request's outcome becomes unknown, and a held lock stays held."""
+        """Give a disconnected client a new session.
+
+        A pending request's outcome becomes unknown; a held lock stays held.
+        """
         client = self._client(state, number)
         reconnected = Client(session=client.session + 1)
         match client.phase:
@@ -480,4 +483,4 @@ class Space:
         holding = [n for n in range(self.bounds.clients) if self._client(state, n).phase == "holds"]
         if len(holding) > 1:
             tokens = ", ".join(f"client {n} with token {self._client(state, n).token}" for n in holding)
-            raise InvariantError("one holder", f"both believe that they hold the key: {tokens}")
+            raise InvariantError("one holder", f"several clients believe that they hold the key: {tokens}")

@@ -31,7 +31,7 @@ _CLIENT_EVENTS = {
 
 
 class Line(NamedTuple):
-    """One described event. `target` is empty if the event is local to `source`."""
+    """One event of a trace, formatted as text. `target` is empty if the event is local to `source`."""
 
     source: str
     target: str
@@ -42,7 +42,7 @@ def lines(space: Space, trace: Sequence[Event]) -> Iterator[Line]:
     """Yield a line per event from the initial state, followed by the violation, if any."""
     state: State | None = space.first()
     for event in trace:
-        assert state is not None, "a trace stays within the bounds"
+        assert state is not None, "a trace must stay within the bounds"
         line = _line(space, state, event)
         yield line
         try:
@@ -70,18 +70,18 @@ def _line(space: Space, state: State, event: Event) -> Line:
 def describe_message(message: PeerMessage) -> str:
     match message:
         case VoteRequest(term=term, pre=pre, last_index=index, last_term=last):
-            return f"{'would you vote' if pre else 'vote'} for me in term {term}? (log ends at {index} of term {last})"
+            return f"{'PreVote' if pre else 'RequestVote'}, term {term} (log ends at index {index}, term {last})"
         case VoteReply(term=term, granted=granted, pre=pre):
-            return f"{'I would' if pre else 'my vote'}, term {term}" if granted else f"no, term {term}"
+            return f"{'pre-vote' if pre else 'vote'} {'granted' if granted else 'refused'}, term {term}"
         case Append(term=term, prev_index=prev, entries=entries, commit=commit):
-            what = ", ".join(map(_entry, entries)) or "nothing new"
-            return f"term {term}, after {prev}: {what}; committed {commit}"
+            what = ", ".join(map(_entry, entries)) or "no entries"
+            return f"AppendEntries, term {term}, after index {prev}: {what}; commit index {commit}"
         case AppendReply(term=term, ok=True, index=index):
-            return f"agree up to {index}, term {term}"
+            return f"logs match up to index {index}, term {term}"
         case AppendReply(term=term, index=index, rejected=rejected):
-            return f"no, not after {rejected}, try {index}, term {term}"
+            return f"append after index {rejected} rejected, retry after {index}, term {term}"
         case TimeoutNow(term=term):
-            return f"take over from term {term}"
+            return f"TimeoutNow, term {term}"
         case Forward(request=request):
             return f"forwarded: {_plain(request)}"
         case Deliver(answer=answer):

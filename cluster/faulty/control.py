@@ -1,7 +1,8 @@
 """The control file through which the testbed requests disk faults and a node's disk reports their effect.
 
-It holds two records, the order and the report. Each has one writer, is written with a single `pwrite`, and has a CRC,
-so that a reader that sees a partial write retries. A report refers to an order by its serial number.
+It holds two records: the requested fault (`Order`) and the disk's `Report`. Each has one writer, is written with a
+single `pwrite`, and has a CRC, so that a reader that sees a partial write retries. A report refers to a request by its
+serial number.
 """
 
 from __future__ import annotations
@@ -71,7 +72,10 @@ class Report(NamedTuple):
 
 
 class ControlFile:
-    """Access to the control file, for either side. Raises OSError if it cannot be opened."""
+    """Reads and writes the disk-fault control file, for the testbed or the node.
+
+    Raises OSError if it cannot open it.
+    """
 
     def __init__(self, path: Path, *, create: bool = False) -> None:
         self._file = os.open(path, os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0), 0o644)

@@ -75,7 +75,7 @@ class UndoLog:
             os.close(file.descriptor)
 
     def keep(self) -> None:
-        """Mark all writes as durable."""
+        """Mark the writes to all files as durable."""
         with self._lock:
             for key in tuple(self._files):
                 self._forget(key)

@@ -80,7 +80,10 @@ class Content:
 
 
 def read(also: Iterable[str] = (), without: Collection[str] = ()) -> Content:
-    """Collect the image's inputs, adding the libraries in `also` and omitting those in `without`. Raises PlaceError."""
+    """Collect the node image's inputs, adding the libraries in `also` and omitting those in `without`.
+
+    Raises PlaceError.
+    """
     package = Path(__file__).parents[1]
     sources = {
         f"{package.name}/{path.relative_to(package).as_posix()}": path.read_bytes()
@@ -111,7 +114,7 @@ def _imported(sources: Mapping[str, bytes]) -> set[str]:
     names: set[str] = set()
     for module in modules - sys.stdlib_module_names - ours:
         if module not in providers:
-            raise PlaceError(f"nodes import {module}, and no installed distribution has it")
+            raise PlaceError(f"cannot package the node: it imports {module}, which no installed distribution provides")
         names.update(providers[module])
     return names
 

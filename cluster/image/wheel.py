@@ -46,7 +46,7 @@ Tag: {tag}
 
 
 def cached(target: Target, say: Callable[[str], object] = lambda _: None) -> Path:
-    """Return the wheel's path. If it is not cached, build it and report that to `say`. Raises PlaceError."""
+    """Return the wheel's path. If it is not cached, build it and report progress through `say`. Raises PlaceError."""
     parts = content.read(AGENT_LIBRARIES, NOT_ON_HOSTS)
     python = f"cp{target.python[0]}{target.python[1]}"
     tag = f"{python}-{python}-linux_{target.machine}"

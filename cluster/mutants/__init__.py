@@ -29,7 +29,7 @@ from cluster.node.storage import Storage
 
 
 class Mutant(NamedTuple):
-    """A description of the bug, and the classes that implement it."""
+    """A deliberately broken variant of lockd: a description of its bug, and the classes that implement it."""
 
     description: str
     core_type: type[Core] = Core
@@ -69,7 +69,8 @@ MUTANTS = {
     ),
     # releases and expiries
     "expire-ignores-token": Mutant(
-        "countdowns outlive their locks, and an expiry removes whatever holds the key", lock_removal.ExpireIgnoresToken
+        "lease timers outlive their locks, and an expiry removes whatever holds the key",
+        lock_removal.ExpireIgnoresToken,
     ),
     "ghost-clean-up-any-holder": Mutant(
         "ghost clean-up releases the key regardless of its current holder", lock_removal.CleansUpAnyHolder
@@ -82,10 +83,11 @@ MUTANTS = {
     ),
     "release-ignores-token": Mutant("a release removes whatever holds the key", lock_removal.ReleaseIgnoresToken),
     "release-on-applied-state": Mutant(
-        "a release is judged on the applied state instead of the projected one", lock_removal.ReleaseOnAppliedState
+        "a release is checked against the applied state only, ignoring uncommitted entries",
+        lock_removal.ReleaseOnAppliedState,
     ),
     # leases
-    "follower-removes": Mutant("a follower drops a lock when its own countdown is over", lease_timers.FollowerRemoves),
+    "follower-removes": Mutant("a follower drops a lock when its own lease timer fires", lease_timers.FollowerRemoves),
     "countdown-ended-by-key": Mutant(
         "a lock granted in the same batch that ends the key's previous lock never expires",
         lease_timers.EndsByKey,
@@ -98,7 +100,7 @@ MUTANTS = {
         "leases expire in start order, so a short one waits for earlier long ones", lease_timers.ShortBehindLong
     ),
     "timers-not-armed": Mutant(
-        "locks that a node knows from its log or a snapshot have no countdown", lease_timers.OnlyOfOwnGrants
+        "locks that a node knows from its log or a snapshot have no lease timer", lease_timers.OnlyOfOwnGrants
     ),
     # reads
     "held-from-memory": Mutant(
@@ -113,13 +115,15 @@ MUTANTS = {
     "reads-without-quorum": Mutant("inspect is answered without asking a majority", reads.ReadsWithoutQuorum),
     # elections and commitment
     "commit-with-minority": Mutant("a leader commits entries without a majority", elections.CommitWithMinority),
-    "counts-late-votes": Mutant("a vote of an earlier term counts in this one", elections.CountsLateVotes),
+    "counts-late-votes": Mutant(
+        "a vote from an earlier term counts in the current election", elections.CountsLateVotes
+    ),
     "counts-votes-twice": Mutant("a duplicated vote is counted again", elections.CountsVotesTwice),
     "deaf-leader-stays": Mutant("a leader that cannot hear a majority does not step down", elections.DeafLeaderStays),
     "never-steps-down": Mutant("a leader does not step down when it sees a later term", elections.NeverStepsDown),
     "no-noop": Mutant("a leader starts its term without a no-op entry", elections.NoNoop),
     "no-pre-vote": Mutant("a node that was cut off comes back with a later term", elections.NoPreVote),
-    "older-term-commit": Mutant("entries of older terms are committed by counting", elections.OlderTermCommit),
+    "older-term-commit": Mutant("entries of older terms are committed by counting replicas", elections.OlderTermCommit),
     "term-not-persisted": Mutant("a node forgets the term when it restarts", elections.TermNotPersisted),
     "vote-not-persisted": Mutant("a node forgets its vote when it restarts", elections.VoteNotPersisted),
     "votes-twice": Mutant("a node votes for several candidates in one term", elections.VotesTwice),
@@ -157,9 +161,11 @@ MUTANTS = {
     "keeps-torn-tail": Mutant("a record torn by a crash stays in the log", Core, raft_log.KeepsTornTail),
     "merges-snapshots": Mutant("a snapshot is added to the state instead of replacing it", raft_log.MergesSnapshots),
     "mixes-snapshots": Mutant(
-        "a snapshot that one leader began to send is completed with another one's", snapshots.MixesSnapshots
+        "a snapshot that one leader began to send is completed with another leader's chunks", snapshots.MixesSnapshots
     ),
-    "no-consistency-check": Mutant("a follower appends whatever it gets", raft_log.NoConsistencyCheck),
+    "no-consistency-check": Mutant(
+        "a follower appends entries without the log consistency check", raft_log.NoConsistencyCheck
+    ),
     "owners-not-in-snapshot": Mutant(
         "snapshots omit lock owners, so orphaned grants are not released", snapshots.OwnersNotInSnapshot
     ),

@@ -36,7 +36,7 @@ class GrantBeforeCommit(Core):
 
 
 class TwoGrantsInFlight(Core):
-    """Decides on the applied state, and applies a grant without checking that the key is free."""
+    """Ignores uncommitted grants when deciding, and applies a grant without checking that the key is free."""
 
     class table_type(LockTable):
         def grant(self, command: Grant) -> Result:

@@ -1,4 +1,4 @@
-"""Mutants whose leases are counted down wrongly."""
+"""Mutants that time leases incorrectly."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class OnWallClock(Core):
         super().tick(now)
 
     def deadline(self) -> int:
-        """Return a near deadline so that the node polls: its lease deadlines are on another clock."""
+        """Return a deadline in the near future, so that the node polls: its leases expire by a different clock."""
         return min(self.raft.deadline, self._looked + 20 * MS)
 
 
@@ -58,7 +58,7 @@ class RestartedByLeader(Core):
 
 
 class OnlyOfOwnGrants(Core):
-    """Counts down only the leases granted while it is the leader. Others never expire."""
+    """Times only the leases granted while it is the leader. Others never expire."""
 
     def _restore(self, now: int) -> None:
         super()._restore(now)
@@ -118,7 +118,7 @@ class In16Bits(Core):
 
 
 class DueInStartOrder(Due):
-    """A countdown that sorts by start order instead of by deadline."""
+    """A lease timer that sorts by start order instead of by deadline."""
 
     def __lt__(self, other: tuple[Any, ...]) -> bool:
         return self.token < int(other[1])
@@ -134,7 +134,7 @@ class ShortBehindLong(Core):
 
 
 class EndsByKey(Core):
-    """Cancels countdowns by key after a batch, which also cancels that of a new grant in the same batch."""
+    """Cancels lease timers by key after a batch, which also cancels that of a new grant in the same batch."""
 
     def _catch_up(self, now: int) -> None:
         before = len(self._applied)

@@ -23,7 +23,7 @@ class AnswersBeforeFsync(Core):
 class KeepsTornTail(Storage):
     @staticmethod
     def append_offset(data: bytes, end: int) -> int:
-        """Continue after the torn records instead of overwriting them."""
+        """Return an offset past the torn records, so that they stay in the log instead of being overwritten."""
         return max(end, len(data.rstrip(b"\0")))
 
 

@@ -45,7 +45,7 @@ COUNTERS = {
 
 
 class NodeCollector(Collector):
-    """Reads the node at each scrape, so that nothing is counted twice."""
+    """A Prometheus collector that reads the node's status at each scrape instead of keeping its own counters."""
 
     def describe(self) -> Iterator[Metric]:
         return iter(())
@@ -55,7 +55,9 @@ class NodeCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         status = self._status()
-        yield GaugeMetricFamily("lockd_leads", "1 while this node leads.", value=float(status["role"] == "leader"))
+        yield GaugeMetricFamily(
+            "lockd_leads", "1 if this node is the leader, otherwise 0.", value=float(status["role"] == "leader")
+        )
         for name, text in GAUGES.items():
             yield GaugeMetricFamily(f"lockd_{name}", text, value=status[name])
         for name, text in COUNTERS.items():

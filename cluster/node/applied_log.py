@@ -24,7 +24,7 @@ from cluster.node.request_handler import Proposed
 
 
 class Began(msgspec.Struct, frozen=True, gc=False):
-    """The start of an incarnation. `began` identifies the clock of its timestamps (see `machine_clock`)."""
+    """The log line that marks a node's start. `began` identifies the clock of its timestamps (see `machine_clock`)."""
 
     began: str
     at: int
@@ -45,7 +45,7 @@ class Proposal(msgspec.Struct, frozen=True, gc=False):
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
-    """An applied entry. It was applied no later than `at`."""
+    """The log line for an applied Raft entry, which was applied no later than `at`."""
 
     index: int
     term: int
@@ -55,7 +55,7 @@ class Entry(msgspec.Struct, frozen=True, gc=False):
 
 
 class Failed(msgspec.Struct, frozen=True, gc=False):
-    """The reason for a fatal error."""
+    """The log line that records why the node stopped with a fatal error."""
 
     failed: str
 

@@ -35,8 +35,8 @@ NONCE_BYTES = 32
 SEAL_BYTES = 16
 HEAD_BYTES = 8
 
-NOT_SEALED = "a frame that was not sealed with this cluster's secret"
-WRONG_SECRET = "the other side does not know this cluster's secret"
+NOT_SEALED = "a frame failed authentication with this cluster's secret"
+WRONG_SECRET = "the remote end does not know this cluster's secret"
 
 
 class Hail(Message, frozen=True):
@@ -142,7 +142,7 @@ class Channel:
         try:
             message = _handshake.decode(body)
         except msgspec.DecodeError as error:
-            raise FrameError("this cluster has a secret; the connection must begin with a proof of it") from error
+            raise FrameError("this cluster has a secret; the connection must authenticate with it first") from error
         match message:
             case Hail(nonce) if not self._opens and not self._nonces:
                 self._nonces = nonce + self._own_nonce

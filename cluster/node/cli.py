@@ -69,7 +69,7 @@ def release(
     secret_file: SecretFile = None,
     as_json: Json = False,
 ) -> None:
-    """Release KEY, held under TOKEN."""
+    """Release the lock KEY that was granted with TOKEN."""
     reply = _ask(node, timeout, secret_file, lambda client: client.release(key, token))
     _print_reply(reply, as_json, "released")
 
@@ -83,7 +83,7 @@ def inspect(
     secret_file: SecretFile = None,
     as_json: Json = False,
 ) -> None:
-    """Print the token that holds KEY, or that it is free."""
+    """Print the token that holds KEY, or report that KEY is free."""
     reply = _ask(node, timeout, secret_file, lambda client: client.inspect(key, local=local))
     held = "free" if reply.token is None else f"held under token {reply.token}"
     _print_reply(
@@ -177,7 +177,7 @@ def transfer(
 ) -> None:
     """Ask the leader to hand leadership to node NAME."""
     reply = _ask(node, timeout, secret_file, lambda client: client.move_leadership(node_id(name)))
-    _print_reply(reply, as_json, f"{name} was asked to lead")
+    _print_reply(reply, as_json, f"leadership transfer to {name} started")
 
 
 def _ask(node: str, timeout: str, secret_file: Path | None, call: Callable[[Client], Awaitable[T]]) -> T:
@@ -214,7 +214,7 @@ def _print_reply(reply: Reply, as_json: bool, done: str, **fields: Any) -> None:
         )
     else:
         under = "" if reply.token is None else f", under token {reply.token}"
-        print(f"lockd: unknown ({reply.error}): it may have taken effect{under}, or may still", file=sys.stderr)
+        print(f"lockd: outcome unknown ({reply.error}): it may have taken effect{under}, or may still", file=sys.stderr)
     if reply.error is not None and reply.error.startswith("bad-request"):
         raise typer.Exit(EXIT_USAGE)
     raise typer.Exit({"ok": 0, "fail": EXIT_REFUSED, "info": EXIT_UNKNOWN}[reply.type])

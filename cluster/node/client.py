@@ -259,7 +259,7 @@ class Client(asyncio.Protocol):
         self._rejected = not self._channel.proved and not self._served
 
     def _on_granted(self, id: int, token: int) -> None:
-        """Acknowledge the grant. If the call has already returned, stay silent so that the leader revokes it."""
+        """Acknowledge a grant. If the acquire call has already returned, do not, so that the leader revokes it."""
         if id in self._calls:
             self._tokens[id] = token
             self._transport.write(self._channel.seal(Ack(id, token)))

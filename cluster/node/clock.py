@@ -35,7 +35,7 @@ class ClockFileError(Exception):
 
 
 class ClockState(NamedTuple):
-    """The clock read `says_ns` at machine time `anchor_ns` and has run at `rate` since."""
+    """The contents of a clock file: the clock read `says_ns` at machine time `anchor_ns`, and runs at `rate`."""
 
     anchor_ns: int
     says_ns: int

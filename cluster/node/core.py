@@ -1,9 +1,9 @@
-"""A lock node without its sockets, disk and clock: (now, input) -> outputs.
+"""The sans-IO core of a lock node, which maps the current time and an input to outputs.
 
 A `Core` is pure and deterministic, so the asyncio server and the simulator drive the same code. It combines
 
 - `Raft`, which replicates the log,
-- the applied `LockTable` and the `Leases` countdowns, on every node,
+- the applied `LockTable` and the `Leases` timers, on every node,
 - the `RequestHandler`, while this node leads,
 - the clients' sessions at this node: requests are answered by the local handler or forwarded, once, to the leader.
 
@@ -67,8 +67,11 @@ class Applied(msgspec.Struct, frozen=True):
 
 
 class Outputs(msgspec.Struct, frozen=True):
-    """The actions for the driver. Send `after_persist` only once `persist` and all earlier batches are on disk; send
-    the rest immediately. `answers` are for this node's clients, by session number."""
+    """The I/O that the server or simulator must perform for the state machine.
+
+    Send `after_persist` only once `persist` and all earlier batches are on disk; send the rest immediately. `answers`
+    are for this node's clients, by session number.
+    """
 
     persist: Batch | None
     now: list[tuple[str, PeerMessage]]
@@ -192,7 +195,7 @@ class Core:
         asked = client.asked.get(word.id)
         if asked is None:
             if isinstance(word, Ack):
-                self.sessions.reply(client, Unknown(word.id, "the acquire has been answered otherwise"))
+                self.sessions.reply(client, Unknown(word.id, "the acknowledged acquire is no longer pending"))
             # A Cancel needs no reply: the acquire's final answer is already in flight.
         elif isinstance(word, Ack) and self.sessions.acknowledge(client, word, self.table):
             self.sessions.plan(now)

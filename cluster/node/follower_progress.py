@@ -1,9 +1,9 @@
 """What a leader knows of one follower, and what it should send next (Ongaro 2014, sections 3.5, 5.3 and 10.2.1).
 
 A follower is in one of three states. *Probing*: one append at a time, until it is known where the logs agree.
-*Replicating*: appends are sent ahead of the answers, as far as the window allows; whatever is lost on the way shows up
-as a refusal, and sends the follower back to probing. *Installing*: what it needs is no longer in the log, so it gets
-the snapshot, one chunk at a time.
+*Replicating*: appends are sent ahead of the answers, as far as the window allows; a lost append shows up as a
+rejection, which returns the follower to probing. *Installing*: the entries that it needs are no longer in the log, so
+it receives the snapshot, one chunk at a time.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _encode = msgspec.msgpack.Encoder().encode
 
 @dataclass(frozen=True, slots=True)
 class Sizes:
-    """Per-message limits. A chunk, or a full append of the longest keys, stays far below the frame limit."""
+    """Size limits for appends and snapshot chunks, which keep each message far below the frame limit."""
 
     append_entries: int = 512
     chunk_bytes: int = 256 * 1024
@@ -67,7 +67,10 @@ class Progress:
     # ---- sending
 
     def appends(self, term: int, log: RaftLog, commit: int, round: int, entries_max: int) -> list[Append]:
-        """Return appends with the follower's missing entries, up to its window. Not for use during an install."""
+        """Return the appends that carry the follower's missing entries, up to the limit on entries in flight.
+
+        Do not call this during a snapshot transfer.
+        """
         appends = []
         window = 1 if self.probing else APPENDS_IN_FLIGHT_MAX
         while self.next <= log.last_index and self.in_flight < window:
@@ -109,7 +112,7 @@ class Progress:
     # ---- answers
 
     def on_append_reply(self, reply: AppendReply) -> bool:
-        """Process the reply and return whether `match` advanced."""
+        """Process the follower's reply to an append, and return whether its match index advanced."""
         if self.in_flight:
             self.in_flight -= 1
         if not reply.ok:
@@ -118,7 +121,7 @@ class Progress:
         return self._on_match(reply.index)
 
     def on_snapshot_reply(self, reply: SnapshotReply) -> bool:
-        """Process the reply and return whether `match` advanced."""
+        """Process the follower's reply to a snapshot chunk, and return whether its match index advanced."""
         install = self.install
         if install is None or reply.index != install.snapshot.index:
             return False

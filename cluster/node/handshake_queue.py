@@ -17,7 +17,7 @@ BATCH_SIZE = 16
 
 
 class HandshakeQueue:
-    """Pending handshake steps. `soon(action)` schedules an action for the next event-loop iteration."""
+    """The queue of pending handshake steps. `soon(action)` schedules an action for the next event-loop iteration."""
 
     def __init__(self, soon: Callable[[Callable[[], None]], object]) -> None:
         self._soon = soon

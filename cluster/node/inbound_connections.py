@@ -88,8 +88,11 @@ class Connections:
         self._rejected: set[int] = set()
 
     def admit(self, connection: Connection) -> bool:
-        """Try to admit a connection and return whether it was admitted. At the limit, evict the oldest silent
-        connection, so that silent ones cannot lock clients out."""
+        """Try to admit a connection, and return whether it was admitted.
+
+        At the limit, evict the oldest connection that has not introduced itself, so that idle sockets cannot lock
+        clients out.
+        """
         if len(self.open) >= self.limit:
             oldest = next(iter(self.silent.values()), None)
             if oldest is None or connection.since - oldest.since < SILENT_S_MIN:
@@ -129,7 +132,7 @@ class Connection(asyncio.Protocol):
         if self._all.admit(self):
             self._introduction = self._node.call_later(FIRST_MESSAGE_S_MAX, self._expect_introduction)
         else:
-            self._reject(f"{self._all.limit} connections are open, which is the limit")
+            self._reject(f"the node has reached its limit of {self._all.limit} connections")
 
     @property
     def introduced(self) -> bool:
@@ -204,9 +207,9 @@ class Connection(asyncio.Protocol):
                 if self._peer is None:
                     self._node.on_request(self.number, message)
                 else:
-                    self._refuse("a client's request on a connection between nodes")
+                    self._refuse("a client request arrived on a peer connection")
             case _ if self._peer is None:
-                self._refuse("a message between nodes on a connection that did not begin with Hello")
+                self._refuse("a peer message arrived on a connection that did not begin with Hello")
             case _:
                 self._node.on_peer_message(self._peer, message)
 

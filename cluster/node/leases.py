@@ -1,8 +1,8 @@
-"""Lease countdowns: on every node, one for every lock in its applied table.
+"""Lease timers. Every node runs one for each lock in its applied lock table.
 
-A countdown starts when this node applies the Grant, by this node's own clock. It only tells a leader when to propose
-Expire; nothing is ever removed by a countdown itself, so clocks that differ can't split the lock state. Every node
-counts, so a new leader already has a countdown for every lock that it knows.
+A timer starts when this node applies the Grant, by this node's own clock. It only tells a leader when to propose
+Expire; a timer never removes a lock itself, so clock skew cannot make the nodes' lock tables diverge. Because every
+node runs the timers, a new leader already has one for each lock that it knows.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class Due(NamedTuple):
 
 
 class Leases:
-    """The running lease countdowns. Times are in ns on the caller's clock."""
+    """The running lease timers. Times are in ns on the caller's clock."""
 
     def __init__(self) -> None:
         self._running: dict[int, Due] = {}
@@ -36,13 +36,13 @@ class Leases:
         heapq.heappush(self._heap, due)
 
     def end(self, token: int) -> None:
-        """Cancel the countdown of `token`, if any."""
+        """Cancel the lease timer of `token`, if any."""
         self._running.pop(token, None)
         if len(self._heap) > 2 * len(self._running) + STALE_MAX:
             self._heap = sorted(due for due in self._heap if self._running.get(due.token) == due)
 
     def due(self, now: int) -> list[Due]:
-        """Return the expired countdowns, oldest first. Each is returned only once, until `restart_due`."""
+        """Return the expired lease timers, oldest first. Each is returned only once, until `restart_due`."""
         over = []
         while self._heap and self._heap[0].deadline <= now:
             due = heapq.heappop(self._heap)
@@ -51,12 +51,12 @@ class Leases:
         return over
 
     def restart_due(self) -> None:
-        """Make `due` return expired countdowns again if their locks are still held. A new leader must repeat the
+        """Make `due` return expired lease timers again if their locks are still held. A new leader must repeat the
         expiries that an earlier term failed to commit."""
         self._heap = sorted(self._running.values())
 
     def deadline(self) -> int | None:
-        """Return when the next countdown ends, or None if none is running."""
+        """Return when the next lease timer fires, or None if none is running."""
         while self._heap and self._running.get(self._heap[0].token) != self._heap[0]:
             heapq.heappop(self._heap)
         return self._heap[0].deadline if self._heap else None

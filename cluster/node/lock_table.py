@@ -1,8 +1,8 @@
 """The lock state machine: the lock table and the token counter, built by applying commands in log order.
 
 Pure and deterministic: the same commands in the same order give the same table and the same tokens on every node.
-The leader runs a second table over its whole log, committed or not; log order is apply order, so what that one
-answers is exactly what the first will answer later (see `request_handler`).
+The leader runs a second table over its whole log, committed or not; log order is apply order, so that table predicts
+exactly what the applied table will answer later (see `request_handler`).
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Hold(NamedTuple):
 
 @dataclass(slots=True)
 class LockTable:
-    """`held` maps each key to the grant that holds it; `last_token` counts successful grants over all keys."""
+    """The replicated lock state. `held` maps each key to its grant; `last_token` counts grants across all keys."""
 
     held: dict[str, Hold] = field(default_factory=dict)
     last_token: int = 0

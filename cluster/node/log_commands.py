@@ -7,20 +7,23 @@ from cluster.node.message_base import Message
 
 
 class Grant(Message, frozen=True):
-    """Acquire a key. The token is assigned by the state machine when it applies this."""
+    """The log command that acquires a key. The state machine assigns the token when it applies the command."""
 
     key: str
     lease_ms: int
 
 
 class Release(Message, frozen=True):
-    """Release a key. The leader proposes it only if its log, including uncommitted entries, shows the right holder."""
+    """The log command that releases a key.
+
+    The leader proposes it only if its log, including uncommitted entries, shows the right holder.
+    """
 
     key: str
 
 
 class Expire(Message, frozen=True):
-    """End the lease of `token`. Has no effect unless that grant still holds the key."""
+    """The log command that ends the lease of `token`. It has no effect unless that grant still holds the key."""
 
     key: str
     token: int
@@ -37,7 +40,7 @@ class Configure(Message, frozen=True):
 
 
 class Confirm(Message, frozen=True):
-    """Record that the clients have acknowledged these grants, so that the next leader knows. Changes no lock."""
+    """The log command that records which grants their clients acknowledged, for the next leader. It changes no lock."""
 
     tokens: tuple[int, ...]
 
@@ -50,7 +53,7 @@ class Granted(Message, frozen=True):
 
 
 class GrantRejected(Message, frozen=True):
-    """The key of a Grant was already held. This should not occur, because the leader checks first."""
+    """The result of a Grant whose key was already held. This should not occur, because the leader checks first."""
 
 
 class Released(Message, frozen=True):

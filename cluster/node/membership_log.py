@@ -1,4 +1,4 @@
-"""The configurations in a node's log. The last is in effect, committed or not (Ongaro 2014, section 4.1)."""
+"""Tracks the cluster memberships in a node's log. The last is in effect, committed or not (Ongaro 2014, 4.1)."""
 
 from __future__ import annotations
 

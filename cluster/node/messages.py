@@ -11,7 +11,7 @@ from cluster.node.raftlog import Entry
 
 
 class HardState(Message, frozen=True):
-    """What must survive a crash besides the log."""
+    """The Raft state that must survive a crash besides the log, such as the current term and vote."""
 
     term: int
     vote: str | None
@@ -83,7 +83,10 @@ class SnapshotChunk(Message, frozen=True):
 
 
 class SnapshotReply(Message, frozen=True):
-    """The number of snapshot bytes the follower has. The full size means that it is installed and on disk."""
+    """A follower's reply to a snapshot chunk, with the number of bytes that it has received.
+
+    The snapshot's full size means that it is installed and on disk.
+    """
 
     term: int
     index: int
@@ -93,7 +96,7 @@ class SnapshotReply(Message, frozen=True):
 
 
 class TimeoutNow(Message, frozen=True):
-    """Leadership transfer (3.10): the target must start an election immediately."""
+    """Raft's leadership transfer message, which makes its receiver start an election immediately."""
 
     term: int
 

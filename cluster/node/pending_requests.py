@@ -234,7 +234,7 @@ class Sessions:
         return ask
 
     def plan(self, now: int) -> None:
-        """Schedule the release of grants that no client will receive. Call this after anything that may leave one."""
+        """Schedule the release of grants that no client will receive. Call this after any event that may orphan one."""
         if self.disowned and self._disown_at is None:
             self._disown_at = now + DISOWN_EVERY
             self._wake_at(self._disown_at)

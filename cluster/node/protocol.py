@@ -59,14 +59,14 @@ class Inspect(Message, frozen=True):
 
 
 class Ack(Message, frozen=True):
-    """The client knows that its acquire `id` was granted `token`."""
+    """A client's acknowledgement that its acquire `id` was granted `token`."""
 
     id: int
     token: int
 
 
 class Cancel(Message, frozen=True):
-    """The client gives up waiting in acquire `id`; the answer to that acquire then comes at once and is definite."""
+    """A client's request to stop waiting in acquire `id`. That acquire then gets an immediate, definite answer."""
 
     id: int
 
@@ -119,7 +119,7 @@ class Confirmed(Message, frozen=True):
 
 
 class Done(Message, frozen=True):
-    """The release or membership change took effect."""
+    """The reply that a release or membership change took effect."""
 
     id: int
 
@@ -133,8 +133,10 @@ class Holder(Message, frozen=True):
 
 
 class Refused(Message, frozen=True):
-    """The request definitely had no effect. "held" and "not-held" are observations, made like linearizable reads;
-    other errors say nothing about the lock. `leader` is the node to try instead, if known.
+    """The reply that a request definitely had no effect.
+
+    The errors "held" and "not-held" report the lock's state, like linearizable reads; other errors say nothing about
+    the lock. `leader` is the node to try instead, if known.
     """
 
     id: int
@@ -143,7 +145,7 @@ class Refused(Message, frozen=True):
 
 
 class Unknown(Message, frozen=True):
-    """The request may have taken effect, or may still."""
+    """The reply that a request's outcome is unknown: it may have taken effect, or may still do so."""
 
     id: int
     error: str
@@ -198,7 +200,7 @@ class Gone(Message, frozen=True):
 
 
 class Disown(Message, frozen=True):
-    """The sending node has not confirmed this grant to any client, and never will."""
+    """Asks the leader to release a grant that the sending node has not confirmed to any client, and never will."""
 
     token: int
 
@@ -221,13 +223,13 @@ def problem(request: LockRequest) -> str | None:
     match request:
         case Acquire(key=key, tag=tag, lease_ms=lease_ms, wait_ms=wait_ms):
             if not LEASE_MS_MIN <= lease_ms <= LEASE_MS_MAX:
-                return f"a lease lasts {LEASE_MS_MIN} to {LEASE_MS_MAX} ms, not {lease_ms}"
+                return f"the lease must be {LEASE_MS_MIN} to {LEASE_MS_MAX} ms, not {lease_ms}"
             if not 0 <= wait_ms <= WAIT_MS_MAX:
-                return f"a wait lasts 0 to {WAIT_MS_MAX} ms, not {wait_ms}"
+                return f"the wait must be 0 to {WAIT_MS_MAX} ms, not {wait_ms}"
             return _name_problem(key, tag)
         case ReleaseToken(key=key, tag=tag, token=token):
             if not 0 <= token < TOKEN_LIMIT:
-                return f"a token is a number from 0 to {TOKEN_LIMIT - 1}"
+                return f"the token must be a number from 0 to {TOKEN_LIMIT - 1}"
             return _name_problem(key, tag)
         case Inspect(key=key):
             return _name_problem(key)
@@ -241,11 +243,11 @@ def _name_problem(key: str, tag: str = "") -> str | None:
     try:
         size = len(key.encode())
     except UnicodeEncodeError:
-        return "a key is Unicode text"
+        return "the key must be valid Unicode text"
     if not 1 <= size <= KEY_BYTES_MAX:
-        return f"a key has 1 to {KEY_BYTES_MAX} bytes, this one has {size}"
+        return f"the key must be 1 to {KEY_BYTES_MAX} bytes long, not {size}"
     if len(tag) > TAG_LENGTH_MAX:
-        return f"a tag has up to {TAG_LENGTH_MAX} characters, this one has {len(tag)}"
+        return f"the tag must be at most {TAG_LENGTH_MAX} characters long, not {len(tag)}"
     return None
 
 

@@ -189,8 +189,10 @@ class Raft:
                 self._await_election()
 
     def campaign_early(self, now: int) -> None:
-        """In term 0, campaign at the next tick, since there is no leader to wait for. If the other nodes do have a
-        leader, the pre-vote is harmless."""
+        """Make a node that is still in term 0 start an election at the next tick, instead of waiting for a timeout.
+
+        If the other nodes do have a leader, the pre-vote is harmless.
+        """
         if self.term == 0:
             self.deadline = now
 
@@ -215,7 +217,7 @@ class Raft:
         return entry
 
     def transfer(self, target: str) -> None:
-        """Hand leadership to `target` as soon as it has the whole log (3.10); given up after an election timeout."""
+        """Transfer leadership to `target` once it has the whole log (3.10). Give up after an election timeout."""
         self._transfer = Transfer(target, self.now + self.timing.election)
         self._try_transfer()
 
@@ -267,8 +269,10 @@ class Raft:
         return committed
 
     def compact(self, snapshot_index: int, data: bytes, keep: int) -> None:
-        """Take `data`, the state after `snapshot_index`, as the newest snapshot; keep `keep` entries before it for
-        followers that are a little behind."""
+        """Store `data`, the state after `snapshot_index`, as the newest snapshot, and discard the log before it.
+
+        The last `keep` entries are retained for followers that are slightly behind.
+        """
         term = self.log.term_at(snapshot_index)
         assert term is not None, snapshot_index
         self.snapshot = Snapshot(snapshot_index, term, self._configurations.at(snapshot_index), data)
@@ -367,7 +371,7 @@ class Raft:
         )
 
     def _may_vote_for(self, sender: str, request: VoteRequest) -> bool:
-        """Allow one vote per term, and only for a log that is at least as up to date (3.6.1)."""
+        """Return whether to grant the vote: one per term, and only for a log that is at least as up to date (3.6.1)."""
         if request.pre:
             free = request.term > self.term
         else:
@@ -468,7 +472,7 @@ class Raft:
                 self._now_box.append((name, peer.heartbeat(self.term, self.log, self.commit, self.round)))
 
     def _send_entries(self, name: str, peer: Progress) -> bool:
-        """Send the follower's missing entries, up to its window. Return whether any append was sent."""
+        """Send the follower's missing entries, up to the in-flight limit. Return whether any append was sent."""
         if peer.lacks(self.log):
             assert self.snapshot is not None
             peer.begin_install(self.snapshot)
@@ -520,7 +524,7 @@ class Raft:
             self.commit = index
 
     def _may_commit(self, index: int) -> bool:
-        """Allow commitment by counting only for entries of the current term; earlier ones follow (3.6.2)."""
+        """Return whether the entry may be committed by counting replicas: only if it is from this term (3.6.2)."""
         return self.log.term_at(index) == self.term
 
     def _majority(self, reached: dict[str, int]) -> int:
@@ -569,7 +573,7 @@ class Raft:
     # ---- membership and transfer (3.10, 4.1, 4.2)
 
     def _follow_members(self) -> None:
-        """Make `peers` match the current configuration."""
+        """Add and remove entries of `peers` so that they match the current membership."""
         self.peers = {
             member.id: self.peers.get(member.id)
             or Progress(self.log.last_index + 1, self.now, member.instance_id if member.voter else None)
@@ -586,7 +590,10 @@ class Raft:
         return self.members.counts(self.id, self.instance_id)
 
     def _may_be_needed(self) -> bool:
-        """Until its removal is known to be committed, a node may be the only one that can win (4.2.2)."""
+        """Return whether this removed node should still campaign.
+
+        Until its removal is known to be committed, it may be the only node that can win an election (4.2.2).
+        """
         return self.changing and self._configurations.at(self.commit).counts(self.id, self.instance_id)
 
     def _promote_learners(self) -> None:

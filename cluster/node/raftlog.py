@@ -1,4 +1,4 @@
-"""The Raft log in memory: the entries after a base, up to which everything is in a snapshot.
+"""The in-memory Raft log: the entries after the base index, up to which a snapshot covers the log.
 
 Indices start at 1; index 0 stands for "before everything" and has term 0.
 """
@@ -61,7 +61,7 @@ class RaftLog:
         self.base_index, self.base_term = index, term
 
     def start_at(self, index: int, term: int) -> None:
-        """Drop everything: a snapshot has replaced it."""
+        """Discard all entries, because a snapshot has replaced them, and continue after the snapshot's index."""
         self._entries.clear()
         self.base_index, self.base_term = index, term
         self.last_index = index

@@ -226,7 +226,7 @@ class RequestHandler:
                     lambda: Holder(id, self.table.holder(key), local=False),
                 )
             case AddMember(member=member) if (peer := self.raft.peers.get(member.id)) is not None and peer.replaced:
-                reason = f"{member.id} has lost what it had: remove it, and then add it again"
+                reason = f"{member.id} has lost its data: remove it, and then add it again"
                 self._answer(caller, Refused(caller.id, f"bad-request: {reason}"))
             case AddMember(member=member):
                 self._change(caller, member.id, self.raft.members.with_learner(member), gone=False)
@@ -259,7 +259,7 @@ class RequestHandler:
             self._last_request.pop(self._ended.popleft(), None)
 
     def disown(self, now: int, node: str, token: int) -> None:
-        """Release a grant that `node` will never confirm to its client."""
+        """Release a grant that the client's node, `node`, reports it will never confirm to the client."""
         owned = self.owners.by_token.get(token)
         if owned is not None and owned.origin.session.node == node:
             self._clean_up(owned.key, token, now)
@@ -365,7 +365,10 @@ class RequestHandler:
         return self.holder(key) == token
 
     def _refuse(self, caller: Caller, error: str) -> None:
-        """Refuse with `error`, as a linearizable read of the whole log, on which the refusal depends."""
+        """Refuse a request with `error`, once the log entries that justify the refusal are committed.
+
+        This is a linearizable read of the whole log.
+        """
         self._read(caller, self.raft.log.last_index, lambda: Refused(caller.id, error))
 
     def _cancel(self, caller: Caller) -> None:
@@ -410,13 +413,13 @@ class RequestHandler:
         elif not members.voters:
             self._answer(caller, Refused(caller.id, "bad-request: the last voter can't be removed"))
         elif members != self.raft.members and self.raft.propose_members(members) is None:
-            self._answer(caller, Refused(caller.id, "busy: another change of members is not committed yet"))
+            self._answer(caller, Refused(caller.id, "busy: another membership change is not committed yet"))
         else:
             self._changes.append(change)
 
     def _move_leadership(self, caller: Caller, node: str) -> None:
         if not self.raft.members.votes(node):
-            self._answer(caller, Refused(caller.id, f"bad-request: {node} is no voter of this cluster"))
+            self._answer(caller, Refused(caller.id, f"bad-request: {node} is not a voter of this cluster"))
             return
         if node != self.raft.id:
             self.raft.transfer(node)
@@ -489,7 +492,7 @@ class RequestHandler:
         self._clean_up(grant.key, grant.token, now)
 
     def _clean_up(self, key: str, token: int, now: int) -> None:
-        """Release a ghost grant, which no client believes it holds (rule 4)."""
+        """Release a ghost grant: one that no client believes it holds."""
         if self._may_release(key, token):
             self.counters["ghosts"] += 1
             self._propose(Release(key))

@@ -48,7 +48,7 @@ class NodeFailedError(Exception):
 
 
 class Server:
-    """One node, from start to stop. `clock` is in nanoseconds, monotonic."""
+    """Runs one lockd node with real sockets and disk. `clock` returns monotonic nanoseconds."""
 
     def __init__(
         self,
@@ -129,7 +129,7 @@ class Server:
             await self._shut_down(listener)
 
     async def _campaign_early(self) -> None:
-        """Campaign early, so that a new cluster serves as soon as a majority is up."""
+        """Start an election early, so that a new cluster serves as soon as a majority is up."""
         for _ in range(EARLY_TRIES):
             await asyncio.sleep(secrets.randbelow(EARLY_MS_MAX) / 1000)
             self.core.raft.campaign_early(self._clock())

@@ -64,7 +64,7 @@ class Base(Message, frozen=True):
 
 
 class Mark(Message, frozen=True):
-    """A record which states that everything before it was fsynced before it was written."""
+    """A log record that marks a sync point: everything before it was fsynced before it was written."""
 
 
 Record = Identity | HardState | Snapshot | Base | Entry | Mark
@@ -110,7 +110,7 @@ MARK = pack(Mark())
 
 @dataclass(slots=True)
 class Contents:
-    """The state built by replaying the records."""
+    """The term, vote, snapshot and log entries recovered by replaying a log file's records."""
 
     node: str | None = None
     hard_state: HardState = field(default_factory=lambda: HardState(0, None))
@@ -148,7 +148,9 @@ class Contents:
             case Entry():
                 at = record.index - self.base.index
                 if not 1 <= at <= len(self.entries) + 1:
-                    raise StorageError(f"{path} has a hole before entry {record.index}; restore or wipe this node")
+                    raise StorageError(
+                        f"{path} has missing entries before entry {record.index}; restore or wipe this node"
+                    )
                 del self.entries[at - 1 :]
                 self.entries.append(record)
 
@@ -176,12 +178,12 @@ def _lock(folder: Path, files: Files) -> int:
         folder.mkdir(parents=True, exist_ok=True)
         lock = files.open(folder / LOCK_NAME)
     except OSError as error:
-        raise StorageError(f"cannot use data folder {folder}: {error.strerror}") from error
+        raise StorageError(f"cannot use data directory {folder}: {error.strerror}") from error
     try:
         files.lock(lock)
     except OSError as error:
         files.close(lock)
-        raise StorageError(f"data folder {folder} is in use by another node; stop that one first") from error
+        raise StorageError(f"data directory {folder} is in use by another node; stop that one first") from error
     return lock
 
 
@@ -190,7 +192,7 @@ class Storage:
     because the node is added as a new member."""
 
     def __init__(self, folder: Path, node: str, files: Files | None = None, *, joins: bool = False) -> None:
-        """Open or create. Raises StorageError."""
+        """Open the data directory, creating it if necessary. Raises StorageError."""
         self._node, self._folder, self._joins = node, folder, joins
         self._files = files or Files()
         self._path = folder / LOG_NAME
@@ -205,7 +207,7 @@ class Storage:
         except BaseException as error:
             self._files.close(self._lock)
             if isinstance(error, OSError):
-                raise StorageError(f"cannot use data folder {folder}: {error.strerror or error}") from error
+                raise StorageError(f"cannot use data directory {folder}: {error.strerror or error}") from error
             raise
 
     def _recover(self) -> None:
@@ -234,9 +236,9 @@ class Storage:
         contents, end = Contents.read(data, path)
         remedy = "wipe this node, remove it from its cluster and add it again"
         if data.find(MARK, end) >= 0:
-            raise DamageError(f"{path} is damaged at byte {end}, before records that were on disk already; {remedy}")
+            raise DamageError(f"{path} is damaged at byte {end}, before records that had already been synced; {remedy}")
         if not contents.empty and data[-TRAILING_ZEROS:] != bytes(TRAILING_ZEROS):
-            raise DamageError(f"{path} is damaged: it was cut short, to {len(data)} bytes; {remedy}")
+            raise DamageError(f"{path} is damaged: it was truncated to {len(data)} bytes; {remedy}")
         return contents, end
 
     @staticmethod
@@ -270,10 +272,14 @@ class Storage:
 
     def _check_owner(self, contents: Contents, data: bytes) -> None:
         if contents.node is None and not pack(Identity(FORMAT, self._node)).startswith(data.rstrip(b"\0")):
-            raise StorageError(f"{self._path} is not a lockd log; choose another data folder, or move that file away")
+            raise StorageError(
+                f"{self._path} is not a lockd log; choose another data directory, or move that file away"
+            )
         if contents.node not in (None, self._node):
             owner = contents.node
-            raise StorageError(f"{self._path} belongs to node {owner}, not to {self._node}; give each its own folder")
+            raise StorageError(
+                f"{self._path} belongs to node {owner}, not to {self._node}; give each its own directory"
+            )
 
     def _replace_log(self, compaction: Compaction) -> None:
         """Replace the log file atomically: a crash leaves either the old or the new file intact."""

@@ -40,7 +40,7 @@ _decoder = msgspec.msgpack.Decoder(ToClient)
 
 
 class Outbound(asyncio.Protocol):
-    """The connection to a peer, which sends back only handshake messages or a refusal."""
+    """An outbound connection to a peer. The peer sends back only handshake messages or a refusal."""
 
     def __init__(self, secret: bytes | None) -> None:
         self.lost: asyncio.Future[None] = asyncio.get_running_loop().create_future()

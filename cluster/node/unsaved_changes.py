@@ -7,7 +7,7 @@ from cluster.node.raftlog import Entry, RaftLog
 
 
 class UnsavedChanges:
-    """Collects changes until `take` makes one batch of them."""
+    """Collects changes to the Raft state until `take` combines them into one disk write."""
 
     def __init__(self) -> None:
         self._from: int | None = None

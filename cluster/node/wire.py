@@ -18,7 +18,7 @@ _LENGTH = struct.Struct(">I")
 
 
 class FrameError(Exception):
-    """The other side does not speak our protocol."""
+    """The remote end sent bytes that violate lockd's wire protocol."""
 
 
 class FrameReader:
@@ -45,7 +45,7 @@ class FrameReader:
         while len(buffer) - start >= _LENGTH.size:
             (size,) = _LENGTH.unpack_from(buffer, start)
             if size > self.limit:
-                raise FrameError(f"a frame of {size} bytes; the limit is {self.limit}")
+                raise FrameError(f"received a frame of {size} bytes; the limit is {self.limit}")
             end = start + _LENGTH.size + size
             if self.check is not None and not self._checked:
                 head = bytes(buffer[start + _LENGTH.size : start + _LENGTH.size + self._head_bytes])

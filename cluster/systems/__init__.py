@@ -57,7 +57,7 @@ def create(name: str, mutant: str | None = None, version: str | None = None) -> 
         system: System = factory() if mutant is None else factory(mutant=mutant)
     except (TypeError, ValueError) as problem:
         what = "no arguments" if mutant is None else f"mutant={mutant!r}"
-        raise UnknownNameError(f"system {name!r} can't be made with {what}: {problem}") from problem
+        raise UnknownNameError(f"system {name!r} can't be instantiated with {what}: {problem}") from problem
     if version is not None and isinstance(system, Server):
         system.wanted = version
     return system

@@ -167,13 +167,13 @@ class LockClient(Protocol):
     raised. After an `info` the client must be closed and replaced."""
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
-        """Acquire; `ok` carries {"token": int}. `wait_ms` 0 answers "held" at once."""
+        """Acquire the lock. An `ok` outcome carries {"token": int}. With `wait_ms` 0, a held lock fails with "held"."""
 
     async def release(self, key: str, token: int) -> Outcome:
-        """Release the grant `token`; `fail` "not-held" when the key is not held under it."""
+        """Release the grant `token`. The outcome is `fail` with "not-held" if that token does not hold the key."""
 
     async def inspect(self, key: str) -> Outcome:
-        """Linearizable read of the holder; `ok` carries {"token": int | None}."""
+        """Read the key's holder linearizably. An `ok` outcome carries {"token": int | None}."""
 
     async def close(self) -> None: ...
 
@@ -205,7 +205,7 @@ class SupportsLossCheck(Protocol):
     """A client that can say whether it still holds a lock."""
 
     async def lost(self, key: str, token: int) -> Outcome:
-        """`ok`: it is lost. `fail` "held": it is still held, as far as the client knows."""
+        """Ask the client whether it has lost the lock: `ok` if so, or `fail` with "held" if it believes it holds it."""
 
 
 @runtime_checkable
@@ -217,7 +217,7 @@ class TagsRequests(Protocol):
 
 @runtime_checkable
 class KnowsConnection(Protocol):
-    """A client that reports a lost connection independently of its errors, so that it can be replaced."""
+    """A client that can report whether its connection is lost, so that the harness can replace it."""
 
     @property
     def connected(self) -> bool: ...
@@ -229,7 +229,7 @@ class NodeUnreachable(Exception):
 
 @runtime_checkable
 class HasPorts(Protocol):
-    """A system with Feature.PORTS. `ports` names its ports other than the main one."""
+    """A system that listens on several ports (Feature.PORTS). `ports` names those other than the main one."""
 
     ports: Sequence[str]
 
@@ -239,7 +239,7 @@ class HasPorts(Protocol):
 
 @runtime_checkable
 class MovesLeadership(Protocol):
-    """A system with Feature.TRANSFER."""
+    """A system that can transfer leadership on request (Feature.TRANSFER)."""
 
     async def move_leadership(self, leader: Address, to: str, timeout: float) -> Outcome:
         """Ask the leader to transfer leadership to the node `to`. Only a later status shows whether it did. A follower
@@ -248,12 +248,15 @@ class MovesLeadership(Protocol):
 
 @runtime_checkable
 class ChangesMembers(Protocol):
-    """A system with Feature.MEMBERS. Requests go directly to the leader and are not forwarded, so one that times out
-    takes effect soon or never. `ok`: the change is final, or was already made. `fail`: it was not started. `info`: it
-    may have been. Never raises."""
+    """A system that can add and remove members (Feature.MEMBERS).
+
+    Requests go directly to the leader and are not forwarded, so one that times out takes effect soon or never. The
+    methods never raise. They return `ok` if the change is final or was already made, `fail` if it was not started, and
+    `info` if it may have been.
+    """
 
     async def add_member(self, leader: Address, node: str, where: str, timeout: float) -> Outcome:
-        """Add the node with the address `where`, which votes once it has caught up."""
+        """Add the node whose peer address is `where`. It becomes a voter once it has caught up."""
 
     async def remove_member(self, leader: Address, node: str, timeout: float) -> Outcome:
         """Remove a node, which may be the leader."""
@@ -278,7 +281,10 @@ class System(Protocol):
         """Return the command that starts `node`, both initially and after a crash."""
 
     async def status(self, address: Address, timeout: float) -> NodeStatus:
-        """Ask one node directly (no forwarding). `timeout` in seconds. Raises NodeUnreachable."""
+        """Return one node's own status, without forwarding to the leader. `timeout` is in seconds.
+
+        Raises NodeUnreachable.
+        """
 
     async def ready(self, address: Address, timeout: float) -> bool:
         """Return whether the node serves clients: a linearizable read succeeds. Never raises."""

@@ -44,7 +44,7 @@ class Environment(NamedTuple):
 
 
 def unavailable() -> str | None:
-    """Return how to enable installation from conda-forge, or None if it is enabled."""
+    """Return advice on how to enable installation from conda-forge, or None if it is already possible."""
     if importlib.util.find_spec("rattler") is not None:
         return None
     return f"installing from conda-forge needs py-rattler: {install_command('py-rattler')}"

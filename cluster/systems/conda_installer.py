@@ -41,7 +41,11 @@ async def _install(folder: Path, prefix: str, channel: str, specs: Sequence[str]
         name = specs[0].partition("=")[0]
         found = await gateway.query([channel], platforms, [name], recursive=False)
         newest = sorted({record.version for records in found for record in records})[-_VERSIONS_SHOWN:]
-        offer = f"the newest versions of {name} are {', '.join(map(str, newest))}" if newest else f"there is no {name}"
+        offer = (
+            f"the newest versions of {name} are {', '.join(map(str, newest))}"
+            if newest
+            else f"there is no package {name}"
+        )
         raise PlaceError(f"{str(problem).strip()}\nOn conda-forge {offer}") from problem
 
     sizes = {record.name.normalized: record.size or 0 for record in records}

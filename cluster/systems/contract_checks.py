@@ -56,7 +56,7 @@ class Contract:
         self._breaches: Counter[str] = Counter()
 
     def enforce(self, system: System) -> None:
-        """Wrap the system's calls in place."""
+        """Wrap the system's methods in place with timeouts and exception checks."""
         calls = {name: self._limited(name, getattr(system, name)) for name in _UNANSWERED if hasattr(system, name)}
         calls |= {name: self._named(name, getattr(system, name)) for name in _SYNCHRONOUS}
         theirs = type(system)
@@ -66,7 +66,7 @@ class Contract:
         object.__setattr__(system, "__class__", ours)
 
     def breaches(self) -> tuple[str, ...]:
-        """Return a description of each distinct breach."""
+        """Return a description of each distinct way in which the system module violated its contract."""
         return tuple(
             f"the system's module: {words}" + (f" ({count:,} times)" if count > 1 else "")
             for words, count in self._breaches.items()
@@ -83,7 +83,7 @@ class Contract:
             except (NodeUnreachable, PlaceError):
                 raise
             except DeadlineError:
-                words = f"{name} did not end within {limit_s:g} s"
+                words = f"{name} did not return within {limit_s:g} s"
                 self.note(words)
                 return _UNANSWERED[name](words)
             except Exception as problem:
@@ -110,7 +110,7 @@ class Contract:
 
 
 async def call_third_party(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **named: Any) -> T:  # noqa: ARG001
-    """Await the third-party function `theirs` in a stack frame from which `calling` can read the name `call`."""
+    """Await the system module's function `theirs`, recording the name `call` on the stack for `calling` to find."""
     try:
         return await theirs(*args, **named)
     except (Stalled, SystemExit) as end:  # neither of which may end the event loop

@@ -13,7 +13,7 @@ from cluster.systems.base import Address
 
 @dataclass(frozen=True, slots=True)
 class Tls:
-    """`ca`, `cert` and `key` are paths of PEM files. `name` is expected in the server's certificate."""
+    """TLS settings. `ca`, `cert` and `key` are paths of PEM files; `name` must appear in the server's certificate."""
 
     ca: str | None = None
     cert: str | None = None
@@ -45,7 +45,7 @@ class Access:
     query: str = field(default="", repr=False)
 
     def for_adapter(self, address: Address) -> dict[str, Any]:
-        """Return the fields that an adapter gets beside the address at which it reaches the server."""
+        """Return the credential and TLS fields of an adapter's `server` argument."""
         tls = self.tls or Tls()
         files = {"tls_ca": tls.ca, "tls_cert": tls.cert, "tls_key": tls.key, "tls_name": tls.name}
         login = {"user": self.user, "password": self.password, "database": self.database}

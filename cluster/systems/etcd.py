@@ -12,7 +12,7 @@ from cluster.systems.server import Server
 
 
 def request(path: str, **body: str) -> bytes:
-    """Return a request for the JSON gateway."""
+    """Return an HTTP request for etcd's JSON gateway."""
     content = json.dumps(body).encode()
     return b"POST %b HTTP/1.0\r\nContent-Length: %d\r\n\r\n%b" % (path.encode(), len(content), content)
 
@@ -63,5 +63,5 @@ class Etcd(Server):
             leads = says["header"]["member_id"] == says.get("leader")
             term = int(says["raftTerm"])
         except (ValueError, KeyError) as problem:
-            raise NodeUnreachable(f"{address} gave no status: {answer[:200]!r}") from problem
+            raise NodeUnreachable(f"{address} returned an invalid status: {answer[:200]!r}") from problem
         return NodeStatus("", 0, term, leads, None)

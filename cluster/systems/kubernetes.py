@@ -45,7 +45,7 @@ class Kubernetes(Server):
     default_version = "1.34"
     usual_port = 6443
     schemes = ("https", "https")
-    #: Both kinds of node answer it: an API server with the complaint that it is not TLS.
+    #: Both kinds of node answer it: an API server with an error that the request is not TLS.
     hello = Etcd.hello
 
     def client_nodes(self, nodes: Sequence[str]) -> Sequence[str]:

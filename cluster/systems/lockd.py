@@ -67,7 +67,7 @@ class Lockd:
             from cluster import mutants  # only runs on a mutant load the mutants
 
             if mutant not in mutants.names():
-                raise ValueError(f"no mutant {mutant!r}: there are {', '.join(mutants.names())}")
+                raise ValueError(f"unknown mutant {mutant!r}: expected one of {', '.join(mutants.names())}")
             _, self.core_type, self.storage_type, self.client_type = mutants.MUTANTS[mutant]
 
     def launch(self, node: NodeView) -> Launch:
@@ -105,7 +105,7 @@ class Lockd:
                 finally:
                     await client.close()
         except OSError as problem:  # timeouts and broken connections
-            raise NodeUnreachable(f"{address} gave no status within {timeout:g}s: {problem!r}") from problem
+            raise NodeUnreachable(f"{address} did not report its status within {timeout:g}s: {problem!r}") from problem
         return node_status(says)
 
     async def ready(self, address: Address, timeout: float) -> bool:
@@ -162,7 +162,9 @@ class Lockd:
         try:
             return LockdClient(await self._client(address, timeout, self.client_type))
         except OSError as problem:
-            raise NodeUnreachable(f"{address} took no connection within {timeout:g}s: {problem!r}") from problem
+            raise NodeUnreachable(
+                f"{address} did not accept a connection within {timeout:g}s: {problem!r}"
+            ) from problem
 
     async def _client(
         self, address: Address, timeout: float, client_type: type[node_client.Client] = node_client.Client

@@ -109,7 +109,7 @@ class PostgreSQL(Server):
 
 
 class PgBouncer(PostgreSQL):
-    """n1 is PostgreSQL. Clients connect to n2, which runs pgbouncer in transaction pooling mode."""
+    """PostgreSQL behind pgbouncer: n1 is the database, and clients connect to n2, which pools by transaction."""
 
     name = "postgresql-pgbouncer"
     node_counts = NodeCounts(2, 2, 2)

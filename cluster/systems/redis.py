@@ -18,8 +18,10 @@ _INFO = b"INFO\r\nPING\r\n"
 
 
 class Redis(Server):
-    """Syncs each write before it replies, so locks survive a kill. Override `options` for Redis's defaults or your
-    own configuration."""
+    """A single Redis server that syncs each write before it replies, so that locks survive a kill.
+
+    Override `options` for Redis's defaults or your own configuration.
+    """
 
     name = "redis"
     node_counts = NodeCounts(1, 1, 1)
@@ -47,7 +49,7 @@ class Redis(Server):
         return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
 
     async def read_info(self, address: Address, timeout: float, *, first: bytes = b"") -> dict[str, str]:
-        """Return the fields of INFO, and of the command `first`. Raises NodeUnreachable."""
+        """Return the fields of the server's replies to the command `first` and to INFO. Raises NodeUnreachable."""
         return _fields(address, await self.send_probe(address, timeout, self._login() + first + _INFO, until=b"+PONG"))
 
     async def serving(self, address: Address, timeout: float) -> str | None:
@@ -72,8 +74,11 @@ class RedisIndependent(Redis):
 
 
 class RedisSentinel(Redis):
-    """n1 starts as the primary, followed by its replicas and then the sentinels: an odd number, about half of the
-    nodes. Clients ask the sentinels for the primary `main`."""
+    """A Redis primary with replicas, monitored by Sentinel.
+
+    n1 starts as the primary. The next nodes are its replicas, and the last are the sentinels: an odd number, about half
+    of the nodes. Clients ask the sentinels for the primary `main`.
+    """
 
     name = "redis-sentinel"
     node_counts = NodeCounts(5, 3)

@@ -92,8 +92,10 @@ class Server:
         until: bytes | None = None,
         relayed: bool = False,
     ) -> bytes:
-        """Call `ask` with the scenario's TLS settings. A `relayed` request goes to a proxy's address, which no
-        certificate names, so it must contain no credentials."""
+        """Send a probe request to the server with the scenario's TLS settings, and return the reply.
+
+        A `relayed` request goes to a proxy's address, which no certificate names, so it must contain no credentials.
+        """
         tls = self.access.tls
         if tls is None or self.tls_start == "never":
             return await ask(address, timeout, request, until=until)
@@ -110,7 +112,7 @@ class Server:
         if not is_loopback((node.advertise or node.listen).host) and any(
             is_loopback(peer.host) for peer in node.peers.values()
         ):
-            raise PlaceError(f"links between nodes of {self.name} can be delayed or shaped only at local and docker")
+            raise PlaceError(f"links between nodes of {self.name} can be shaped only with place local or docker")
 
     def launch(self, node: NodeView) -> Launch:
         raise NotImplementedError(f"{type(self).__name__} must define launch(), which says how to start a node")
@@ -208,7 +210,7 @@ class Server:
 
 
 class Tcp(Server):
-    """Any server in `image:`, `compose:` or `servers:`. It is ready when it accepts a connection."""
+    """A generic TCP server in `image:`, `compose:` or `servers:`. It is ready when it accepts a connection."""
 
     name = program = "tcp"
     node_counts = NodeCounts(1)
@@ -340,5 +342,5 @@ async def ask(
             if tls is not None:
                 writer.transport.abort()  # do not wait for a paused server's close_notify
     if not answer:
-        raise NodeUnreachable(f"{address} hung up without an answer")
+        raise NodeUnreachable(f"{address} closed the connection without a reply")
     return answer

@@ -28,7 +28,7 @@ class Wheel(NamedTuple):
 
 
 class Form(NamedTuple):
-    """How a place names versions, as a pattern and in words."""
+    """The syntax of server versions that a place accepts: a regular expression, and a description for messages."""
 
     pattern: str
     description: str
@@ -52,7 +52,7 @@ WHEELS = {
 
 def expected_form(place: str, version: str) -> str | None:
     """Return None if `version` is valid at this place, or else a description of the form that the place expects."""
-    form = FORMS.get(place, Form("(?!)", "no version: nothing is installed at this place"))
+    form = FORMS.get(place, Form("(?!)", "no server version, because this place does not install servers"))
     return None if re.fullmatch(form.pattern, version) else form.description
 
 
@@ -63,7 +63,7 @@ def take(system: object, say: Callable[[str], object]) -> None:
         return
     if "/" in wanted:
         if program_here(wanted) is None:
-            raise PlaceError(f"{system.name} in the version {wanted}: there is no such file")
+            raise PlaceError(f"cannot run {system.name} from {wanted}: there is no such file")
         system.take(wanted)
     elif (found := system.found(wanted)) is not None and all(map(program_here, system.helpers)):
         system.take(found)
@@ -101,7 +101,7 @@ def take_for_container(system: object, say: Callable[[str], object]) -> conda.En
 
 def _from_conda(system: Server, wanted: str, say: Callable[[str], object], *, container: bool) -> None:
     if not system.conda_packages:
-        raise PlaceError("it has no conda-forge package")
+        raise PlaceError(f"{system.name} has no conda-forge package")
     first, *others = system.conda_packages
     environment = conda.install([f"{first}={wanted}", *others], say, container=container)
     if (program := environment.program(Path(system.program).name)) is None:

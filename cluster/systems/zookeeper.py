@@ -98,7 +98,7 @@ class ZooKeeper(Server):
         answer = (await self.send_probe(address, timeout, self.hello)).decode()
         mode, log = re.search(r"^Mode: (\w+)", answer, re.M), re.search(r"^Zxid: 0x(\w+)", answer, re.M)
         if mode is None or log is None:
-            raise NodeUnreachable(f"{address} gave no status: {answer[:200]}")
+            raise NodeUnreachable(f"{address} returned an invalid status: {answer[:200]}")
         # The upper half of a zxid is the leader's epoch.
         return NodeStatus("", 0, int(log[1], 16) >> 32, mode[1] != "follower", None)
 

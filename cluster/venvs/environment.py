@@ -1,7 +1,8 @@
 """Virtual environments, each named after its Python and its exact content.
 
-Local packages first become wheels at content-addressed paths. Then all requirements are resolved, and the result names
-the environment. Changed code therefore gets a new environment, and an environment never changes once it is built.
+Local packages first become wheels at content-addressed paths. Then all requirements are resolved, and the environment
+is named after the result. Changed code therefore gets a new environment, and an environment never changes once it is
+built.
 """
 
 from __future__ import annotations

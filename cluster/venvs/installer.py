@@ -1,4 +1,4 @@
-"""Calls to uv."""
+"""Runs the package installer uv."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ from cluster.venvs.interpreters import Interpreter
 
 @dataclass(frozen=True, slots=True)
 class Wheel:
-    """An immutable `file` in the cache, and the identity of its source."""
+    """A built wheel: its immutable `file` in the cache, and the identity of its source."""
 
     file: Path
     subject: Subject
@@ -78,7 +78,7 @@ def is_distribution(path: Path) -> bool:
 
 
 def is_code(member: str) -> bool:
-    """Return whether a distribution's file is the same however the distribution was built and installed."""
+    """Return whether a file of a distribution is code or data, rather than build-dependent metadata or bytecode."""
     return not member.partition("/")[0].endswith((".dist-info", ".egg-info", "..")) and not member.endswith(".pyc")
 
 
@@ -107,7 +107,7 @@ def _build(source: Path, python: Interpreter, scratch: Path, say: Callable[[str]
 
 
 def _stores(project: Path) -> set[str]:
-    """Return the names of the project's top-level directories that hold runs or audits, and no modules."""
+    """Return the project's top-level directories that hold Fencepost's runs or audits and no Python modules."""
     runs = (file for depth in (3, 4, 5) for file in project.glob(f"{'*/' * depth}harness.log"))
     names = {file.relative_to(project).parts[0] for file in runs}
     return {name for name in names if all(file.suffix != ".py" for file in code_identity.source_files(project / name))}

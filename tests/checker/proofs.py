@@ -35,7 +35,7 @@ OPERATIONS_MAX = 8
 #: Why there may be no proof.
 UNPROVED = (
     "the verdict is unknown",
-    "it cannot be proved for histories with nested acquires",
+    "mutual exclusion cannot be proved for histories with nested acquires",
     "the history does not exercise this claim",
     "consecutive tokens across all keys",
     "the history is not linearizable",

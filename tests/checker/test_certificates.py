@@ -274,10 +274,10 @@ def test_a_witness_by_hand() -> None:
         ({"token": [5], "enter": [0], "exit": [1], "acquire": [0]}, "does not explain the acquire at 2"),
         ({"token": [5], "enter": [0], "exit": [None], "acquire": [0]}, "does not explain the release"),
         ({"token": [6], "enter": [0], "exit": [4], "acquire": [0]}, "got a different token"),
-        ({"token": [5], "enter": [0], "exit": [4], "acquire": [2]}, "no acquire that can have been granted"),
+        ({"token": [5], "enter": [0], "exit": [4], "acquire": [2]}, "not an acquire that can have been granted"),
         ({"token": [5], "enter": [4], "exit": [0], "acquire": [0]}, "out of order"),
         ({"token": [5], "enter": [0], "exit": [], "acquire": [0]}, "differ in length"),
-        ({"token": [5, None], "enter": [0, 4], "exit": [4, 4], "acquire": [0, 0]}, "granted twice"),
+        ({"token": [5, None], "enter": [0, 4], "exit": [4, 4], "acquire": [0, 0]}, "grants one acquire twice"),
     ],
 )
 def test_a_wrong_witness_by_hand(columns: dict[str, Any], complaint: str) -> None:

@@ -25,7 +25,7 @@ def test_promises_come_from_plain_values_and_go_back() -> None:
         ({"survives": "restart"}, r"expected a list, such as \[restart\]"),
         ({"fair": "yes"}, "fair is 'yes'; expected true or false"),
         ({"shared": 1}, "shared is 1; expected true or false"),
-        ({"permits": 0}, "permits is 0; a whole number from 1 to 1000 is needed"),
+        ({"permits": 0}, "permits is 0; expected a whole number from 1 to 1000"),
         (
             {"permits": 2, "shared": True},
             "a lock is either a semaphore",

@@ -72,14 +72,14 @@ def test_what_people_write_is_read_as_they_mean_it(
 @pytest.mark.parametrize(
     ("parse", "text", "cause"),
     [
-        (parse_duration_ns, "1:30", "may be hours or minutes"),
-        (parse_duration_ns, "1M", "M may be minutes or months"),
+        (parse_duration_ns, "1:30", "hours or minutes"),
+        (parse_duration_ns, "1M", "minutes or months"),
         (parse_duration_ns, "1,5s", "a comma is ambiguous"),
         (parse_range_ms, "1,5s..2s", "a comma is ambiguous"),
         (parse_rate, "1,000/s", "a comma is ambiguous"),
-        (parse_size, "64M", "M may count by 1000 or by 1024"),
-        (parse_size, "64 MB", "MB may count by 1000 or by 1024"),
-        (parse_speed, "20kb/s", "kb may be bits or bytes"),
+        (parse_size, "64M", "M is ambiguous .powers of 1000 or 1024"),
+        (parse_size, "64 MB", "MB is ambiguous .powers of 1000 or 1024"),
+        (parse_speed, "20kb/s", "bits or bytes"),
         (parse_share, "1,5%", "a comma is ambiguous"),
     ],
 )

@@ -31,7 +31,7 @@ def test_a_module_of_the_users_own_is_found() -> None:
         ("nowhere.at_all:Thing", "there is no module nowhere; it has to be in the scenario's folder, in the current"),
         ("tests.cluster.nowhere:Thing", "there is no module tests.cluster.nowhere; it has to be in the scenario's"),
         ("tests.cluster.standin:Thing", "module tests.cluster.standin has no Thing"),
-        ("tests.cluster.standin:ask", "can't be made with no arguments"),
+        ("tests.cluster.standin:ask", "can't be instantiated with no arguments"),
         (":Thing", "no system"),
     ],
 )
@@ -41,9 +41,9 @@ def test_what_cannot_be_found_is_said(name: str, says: str) -> None:
 
 
 def test_a_mutant_that_there_is_not_is_said() -> None:
-    with pytest.raises(UnknownNameError, match="no mutant 'upside-down'"):
+    with pytest.raises(UnknownNameError, match="unknown mutant 'upside-down'"):
         systems.create("lockd", mutant="upside-down")
-    with pytest.raises(UnknownNameError, match="can't be made with mutant="):
+    with pytest.raises(UnknownNameError, match="can't be instantiated with mutant="):
         systems.create("tests.cluster.standin:Standin", mutant="any")
 
 

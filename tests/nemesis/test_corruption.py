@@ -20,7 +20,7 @@ async def test_garbage_is_refused_and_nodes_go_on(tmp_path: Path) -> None:
         corrupt = fault("corrupt", "all", share=0.2, lasts=1_500)
         await one_after_the_other(arena, [(corrupt, r"[1-9]\d* chunks? corrupted on n")])
         logs = "".join((tmp_path / "nodes" / node / "node.log").read_text() for node in NODES)
-        assert "a frame that was not sealed with this cluster's secret" in logs
+        assert "a frame failed authentication with this cluster's secret" in logs
         for node in NODES:
             assert await arena.place.state(node) is ProcessState.RUNNING
             assert "Traceback" not in logs

@@ -35,7 +35,7 @@ async def test_faults_of_links(tmp_path: Path) -> None:
             ],
         )
     logs = "".join((tmp_path / "nodes" / node / "node.log").read_text() for node in NODES)
-    assert "not sealed" not in logs, "frames that come twice or out of order reach Raft, on either network"
+    assert "failed authentication" not in logs, "frames that come twice or out of order reach Raft, on either network"
 
 
 async def test_faults_of_clocks(tmp_path: Path) -> None:

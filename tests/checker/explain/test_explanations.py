@@ -54,7 +54,7 @@ def test_the_words_say_who_when_and_what_follows() -> None:
 def test_unknown_acquires_that_do_not_help_are_mentioned() -> None:
     finding = explain(SCRIPTS["ghost-used-up-by-a-token"])
     assert (
-        "token 5 was held, but no client can have been granted it (1 earlier acquire of unknown outcome"
+        "token 5 was held, but no client can have been granted it (the 1 earlier acquire of unknown outcome"
         in finding.message
     )
 

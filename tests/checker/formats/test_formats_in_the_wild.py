@@ -178,7 +178,7 @@ def test_a_long_line_that_is_nothing_is_refused_without_a_search_for_meaning(tmp
 def test_jepsens_own_format_is_named(tmp_path: Path) -> None:
     path = tmp_path / "test.jepsen"
     path.write_bytes(b"JEPSEN\0\0\0\1")
-    with pytest.raises(HistoryError, match=r"history\.edn beside it"):
+    with pytest.raises(HistoryError, match=r"history\.edn in the same directory"):
         detect(path)
 
 

@@ -73,7 +73,7 @@ def test_libraries_for_another_python_that_can_not_be_had_are_told_of(tmp_path: 
 
 def test_an_import_that_nobody_provides_is_told_of(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(content.metadata, "packages_distributions", dict)
-    with pytest.raises(PlaceError, match=r"nodes import .*, and no installed distribution has it"):
+    with pytest.raises(PlaceError, match=r"it imports .*, which no installed distribution provides"):
         content.read()
 
 

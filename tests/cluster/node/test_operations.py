@@ -125,7 +125,7 @@ async def test_members_and_leadership_from_the_command_line(three: RealCluster) 
     assert [(one["id"], one["voter"]) for one in listed] == [(f"n{i}", True) for i in range(1, 5)]
     assert await (await three.serving("n4")).inspect("a") == Reply("ok", token=1)
     moved = await asyncio.to_thread(lockd, "transfer", "n4", node=port)
-    assert moved.stdout == "n4 was asked to lead\n"
+    assert moved.stdout == "leadership transfer to n4 started\n"
     async with asyncio.timeout(PATIENCE_S):
         while await three.leader() != "n4":
             await asyncio.sleep(0.02)
@@ -166,7 +166,7 @@ async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: 
         assert got.stdout == "1\n", "the nodes found each other"
         monkeypatch.setenv("LOCKD_SECRET", "another secret of some length")
         got = await asyncio.to_thread(lockd, "release", "a", "1", node=port)
-        assert (got.returncode, "refused: the other side does not know this cluster's secret" in got.stderr) == (
+        assert (got.returncode, "refused: the remote end does not know this cluster's secret" in got.stderr) == (
             1,
             True,
         )
@@ -174,11 +174,11 @@ async def test_only_who_knows_the_secret_is_served(tmp_path: Path, monkeypatch: 
         assert (got.returncode, "does not know this cluster's secret" in got.stderr) == (255, True)
         monkeypatch.delenv("LOCKD_SECRET")
         got = await asyncio.to_thread(lockd, "status", node=port)
-        assert (got.returncode, "must begin with a proof of it" in got.stderr) == (255, True)
+        assert (got.returncode, "must authenticate with it first" in got.stderr) == (255, True)
         got = await asyncio.to_thread(lockd, "status", "--secret-file", str(secret), node=port)
         assert (got.returncode, got.stdout.split()[:2]) == (0, ["id", "n1"])
         got = await asyncio.to_thread(lockd, "release", "a", "1", node=port)
-        assert (got.returncode, "the connection must begin with a proof of it" in got.stderr) == (1, True)
+        assert (got.returncode, "the connection must authenticate with it first" in got.stderr) == (1, True)
         got = await asyncio.to_thread(lockd, "inspect", "a", "--secret-file", str(secret), node=port)
         assert (got.returncode, got.stdout) == (0, "held under token 1\n")
         await (await connect("127.0.0.1", port, timeout_s=PATIENCE_S)).ping()
@@ -237,11 +237,11 @@ def test_silent_connections_lock_nobody_out(tmp_path: Path) -> None:
         connect_one(second, speaks=speaks)
     assert [transport.closed for transport in transports] == [False, True, True, False, False]
     connect_one(5, speaks=False)
-    assert b"3 connections are open, which is the limit" in transports[5].written
+    assert b"reached its limit of 3 connections" in transports[5].written
     quiet.connections.limit = 4
     connect_one(6, speaks=False)
     connect_one(6.1, speaks=False)
-    assert b"4 connections are open, which is the limit" in transports[7].written
+    assert b"reached its limit of 4 connections" in transports[7].written
     assert [transport.closed for transport in transports] == [False, True, True, False, False, False, False, False]
     quiet._storage.close()
 
@@ -264,7 +264,7 @@ async def test_who_comes_at_the_limit_knows_that_nothing_was_served(tmp_path: Pa
         served = [await few.serving("n1") for _ in range(few.connections_max)]
         late = await asyncio.gather(*(few.client("n1") for _ in range(50)))
         replies = await asyncio.gather(*(client.acquire("a", 1000) for client in late))
-        assert set(replies) == {Reply("fail", error="20 connections are open, which is the limit")}
+        assert set(replies) == {Reply("fail", error="the node has reached its limit of 20 connections")}
         assert await served[0].inspect("a") == Reply("ok")
         await served[1].close()
         async with asyncio.timeout(PATIENCE_S):
@@ -292,9 +292,9 @@ async def test_a_connection_that_says_nothing_is_closed(monkeypatch: pytest.Monk
 @pytest.mark.parametrize(
     ("arguments", "code", "message"),
     [
-        (["release", "a", "99999999999999999999999"], 254, "a token is a number from 0 to"),
-        (["acquire", "k" * 100_000, "--lease", "1s"], 254, "a key has 1 to 512 bytes, this one has 100000"),
-        (["acquire", b"\xff\xfe", "--lease", "1s"], 254, "a key is Unicode text"),
+        (["release", "a", "99999999999999999999999"], 254, "the token must be a number from 0 to"),
+        (["acquire", "k" * 100_000, "--lease", "1s"], 254, "the key must be 1 to 512 bytes long, not 100000"),
+        (["acquire", b"\xff\xfe", "--lease", "1s"], 254, "the key must be valid Unicode text"),
         (["members", "remove", "nx"], 254, "nx is no member of this cluster"),
     ],
 )

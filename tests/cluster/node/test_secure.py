@@ -47,7 +47,7 @@ def test_without_a_secret_bytes_are_plain() -> None:
 def test_a_ping_needs_no_secret_and_nothing_else_goes_without() -> None:
     _, server = pair()
     assert list(server.receive(framed(encode(Ping())))) == [encode(Ping())]
-    with pytest.raises(FrameError, match="must begin with a proof"):
+    with pytest.raises(FrameError, match="must authenticate"):
         list(server.receive(framed(encode(Inspect(1, "a")))))
 
 
@@ -56,7 +56,7 @@ def test_a_ping_needs_no_secret_and_nothing_else_goes_without() -> None:
     [
         (b"one secret of length", b"another of that length", "does not know"),
         (SECRET, None, "has no secret configured"),
-        (None, SECRET, "must begin with a proof"),
+        (None, SECRET, "must authenticate"),
     ],
 )
 def test_two_secrets_do_not_meet(opens: bytes | None, accepts: bytes | None, words: str) -> None:
@@ -124,7 +124,7 @@ def test_a_stream_that_was_touched_is_refused_at_the_first_touched_frame(data: s
         for one in frames:
             received.extend(server.receive(one))
 
-    with pytest.raises(FrameError, match=r"not sealed|the limit is"):
+    with pytest.raises(FrameError, match=r"failed authentication|the limit is"):
         receive()
     assert received == list(map(encode, messages[:at]))
 
@@ -135,5 +135,5 @@ def test_a_length_that_was_changed_is_noticed_before_the_rest_is_waited_for() ->
     frame = bytearray(client.seal(Inspect(1, "a")))
     frame[2] ^= 1  # 256 bytes more
     assert list(server.receive(bytes(frame[:11]))) == []
-    with pytest.raises(FrameError, match="not sealed"):
+    with pytest.raises(FrameError, match="failed authentication"):
         list(server.receive(bytes(frame[11:12])))

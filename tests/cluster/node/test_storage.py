@@ -97,7 +97,7 @@ def test_a_file_that_was_cut_short_stops_the_node(tmp_path: Path, records: int, 
     fill(tmp_path, *(Batch(HardState(i, None), (Entry(i, 1, Grant("k" * 400, 1000)),)) for i in range(1, records + 1)))
     used = len((tmp_path / "log").read_bytes().rstrip(b"\0"))
     os.truncate(tmp_path / "log", int(used * kept))
-    with pytest.raises(StorageError, match="was cut short"):
+    with pytest.raises(StorageError, match="was truncated"):
         reopen(tmp_path)
 
 
@@ -140,13 +140,13 @@ def test_a_folder_that_is_refused_is_let_go(tmp_path: Path) -> None:
 
 def test_a_folder_that_cannot_be_made(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
-    with pytest.raises(StorageError, match="cannot use data folder"):
+    with pytest.raises(StorageError, match="cannot use data directory"):
         Storage(tmp_path / "file" / "data", "n1")
 
 
 def test_a_hole_in_the_log_stops_the_node(tmp_path: Path) -> None:
     fill(tmp_path, Batch(None, (entry(1), entry(3))))
-    with pytest.raises(StorageError, match="a hole before entry 3"):
+    with pytest.raises(StorageError, match="missing entries before entry 3"):
         reopen(tmp_path)
 
 

@@ -361,7 +361,7 @@ def test_each_of_several_mistakes_is_told_in_the_same_way(tmp_path: Path) -> Non
 @pytest.mark.parametrize("share", ["5", "100%", "1", "-0.1", "nan", "much"])
 def test_a_wrong_clock_error_names_the_option_and_what_would_do(good: Path, share: str) -> None:
     assert fencepost("check", good, f"--clock-error={share}").stderr == (
-        f"fencepost: --clock-error: found '{share}'; expected a percentage, such as 1%, or a share from 0 to 1,"
+        f"fencepost: --clock-error: found '{share}'; expected a percentage, such as 1%, or a fraction from 0 to 1,"
         " such as 0.01, and less than 100%\n"
     )
 

@@ -83,8 +83,8 @@ def test_how_a_file_was_saved_changes_nothing(tmp_path: Path, content: bytes) ->
 @pytest.mark.parametrize(
     ("plain", "written", "says"),
     [
-        ("90s", "1:30", "5: time_limit: found '1:30'; .* may be hours or minutes"),
-        ("90s", "1M", "M may be minutes or months"),
+        ("90s", "1:30", "5: time_limit: found '1:30'; .* hours or minutes"),
+        ("90s", "1M", "minutes or months"),
         ("90s", "90", "found '90'; expected a number with a unit"),
         ("seed: 7", "seed: 1,000", "without digit separators"),
         ("seed: 7", "seed: 1.000", "without digit separators"),
@@ -126,7 +126,7 @@ IN_CODE_PAGES = [
 
 @pytest.mark.parametrize(("page", "words"), IN_CODE_PAGES)
 def test_a_code_page_is_told_by_its_words(tmp_path: Path, page: str, words: str) -> None:
-    with pytest.warns(UnicodeWarning, match=f"if '{words.split()[0]}' is wrong"):
+    with pytest.warns(UnicodeWarning, match=f"if '{words.split()[0]}' looks wrong"):
         assert read(tmp_path, PLAIN.replace("mine", words).encode(page)).name == words
     (tmp_path / "h.jsonl").write_bytes(history(words).encode(page))
     with pytest.warns(UnicodeWarning):

@@ -31,7 +31,7 @@ def test_what_is_said_of_the_true_node_names_the_bound(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert fencepost(monkeypatch, "explore", "--cold", "--bound", "clients=0", "--depth", "3") == 0
-    assert "valid       in all states up to 3 events from the beginning" in capsys.readouterr().out
+    assert "valid       in all states up to 3 events from the start" in capsys.readouterr().out
 
 
 def test_an_interrupt_tells_how_far_all_was_valid(
@@ -46,7 +46,7 @@ def test_an_interrupt_tells_how_far_all_was_valid(
 
     monkeypatch.setattr(Explored, "describe", interrupted)
     assert fencepost(monkeypatch, "explore", "--cold", "--bound", "clients=0") == 2
-    assert "valid       in all states up to 3 events from the beginning" in capsys.readouterr().out
+    assert "valid       in all states up to 3 events from the start" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
