@@ -27,7 +27,7 @@ def test_a_module_of_the_users_own_is_found() -> None:
 @pytest.mark.parametrize(
     ("name", "says"),
     [
-        ("etdc", "no system 'etdc': there are lockd"),
+        ("etdc", "unknown system 'etdc': expected lockd"),
         ("nowhere.at_all:Thing", "there is no module nowhere; it has to be in the scenario's folder, in the current"),
         ("tests.cluster.nowhere:Thing", "there is no module tests.cluster.nowhere; it has to be in the scenario's"),
         ("tests.cluster.standin:Thing", "module tests.cluster.standin has no Thing"),
