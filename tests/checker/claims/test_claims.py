@@ -502,5 +502,5 @@ def test_claims_that_are_not_known_are_named_with_those_that_are() -> None:
 
 @pytest.mark.parametrize("options", [{"clock_error": 1}, {"clock_error": -0.1}, {"recovery_s_max": 0}])
 def test_options_out_of_range_are_refused(options: dict[str, Any]) -> None:
-    with pytest.raises(OptionsError, match="needed"):
+    with pytest.raises(OptionsError, match="expected a"):
         Options(**options)

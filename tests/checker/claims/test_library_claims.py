@@ -273,7 +273,7 @@ def test_two_clients_that_meet_after_a_fault_are_told_of_where_that_is_no_violat
     after = fault("kill", "n1") + "2 acquire a\n2 ok\n"
     met = checker.check(script.events(HELD + after), ["mutual-exclusion"], options)
     assert met.verdict is Verdict.VALID
-    assert met.warnings[0].startswith("1 time a client acquired a lock that another had not released")
+    assert met.warnings[0].startswith("a client acquired a lock that another had not released (1 time)")
     assert met.claims["mutual-exclusion"].exempted == {"closed connection": 1}
     apart = checker.check(script.events(HELD + "1 release a\n1 ok\n" + after), ["mutual-exclusion"], options)
     assert apart.warnings == ()

@@ -92,7 +92,7 @@ def test_rotated_and_compressed_files_are_one_log(tmp_path: Path) -> None:
 def test_what_is_missing_is_named(log: Path) -> None:
     log.write_text("\n" + line(1, "lock acquired", lock={}))
     with pytest.raises(
-        HistoryError, match=r"app.log, line 2: .*'granted'.* no field 'lock.name'; it has ts, msg, lock"
+        HistoryError, match=r"app.log, line 2: .*'granted'.* no field 'lock.name'; its fields: ts, msg, lock"
     ):
         exit_code(log)
     log.write_text(line(1, "hello") + line(2, "lock released"))
