@@ -38,7 +38,10 @@ class Ghost:
         return (Step(step.f, key, {**(step.value or {}), "abandon_ms": abandon_ms}),)
 
     def react(self, seed: Seed, agenda: Agenda, event: Event) -> Agenda:
-        """Treat an acquire that completed before the disconnect like any other."""
+        """Return the client's next steps.
+
+        An acquire that completed before the planned disconnect is handled normally.
+        """
         return self._calm().react(seed, agenda, event)
 
     def _calm(self) -> Mutex:

@@ -22,7 +22,7 @@ from checker.verdict import BELOW_FLOOR, COVERAGE, Finding, Verdict
 
 
 def applies(options: Options) -> bool:
-    """Return whether the options require the counts of grants, releases, contention and fault kinds."""
+    """Return whether the check must count grants, releases, contention and fault kinds for its coverage minimums."""
     return options.plan is not None or not FLOOR_KEYS.keys().isdisjoint(options.coverage)
 
 

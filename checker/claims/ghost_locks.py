@@ -123,7 +123,7 @@ def _disruptions(history: History, timeline: Timeline) -> list[_Disruption]:
 
 
 def _forgotten(operation: Operation, disruptions: Sequence[_Disruption]) -> bool:
-    """Return whether the acquire's node may have gone down before it could release a grant that no client received."""
+    """Return whether the node that served the acquire may have crashed before revoking its undelivered grant."""
     assert operation.completion is not None
     quiet_from: float = operation.completion.time
     for start, end, down in disruptions:

@@ -32,7 +32,7 @@ class Holders:
         return [one for one in own if not is_stray(one, grant, own)]
 
     def after(self, hold: Hold, during: Operation) -> Operation | None:
-        """Return a grant to another client, after `hold`, that was in force throughout the call `during`, if any."""
+        """Return another client's grant that followed the grant `hold` and spanned the whole call `during`, if any."""
         if not self._alone:
             return None
         assert during.completion is not None
@@ -44,7 +44,7 @@ class Holders:
         return None
 
     def successor(self, hold: Hold, before: Operation) -> Operation | None:
-        """Return a grant to another client, requested after `hold` and answered before the call `before`, if any."""
+        """Return another client's grant, requested after the grant `hold` and answered before the call `before`."""
         began = before.invoke.time, before.index
         later = self.holds[bisect_right(self._shown, hold.shown) : bisect_left(self._shown, began)]
         grants = (self.grant(other) for other in later if other.asked > hold.shown)

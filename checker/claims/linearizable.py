@@ -127,7 +127,7 @@ def _together(joint: together.Refused, decided: Keys, narrator: FindingBuilder) 
 
 
 class _Step(msgspec.Struct, frozen=True):
-    """One operation of an explanation, with the bound that it puts on when a grant began or ended.
+    """One operation in the explanation of a violation, with the bound that it puts on a grant's start or end.
 
     `says` is the kind of bound: "not-after", "must-leave", "lasts" or "not-before". `gap` is the bound's position in
     the history, and `moments` are the tokens that it constrains.
@@ -158,7 +158,7 @@ def finding(key: str, reason: Duplicate | Refusal, narrator: FindingBuilder) -> 
 
 
 def joint_cycle(joint: together.Refused, decided: Keys) -> list[Edge]:
-    """Return the contradiction between several keys as a cycle; empty if it has no such form."""
+    """Return the precedence cycle that explains why several keys contradict each other; empty if there is none."""
     reason = joint.reason
     if isinstance(reason, together.AcquireShortage):
         return cross_key_cycles.missing(reason, decided)

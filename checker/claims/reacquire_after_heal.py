@@ -58,7 +58,7 @@ def add(
     options: Options,
     keys: Iterable[str],
 ) -> ClaimResult:
-    """Return `result` plus at most one finding per key: calls kept failing or hung, or the key stayed stuck."""
+    """Add to `result` at most one finding per key on which calls kept failing or hung, or that stayed stuck."""
     worked = {one.f for one in history.operations if one.outcome == "ok"}
     if "acquire" not in worked:
         return result

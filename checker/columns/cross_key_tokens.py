@@ -49,7 +49,7 @@ class Locks:
         return self._found(lambda verdicts: [column_sweep.intervals(verdict) for verdict in verdicts])
 
     def _found(self, made: Callable[[list[Fits]], T]) -> T | None:
-        """Search for a linearization of all keys, and return `made(linearization)`; None if none was found.
+        """Search for a joint linearization of all keys, and return the callback `made` applied to it, or None.
 
         `made` runs while each key's bounds are still tightened by those of the other keys.
         """
@@ -138,7 +138,7 @@ class Locks:
         return [parts[one:other] for one, other in zip(self._bounds[:-1], self._bounds[1:], strict=True)]
 
     def _floors(self) -> Ints:
-        """Return the lower bound of each token's grant, including the bounds of all smaller tokens."""
+        """Return the earliest history position of each token's grant, given that smaller tokens were granted first."""
         return np.maximum.accumulate(self._joined([lock.lowest[0::2] for lock in self._locks]))
 
 

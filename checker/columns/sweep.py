@@ -112,7 +112,10 @@ class _Observations:
         return np.append(self._gaps, OPEN)[first]
 
     def leave(self, entered: int) -> tuple[int, int]:
-        """Return the last position at which a lock state that began at `entered` can end, and an index for `row`."""
+        """Return the last history position at which a lock state that began at `entered` can end.
+
+        Also return the index of the operation that sets this limit, which `row` converts to its row.
+        """
         if self._listed is None:
             self._listed = self._invokes.tolist(), self._gaps.tolist()
         invokes, gaps = self._listed
@@ -196,7 +199,7 @@ class Lock:
         return np.flatnonzero(~calm)
 
     def refusals(self) -> dict[int, _Observations]:
-        """Return the "not-held" observations of each token that has any, by the token's index."""
+        """Return the calls that failed with "not-held", grouped by the index of their token."""
         order = np.argsort(self._refused_token, kind="stable")
         numbers, starts = np.unique(self._refused_token[order], return_index=True)
         parts = np.split(self._refusals[order], starts[1:]) if len(numbers) else []
@@ -430,7 +433,7 @@ def intervals(fits: Fits) -> list[Interval]:
 
 
 def explained(refused: Refused) -> Duplicate | Refusal:
-    """Convert a violation to the form of `checker.lock.sweep`, keeping only the tokens that explain it."""
+    """Convert a violation to the result type of `checker.lock.sweep`, keeping only the tokens that explain it."""
     lock = refused.lock
     if refused.duplicate is not None:
         one, other = lock.operations(refused.duplicate)

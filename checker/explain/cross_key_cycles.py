@@ -109,7 +109,7 @@ class _Paths:
     def between(self, moment: Node, upper: Operation, lower: Operation) -> list[Edge]:
         """Return the cycle for a grant start or end that must lie before `upper` ends and after `lower` starts.
 
-        That is impossible, because the operation `upper` ended before `lower` began.
+        That is impossible, because the operation `upper` ended before the operation `lower` began.
         """
         low, high = _bounded(lower, last=True), _bounded(upper, last=False)
         end, begin = Node("end", upper.index), Node("invoke", lower.index)
@@ -178,7 +178,7 @@ class _Paths:
 
 
 def _bounded(operation: Operation, *, last: bool) -> Node:
-    """Return the grant start or end that an operation bounds.
+    """Return the graph node, a grant's start or end, whose time the operation's result constrains.
 
     With `last`, it is the last one that the operation bounds from below; otherwise the first that it bounds from above.
     """

@@ -345,7 +345,7 @@ class _Search:
         return None
 
     def _lowered(self, place: int, found: dict[tuple[int, int], Bound]) -> None:
-        """Record in `found` the upper bounds that follow from the latest grant starts and ends of one key."""
+        """Add to `found` the upper bounds that one key's linearization imposes on other grants' starts and ends."""
         key = self._keys[place]
         sweep = key.sweep
         for moment, (top, limit) in enumerate(zip(sweep.tops, sweep.limits, strict=False)):
@@ -402,7 +402,7 @@ class _Search:
 
 
 def _first_lower(limits: Sequence[Bound], sweep: Sweep) -> int | None:
-    """Return the index of the first grant start or end that exceeds its limit or is unchecked; None if none is."""
+    """Return the index of the first grant start or end that must be rechecked against its limit; None if none must."""
     for moment, (limit, top) in enumerate(zip(limits, sweep.tops, strict=False)):
         if limit.gap < top.latest:
             return moment

@@ -44,7 +44,7 @@ class Hold(NamedTuple):
     shared: bool = False
 
     def over(self, begun: Moment) -> Moment:
-        """Return the earliest moment at which the hold can end, if it began at `begun`."""
+        """Return the earliest moment at which the client can stop holding the lock, if it was granted at `begun`."""
         end = self.given_up
         for since, length in self.leases:
             start = max(since, begun)

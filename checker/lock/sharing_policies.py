@@ -100,7 +100,7 @@ def _free(place: Slot) -> Moment:
 
 
 def no_later(one: Places, other: Places) -> bool:
-    """Return whether every slot of `one` becomes free no later than the same slot of `other`."""
+    """Return whether every holder slot in the lock state `one` becomes free no later than in `other`."""
     return all(mine.free <= theirs.free for mine, theirs in zip(one, other, strict=True))
 
 

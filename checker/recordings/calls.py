@@ -69,5 +69,5 @@ class Recording:
     matched: Mapping[str, int] = field(default_factory=dict)
 
     def to_wall(self, writer: int) -> int:
-        """Return the nanoseconds to add to a writer's times for wall-clock time."""
+        """Return the offset (ns) that converts a recorded process's timestamps to wall-clock time."""
         return self.clocks[self.writers[writer].clock].to_wall

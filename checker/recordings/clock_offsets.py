@@ -88,7 +88,7 @@ def _first_free(keys: Sequence[tuple[Sequence[WorkInterval], Sequence[WorkInterv
 def _meeting(
     own: Sequence[WorkInterval], others: Sequence[WorkInterval], shift: int, direction: int
 ) -> tuple[int | None, int]:
-    """Find the first overlap between `own`, moved earlier by `shift` ns, and `others`.
+    """Find the first overlap between one host's lock holds, `own`, shifted `shift` ns earlier, and `others`.
 
     Return the nearest shift in `direction` that separates that pair (None if nothing overlaps), and the number of holds
     compared.

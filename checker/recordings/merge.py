@@ -134,7 +134,7 @@ def _ends(recording: Recording) -> dict[str | None, tuple[int, int | None]]:
 
 
 def _lanes(calls: Iterable[Call]) -> list[list[Call]]:
-    """Split each client's calls into sequences without overlap, using the first sequence that is free."""
+    """Split each client's calls into as few non-overlapping sequences as needed, one per history process."""
     clients: dict[tuple[int, int], list[Call]] = {}
     for call in sorted(calls, key=lambda call: call.began):
         clients.setdefault((call.writer, call.by), []).append(call)

@@ -61,7 +61,7 @@ def pairs(done: Sequence[WorkInterval], recording: Recording, apart_ns: int | No
 def _unreleased(
     done: Sequence[WorkInterval], recording: Recording, apart_ns: int | None, error: float
 ) -> Iterator[Pair]:
-    """Yield each unreleased grant with an adjacent one that it would overlap if it lasted as long as it may have."""
+    """Yield each grant without a recorded release, paired with an adjacent grant that it may have overlapped."""
     for earlier, later in pairwise(done):
         for first, second in ((earlier, later), (later, earlier)):
             if first.possible_end is None:

@@ -383,7 +383,7 @@ class FifoQueue(Model):
 
 
 class KeyValue(Model):
-    """One key's string, initially empty: `put v`, `append v`, `get` -> the whole string."""
+    """The string stored under one key, initially empty: `put v`, `append v`, `get` -> the whole string."""
 
     initial = ""
     functions = frozenset({"get", "put", "append"})

@@ -112,8 +112,7 @@ class Joint:
         return shown and one.token == other.token and one.key != other.key
 
     def _concerned(self, step: Step) -> str:
-        """Return the key that an edge belongs to: its operation's for `leave` and `effect`, and otherwise its
-        token's."""
+        """Return the key that an edge belongs to: its operation's for `leave` and `effect`, otherwise its token's."""
         points = (step.before, step.after)
         moments = [self._key_of.get(of) for what, of in points if what in ("enter", "exit")]
         events = [self._by_index[of].key for what, of in points if what in ("invoke", "end") and of in self._by_index]

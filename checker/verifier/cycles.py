@@ -188,7 +188,7 @@ class Key:
         return operation
 
     def _number(self, event: Point) -> int:
-        """Return the sort position of an event or a time."""
+        """Return the sort key of a graph node that is an event or a time."""
         if event[0] == "time" and self._time is not None:
             return self._time.clock.last(event[1] - 1) + 1
         if event[0] == "end":
@@ -210,7 +210,7 @@ class Key:
         return (token, what == "exit") if what in ("enter", "exit") and token in self._tokens else None
 
     def _effect(self, step: Step) -> bool:
-        """Return whether the operation at one end of the edge really bounds the grant start or end at the other."""
+        """Return whether an `effect` edge is justified: its operation really bounds that grant's start or end."""
         before = step.before[0] == "invoke"
         operation = self._operation(step.before, "invoke") if before else self._operation(step.after, "end")
         what, token = step.after if before else step.before

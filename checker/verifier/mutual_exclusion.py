@@ -216,7 +216,7 @@ def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -
 
 
 def _owners(move: Operation, grants: Sequence[Operation]) -> Sequence[Operation]:
-    """Return the grants that a release or renewal refers to.
+    """Return the grants that a release or renewal may refer to.
 
     If its token was granted more than once, prefer the earlier grants, and among those the caller's own.
     """

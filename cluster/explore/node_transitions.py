@@ -36,7 +36,7 @@ LONG_AGO = -TIMING.election
 
 
 def _longest(below: int) -> int:
-    """Pick the longest election timeout, so that only the explorer starts elections."""
+    """Choose the longest election timeout, so that elections start only when the model checker fires them."""
     return below - 1
 
 
@@ -150,7 +150,7 @@ class Nodes:
         return self._input(state, ("gone", number), lambda core: core.gone(NOW, number))
 
     def silence(self, state: int) -> Step:
-        """Let the leader be silent for long enough that the node will vote again."""
+        """Advance the node past the point at which it has heard from no leader for long enough to grant votes."""
         return self._input(state, "silence", _silence)
 
     def timeout(self, state: int) -> Step:

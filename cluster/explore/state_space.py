@@ -229,8 +229,11 @@ class Space:
                 yield from self._client_events(state, number, used)
 
     def _asked_to_vote(self, state: State, node: int) -> bool:
-        """Return whether a vote request is next on a link to `node`. Leader silence matters only then, so deferring it
-        loses no states."""
+        """Return whether the next message on some link to `node` is a vote request.
+
+        Only then does it matter whether the node has recently heard from its leader, so modelling that only then loses
+        no states.
+        """
         for other in range(self.bounds.nodes):
             waiting = self.waiting(state, other, node) if other != node else ()
             if waiting and isinstance(self.nodes.messages[waiting[0]], VoteRequest):
@@ -255,7 +258,10 @@ class Space:
     # ---- transitions
 
     def step(self, state: State, event: Event) -> State | None:
-        """Return the next state, or None if it exceeds `in_flight`. Raises InvariantError."""
+        """Return the state after an event, or None if it would exceed the bound on messages in flight.
+
+        Raises InvariantError.
+        """
         after = list(state)
         name, a, b = event
         try:

@@ -83,7 +83,7 @@ class Progress:
         return appends
 
     def heartbeat(self, term: int, log: RaftLog, commit: int, round: int) -> Append:
-        """Return an empty append. During a snapshot transfer it matches any follower log."""
+        """Return an AppendEntries without entries. During a snapshot transfer it is built to match any follower log."""
         if self.install is not None:
             return Append(term, 0, 0, (), 0, round)
         return self._append(term, log, commit, round, self.next - 1)

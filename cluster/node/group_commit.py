@@ -19,7 +19,10 @@ from cluster.node.storage import Storage
 
 
 class WriteRequest(NamedTuple):
-    """A batch of writes (None if only the order matters), and the messages to send once it is durable."""
+    """One unit of work for the disk thread: a batch to write, and the messages to send once it is durable.
+
+    The batch is None if the messages only have to wait for earlier writes.
+    """
 
     batch: Batch | None
     sends: list[tuple[str, PeerMessage]]

@@ -197,7 +197,7 @@ class Sessions:
                     self._wake_at(asked.deadline)
                     self.reply(client, GrantedTo(id, token))
                 case Granted():
-                    self._finish(client, Unknown(id, "the grant was taken back, or its lease is over"))
+                    self._finish(client, Unknown(id, "the grant was revoked, or its lease has expired"))
                 case Released():
                     self._finish(client, Done(id))
                 case GrantRejected():
@@ -211,7 +211,7 @@ class Sessions:
         if asked.deadline is None:
             return False
         holds = asked.token == ack.token == table.holder(asked.request.key)  # type: ignore[union-attr]
-        why = "the grant was taken back, or its lease is over"
+        why = "the grant was revoked, or its lease has expired"
         self._finish(client, Confirmed(ack.id) if holds else Unknown(ack.id, why))
         return True
 

@@ -281,7 +281,7 @@ class Raft:
         self._unsaved.whole_log()
 
     def collect(self) -> RaftOutput:
-        """Return the outputs accumulated since the last call."""
+        """Return the messages to send and the state to persist that have accumulated since the last call."""
         if self.role is LEADER:
             last = self.log.last_index
             for name, peer in self.peers.items():

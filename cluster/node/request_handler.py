@@ -389,7 +389,7 @@ class RequestHandler:
         if grant is None or grant.token != token:
             owned = self.owners.by_token.get(token)
             if owned is None or self.holder(owned.key) != token:
-                self._answer(caller, Unknown(caller.id, "the grant was taken back, or its lease is over"))
+                self._answer(caller, Unknown(caller.id, "the grant was revoked, or its lease has expired"))
             return  # otherwise it is an earlier leader's grant, and the client's node decides
         del self._unacknowledged[caller]
         if self.owners.is_open(token) and self.holder(grant.key) == token:
@@ -402,7 +402,7 @@ class RequestHandler:
         """Confirm the grant to the client if it still holds the lock."""
         id = grant.caller.id
         holds = self.holder(grant.key) == grant.token
-        why = "the grant was taken back, or its lease is over"
+        why = "the grant was revoked, or its lease has expired"
         self._answer(grant.caller, Confirmed(id) if holds else Unknown(id, why))
 
     def _change(self, caller: Caller, node: str, members: Members, *, gone: bool) -> None:

@@ -43,7 +43,10 @@ def _secret_of_the_run() -> str:
 
 
 class Lockd:
-    """`lockd`, or its mutant `mutant`. Raises ValueError for an unknown mutant."""
+    """The system definition for `lockd`, or for the broken variant named `mutant`.
+
+    Raises ValueError if it is unknown.
+    """
 
     tokens_span_keys = True
     promises = MappingProxyType({"tokens": "all-keys", "survives": ["restart", "failover", "minority"], "fair": True})

@@ -76,7 +76,7 @@ class ZooKeeper(Server):
         return shell(START, data, node.id.lstrip("n"), config, self.classes, *command)
 
     def helper(self, name: str) -> str:
-        """Return a helper's path, preferring an Apache distribution on PATH to Debian's jar, as `START` does."""
+        """Return the path of a helper program or jar, preferring an Apache distribution on PATH to Debian's package."""
         script = program_here("zkServer.sh") if name == DEBIAN_JAR else None
         jars = sorted(Path(script).resolve().parents[1].glob("lib/zookeeper-[0-9]*.jar")) if script else ()
         return str(jars[0]) if jars else name

@@ -144,7 +144,7 @@ async def test_a_crash_loop_kills_again_and_again_and_leaves_the_node_running(ar
     assert await arena.place.state("n3") is ProcessState.RUNNING
     kills, _, rest = arena.event("f1", "healed")["evidence"].partition(" kills")
     assert int(kills) >= 3
-    assert "n3 runs" in rest
+    assert "n3 is running again" in rest
 
 
 async def test_a_kill_in_a_crash_loop_takes_the_node_over(arena: Arena, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -30,7 +30,7 @@ SHOWN_MAX = 40
 
 @dataclass(slots=True)
 class _Growth:
-    """The reads of a string between two puts, and the written `pieces` that make up the longest read.
+    """The reads of a string between two puts, and the put and appended values (`pieces`) in the longest read.
 
     `root` is the put that they start from; None at the start of the history.
     """
@@ -71,11 +71,14 @@ def _subsets(pieces: Sequence[str]) -> Iterator[frozenset[str]]:
 
 
 def _all_of(refused: Sequence[Contradiction], among: Sequence[Call] = ()) -> Contradiction:
-    """Merge the contradictions found for each choice of writers: the first one's reason, with the calls of all."""
+    """Merge several contradictions into one, with the first one's reason and the calls of all.
+
+    Each comes from a different guess at which call wrote a value that was written more than once.
+    """
     if len(refused) == 1:
         return refused[0]
     calls = [call for one in refused for call in one.calls]
-    return Contradiction.of(f"{refused[0].reason}, whichever call wrote each repeated piece", *calls, *among)
+    return Contradiction.of(f"{refused[0].reason}, whichever call wrote each repeated value", *calls, *among)
 
 
 class _Texts:
@@ -98,7 +101,10 @@ class _Texts:
         return self._read(reads) or self._judge_all()
 
     def _read(self, reads: Sequence[Call]) -> Contradiction | None:
-        """Group the reads by the put that they grew from, and split them into pieces. Return any contradiction."""
+        """Group the reads by the put that they start with, and split each into the values appended after it.
+
+        Return a contradiction if that is impossible.
+        """
         by_root: dict[str, _Growth] = {}
         for call in reads:
             text = call.result or ""
@@ -122,7 +128,7 @@ class _Texts:
         return None
 
     def _piece(self, text: str, start: int) -> str | None:
-        """Return the written piece that occurs in `text` at offset `start`, if any."""
+        """Return the put or appended value that occurs in `text` at offset `start`, if any."""
         parts = (text[start : start + length] for length in self._lengths)
         return next((part for part in parts if part in self._writers), None)
 
@@ -158,9 +164,9 @@ class _Texts:
         return None
 
     def _judge_all(self) -> bool | Contradiction | None:
-        """Return True if the reads fit some choice of writers for repeated pieces; else a contradiction.
+        """Try every way to attribute repeated values to their writers. Return True if the reads fit one of them.
 
-        Return None if this cannot be decided.
+        Otherwise return a contradiction, or None if this cannot be decided.
         """
         known: dict[Place, Call] = {}
         unseen: list[Call] = []

@@ -28,7 +28,7 @@ class EtcdLockService:
 
 
 class OneLease(EtcdLockService):
-    """Uses one lease for all its locks."""
+    """Attaches all of a client's locks to one etcd lease."""
 
     lease = functools.cache(EtcdLockService.lease)
 
