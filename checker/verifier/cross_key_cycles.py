@@ -119,4 +119,6 @@ class Joint:
         for name in (*events, *moments) if step.rule in ("leave", "effect") else (*moments, *events):
             if name is not None:
                 return name
-        raise InvalidEdgeError(f"the edge from {describe_point(step.before)} to {describe_point(step.after)} belongs to no key")
+        raise InvalidEdgeError(
+            f"the edge from {describe_point(step.before)} to {describe_point(step.after)} belongs to no key"
+        )

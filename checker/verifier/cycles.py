@@ -110,7 +110,9 @@ def _follow(path: Sequence[Step], end: Point) -> None:
                 f"an edge ends at {describe_point(one.after)}, but the next starts at {describe_point(other.before)}"
             )
     if path[-1].after != end:
-        raise InvalidEdgeError(f"a path of the proof ends at {describe_point(path[-1].after)}, not at {describe_point(end)}")
+        raise InvalidEdgeError(
+            f"a path of the proof ends at {describe_point(path[-1].after)}, not at {describe_point(end)}"
+        )
 
 
 def describe_point(point: Point) -> str:
