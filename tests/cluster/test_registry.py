@@ -32,7 +32,7 @@ def test_a_module_of_the_users_own_is_found() -> None:
         ("tests.cluster.nowhere:Thing", "there is no module tests.cluster.nowhere; it has to be in the scenario's"),
         ("tests.cluster.standin:Thing", "module tests.cluster.standin has no Thing"),
         ("tests.cluster.standin:ask", "can't be instantiated with no arguments"),
-        (":Thing", "no system"),
+        (":Thing", "unknown system"),
     ],
 )
 def test_what_cannot_be_found_is_said(name: str, says: str) -> None:

@@ -144,7 +144,7 @@ def test_a_node_that_goes_on_with_damaged_data_keeps_it(tmp_path: Path) -> None:
 
 def test_no_file_of_that_name(tmp_path: Path) -> None:
     events = run(tmp_path, [fault("disk-flip", "one", file="*.db")])
-    assert "has no file *.db" in told(events, "skipped")
+    assert "has no non-empty file that matches *.db" in told(events, "skipped")
 
 
 def test_old_data_comes_back(tmp_path: Path) -> None:

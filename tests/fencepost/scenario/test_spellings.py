@@ -83,7 +83,7 @@ def test_how_a_file_was_saved_changes_nothing(tmp_path: Path, content: bytes) ->
 @pytest.mark.parametrize(
     ("plain", "written", "says"),
     [
-        ("90s", "1:30", "5: time_limit: found '1:30'; .* hours or minutes"),
+        ("90s", "1:30", "5: time_limit: found '1:30'; .*hours or minutes"),
         ("90s", "1M", "minutes or months"),
         ("90s", "90", "found '90'; expected a number with a unit"),
         ("seed: 7", "seed: 1,000", "without digit separators"),
