@@ -37,7 +37,7 @@ def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
         (nemesis, "STEP_BUDGET_S", PATIENCE_S),
         (nemesis, "HEAL_BUDGET_S", PATIENCE_S),
         (nemesis, "CONFIRM_BUDGET_S", PATIENCE_S),
-        (triggers, "MOMENT_BUDGET_S", EVIDENCE_S),
+        (triggers, "TRIGGER_BUDGET_S", EVIDENCE_S),
         (targets.find_leader, "__defaults__", (EVIDENCE_S,)),
         (link_probes.Probes.times, "__defaults__", (ANSWER_S, None)),
         (link_probes, "HEAL_BUDGET_S", EVIDENCE_S),
