@@ -19,7 +19,7 @@ from types import MappingProxyType
 from cluster.places.base import Capability
 from nemesis import kinds
 from nemesis.kinds import KINDS, RANDOM, TargetType, Value
-from nemesis.spec import CLIENT_TARGETS, FOR_NS_MIN, SHAPES, TARGETS, FaultSpec, first_start_ns, validate
+from nemesis.spec import CLIENT_TARGETS, FOR_NS_MIN, SHAPES, TARGETS, FaultSpec, first_start_ns, fits, validate
 
 MS = 1_000_000
 
@@ -54,7 +54,7 @@ def expand(
             continue
         draws = random.Random(f"{seed}/random/{spec}/{seen[spec]}")
         seen[spec] += 1
-        on = _kinds_on(spec, draws, capabilities)
+        on = _kinds_on(spec, draws, capabilities, nodes)
         if not on:  # no kind is supported here; validation reports that
             continue
         intensity = draws.uniform(0.5, 1.5)
@@ -69,11 +69,15 @@ def expand(
     return tuple(expanded)
 
 
-def _kinds_on(spec: FaultSpec, draws: random.Random, capabilities: Collection[Capability]) -> list[str]:
+def _kinds_on(
+    spec: FaultSpec, draws: random.Random, capabilities: Collection[Capability], nodes: Sequence[str]
+) -> list[str]:
     named = dict(spec.options).get("kinds")
     pool = [str(name) for name in named] if isinstance(named, tuple) else [k for k in KINDS if k not in ONLY_WHEN_NAMED]
     usable = [kind for kind in pool if KINDS[kind].needs is None or KINDS[kind].needs in capabilities]
-    return [kind for kind in usable if draws.random() < 0.5] or draws.sample(usable, min(1, len(usable)))
+    drawn = [kind for kind in usable if draws.random() < 0.5]
+    fitting = [kind for kind in usable if fits(kind, nodes)]
+    return drawn if any(kind in fitting for kind in drawn) else draws.sample(fitting, min(1, len(fitting)))
 
 
 def _starts(spec: FaultSpec, time_limit_ns: int) -> Iterator[int]:

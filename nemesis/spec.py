@@ -76,7 +76,7 @@ SHAPES: Mapping[str, ShapeRule] = MappingProxyType(
     }
 )
 
-#: With these capabilities, clients have their own hosts and cuts may name them.
+#: With these capabilities, each client has its own links and cuts may name them.
 CLIENTS_WITH_LINKS = frozenset({Capability.HAVE_CLIENT_PROCESSES, Capability.HOST_CLIENTS})
 
 #: The named client targets. "holder" selects a client that holds a lock.
@@ -124,6 +124,17 @@ class FaultSpec:
     @property
     def uses_signals(self) -> bool:
         return bool(self.id or self.waits_for or self.until)
+
+    @property
+    def linked_clients(self) -> list[str]:
+        """The clients that `cuts` names."""
+        return sorted({end for link in self.cuts or () for end in link if CLIENT.fullmatch(end)})
+
+    @property
+    def named_kinds(self) -> tuple[str, ...]:
+        """The `kinds` of a random fault."""
+        named = dict(self.options).get("kinds")
+        return tuple(map(str, named)) if isinstance(named, tuple) else ()
 
     def given(self) -> dict[str, Value]:
         """Return the options with defaults filled in."""
@@ -176,7 +187,11 @@ def validate(
     the system's port names and `files` a node's file names; each is None if unknown. `roles` lists the system's node
     roles.
     """
-    if spec.cuts is not None and clients and CLIENTS_WITH_LINKS.issubset(capabilities):
+    client_links = CLIENTS_WITH_LINKS.issubset(capabilities)
+    if spec.linked_clients and not client_links:
+        remedy = "links between nodes: only the clients of a `library`, at local or docker, have their own links"
+        return [Problem("cuts", f"a link of {_listing(spec.linked_clients)}", remedy)]
+    if spec.cuts is not None and clients and client_links:
         nodes = [*nodes, *(f"client-{number}" for number in range(clients))]
     kind = KINDS.get(spec.fault)
     if kind is None:
@@ -193,6 +208,9 @@ def validate(
     else:
         problems += _AIMED[kind.aims](spec, nodes, clients)
     problems += _option_problems(spec, kind, capabilities, lacking)
+    if spec.named_kinds and all(name in KINDS and not fits(name, nodes) for name in spec.named_kinds):
+        found = f"only faults that need more than {counted(len(nodes), 'node')}"
+        problems.append(Problem("kinds", found, "more nodes, or a fault such as kill or pause"))
     problems += _trigger_problems(spec)
     problems += _signal_problems(spec)
     port = spec.given().get("port")
@@ -205,11 +223,18 @@ def validate(
     return problems + _time_problems(spec, time_limit_ns)
 
 
+def fits(fault: str, nodes: Sequence[str]) -> bool:
+    """Return whether the cluster is large enough for a kind of fault. Links to clients do not count."""
+    kind = KINDS[fault]
+    return len(nodes) >= (2 if kind.aims is TargetType.LINKS else kind.nodes_min)
+
+
 def _link_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | None) -> list[Problem]:
     """Validate a link fault. A partition needs a shape; other kinds may give just a target, meaning all its links."""
     if spec.fault != PARTITION and spec.shape is None and spec.cuts is None:
         if len(nodes) < 2:
-            return [Problem("fault", f"{spec.fault} with 1 node", "at least 2 nodes: one alone has no links")]
+            remedy = "at least 2 nodes, or the link of a library's client: `cuts: [[client-0, n1]]`"
+            return [Problem("fault", f"{spec.fault} with 1 node", remedy)]
         return _node_problems(spec, nodes, clients)
     return _shape_problems(spec, nodes)
 
@@ -350,9 +375,7 @@ def _option_problems(
         found = f"both {' and '.join(chosen)}" if chosen else f"none of {_listing(kind.one_of)}"
         yield Problem(chosen[1] if chosen else "fault", found, f"one of {_listing(kind.one_of)}")
     if spec.fault == RANDOM:
-        drawn = given.get("kinds") or ()
-        assert isinstance(drawn, tuple)
-        for name in map(str, drawn):
+        for name in spec.named_kinds:
             wanted = KINDS[name].needs if name in KINDS else None
             if name not in KINDS or name == RANDOM:
                 yield Problem("kinds", repr(name), f"some of {_listing([other for other in KINDS if other != RANDOM])}")

@@ -245,8 +245,8 @@ class Process(Protocol):
 
 @runtime_checkable
 class HostsClients(Protocol):
-    """A place that gives each client process its own host. After `add_client`, a `Link` may name the client, so
-    `set_cuts`, `shape_links` and `reset_links` apply to it as to a node."""
+    """A place that gives each client process its own host, or its own proxies. After `add_client`, a `Link` may name
+    the client, so `set_cuts`, `shape_links` and `reset_links` apply to it as to a node."""
 
     async def add_client(self, client: str) -> Mapping[str, Address]:
         """Create the client's host, after `start`. Return its address for each node. Raises PlaceError."""

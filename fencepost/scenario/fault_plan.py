@@ -70,4 +70,6 @@ def plan(scenario: Scenario) -> tuple[Planned, ...]:
 def needs(scenario: Scenario) -> frozenset[Capability]:
     """Return the capabilities that the scenario's faults require."""
     wanted = {kinds.needs(fault.fault, dict(fault.options)) for fault in faults(scenario)}
+    if any(fault.linked_clients for fault in scenario.nemesis):
+        wanted.add(Capability.HOST_CLIENTS)
     return frozenset(need for need in wanted if need is not None)

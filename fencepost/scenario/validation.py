@@ -25,7 +25,7 @@ from cluster.systems.server import Server, has_client
 from fencepost.scenario import adapters, dependency_validation, deployments, fault_plan, step_validation
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.yaml_document import choice
-from nemesis.kinds import WIRE_FAULTS
+from nemesis.kinds import LOSE_REPLY, WIRE_FAULTS
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import FaultSpec, first_start_ns, validate
 from workloads import kinds
@@ -56,6 +56,7 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
     yield from _workload(scenario)
     yield from _usage(scenario)
     yield from _faults(scenario)
+    yield from _client_links(scenario)
     for problem in dependency_validation.problems(scenario):
         yield RuleViolation(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
     yield from _coverage(scenario)
@@ -309,6 +310,18 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
         for problem in validate(spec, nodes, scenario.time_limit_ns, capabilities, *known):
             rests_on = (path, "nodes", "time_limit", "place")
             yield RuleViolation(f"{path}.{problem.field}", problem.found, problem.remedy, rests_on)
+
+
+def _client_links(scenario: Scenario) -> Iterator[Complaint]:
+    """Reject faults on clients' links if the clients connect through the harness's proxies, which replace those."""
+    linked = [position for position, spec in enumerate(scenario.nemesis) if spec.linked_clients]
+    if not linked:
+        return
+    named = {kind for spec in scenario.nemesis for kind in (spec.fault, *spec.named_kinds)}
+    proxied = sorted(named & {LOSE_REPLY, *WIRE_FAULTS}) or (["`wire: true`"] if scenario.workload.wire else [])
+    for position in linked if proxied else ():
+        found = f"a client's link together with {proxied[0]}"
+        yield Complaint(f"nemesis[{position}].cuts", found, "one of them: each needs its own route for the clients")
 
 
 def resolved(scenario: Scenario, faults: Sequence[FaultSpec]) -> Scenario:

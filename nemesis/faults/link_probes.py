@@ -6,8 +6,9 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import TypeVar
 
-from cluster.places.base import CutsPorts, Link, Place, PortCut, ProcessState
+from cluster.places.base import CutsPorts, DetectsProxyBypass, Link, Place, PortCut, ProcessState
 from nemesis.faults.cut_links import CutLinks
+from nemesis.injector import Skipped
 
 T = TypeVar("T")
 
@@ -62,6 +63,11 @@ class Probes:
             return await self._place.probe_link(link, timeout_s)
         assert isinstance(self._place, CutsPorts), "validation rejects this fault for this place"
         return await self._place.probe_port(PortCut(link, port), timeout_s)
+
+    async def require_no_bypass(self, links: Iterable[Link]) -> None:
+        """Raise Skipped if traffic bypasses the proxies of these links, which probes cannot show."""
+        if isinstance(self._place, DetectsProxyBypass) and (around := await self._place.ways_around(links)):
+            raise Skipped(f"direct connections bypass the proxies of {listing(around)}")
 
     async def confirm_healed(self, links: Collection[Link], port: str | None = None) -> str:
         """Wait up to HEAL_BUDGET_S for probes to pass the links again, and describe the result."""

@@ -118,6 +118,7 @@ class ShapedLinks:
 
     async def apply(self, fault: Fault) -> str:
         links = links_of(fault.detail["cuts"])
+        await self._probes.require_no_bypass(links)
         if self.kind == kinds.DELAY:
             return await self._delay(fault, links)
         effect, what, became = _EFFECTS[self.kind]
@@ -188,6 +189,7 @@ class Resets:
 
     async def apply(self, fault: Fault) -> str:
         links = links_of(fault.detail["cuts"])
+        await self._probes.require_no_bypass(links)
         count = self._counts[fault.id] = await _capable(self._place).reset_links(links)
         if count == 0:
             raise Skipped(f"there was no connection to reset on the fault's {counted(len(links), 'link')}")

@@ -5,8 +5,9 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from cluster.places.base import DetectsProxyBypass, Link, Place
+from cluster.places.base import Link, Place
 from cluster.plurals import counted
+from cluster.systems.base import MAIN_PORT
 from nemesis.faults.background_tasks import Background, sleep_random
 from nemesis.faults.cut_links import CutLinks
 from nemesis.faults.link_probes import Probes, listing
@@ -53,12 +54,8 @@ class Partitions:
         leaks = await self._probes.passing(provable, timeout_s, port)
         if leaks:
             raise Skipped(f"a probe still passed {listing(leaks)} after the cut")
-        if (
-            port is None
-            and isinstance(self._place, DetectsProxyBypass)
-            and (around := await self._place.ways_around(links))
-        ):
-            raise Skipped(f"the nodes bypass the proxies on {listing(around)}, so these links cannot be cut")
+        if port in (None, MAIN_PORT):
+            await self._probes.require_no_bypass(links)
         return (
             f"probes passed {listing(provable)} before the cut, and now time out after {timeout_s * 1000:.0f} ms;"
             f" {counted(len(links), 'link')} cut"

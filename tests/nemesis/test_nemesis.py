@@ -101,9 +101,7 @@ async def test_a_partition_that_nodes_have_a_way_around_is_no_partition(tmp_path
         address = arena.place.address("n2")
         assert await ask(arena.place.address("n1"), f"befriend {address.host} {address.port}", PATIENCE_S) == "done"
         await arena.nemesis([past, cut]).run()
-        assert arena.event("f1", "skipped")["reason"] == (
-            "the nodes bypass the proxies on n2->n1, so these links cannot be cut"
-        )
+        assert arena.event("f1", "skipped")["reason"] == "direct connections bypass the proxies of n2->n1"
         assert arena.actions("f2") == ["inject", "injected", "heal", "healed"]
     finally:
         await arena.place.close()

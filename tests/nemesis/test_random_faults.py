@@ -55,6 +55,11 @@ def test_only_what_the_place_can_do_is_drawn() -> None:
     assert {spec.fault for spec in drawn} == {"kill", "stop", "crash-loop", "client-pause"}
 
 
+def test_a_single_node_gets_faults_with_every_seed() -> None:
+    able = [Capability.CUT_LINKS, Capability.SHAPE_LINKS, Capability.KILL]
+    assert all(expand([RANDOM_THROUGHOUT], seed, ["n1"], LIMIT, able, 2) for seed in range(100))
+
+
 def test_other_faults_stay_as_they_are() -> None:
     kill = FaultSpec("kill", "one", at_ns=0, for_ns=1_000 * MS)
     assert expand([kill, RANDOM_THROUGHOUT], 1, NODES, LIMIT)[0] == kill

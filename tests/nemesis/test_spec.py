@@ -45,6 +45,8 @@ CUT = FaultSpec("partition", shape="one", at_ns=SECOND, for_ns=SECOND)
         (replace(CUT, target="majority"), 3, "target", "'majority' for the shape one one of one, leader, follower"),
         (replace(CUT, target=("n1", "n2")), 3, "target", "2 of 3 nodes for the shape one a list of at most 1"),
         (replace(CUT, shape="majority-minority", target=("n1", "n2", "n3")), 3, "target", "a list of at most 2"),
+        (replace(CUT, fault="stall", shape=None), 1, "fault", "cuts: [[client-0, n1]]"),
+        (replace(CUT, fault="random", shape=None, options=(("kinds", ("delay",)),)), 1, "kinds", "more than 1 node"),
         (replace(CUT, shape=None, cuts=()), 3, "cuts", "no link"),
         (replace(CUT, shape=None, cuts=(("n1", "n4"),)), 3, "cuts", "no node n4 in this cluster"),
         (replace(CUT, shape=None, cuts=(("n1", "n1"),)), 3, "cuts", "a link from n1 to itself"),

@@ -14,28 +14,44 @@ Cuts expire unless they are renewed (`cluster.places.agents.agent_client`). Ever
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import secrets
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
+
+import psutil
 
 from cluster.errors import PlaceError
 from cluster.places.agents.agent_client import Agents
-from cluster.places.base import SHAPING, Capability, Clock, ClockOffset, ClockSetting, ProcessState, usable
+from cluster.places.base import (
+    SHAPING,
+    Capability,
+    Clock,
+    ClockOffset,
+    ClockSetting,
+    Link,
+    Process,
+    ProcessState,
+    usable,
+)
 from cluster.places.docker import engine as docker_engine
 from cluster.places.docker import image_build
+from cluster.places.docker.client_links import ClientLinks
 from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.engine import Engine
 from cluster.places.docker.networks import Networks
 from cluster.places.docker.node_base import ContainerNode
-from cluster.places.links import LinkDelegation
+from cluster.places.links import LinkDelegation, Links
 from cluster.places.processes import vdso
 from cluster.places.processes.reaper import Reaper
-from cluster.systems.base import Address, System
+from cluster.systems.base import MAIN_PORT, Address, System
 
 SETTLE_BUDGET_S = 20.0
+#: The name of the agent's port, for probes that do not depend on the server's protocol.
+AGENT = "agent"
 
 N = TypeVar("N", bound=ContainerNode)
 
@@ -54,6 +70,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
             Capability.KILL,
             Capability.PAUSE,
             Capability.CUT_CLIENTS,
+            Capability.HOST_CLIENTS,
             Capability.SHAPE_LINKS,
             Capability.LOSE_PACKETS,
             *([Capability.TURN_WALL_CLOCKS] if vdso.supported() else []),
@@ -68,6 +85,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         self.run = secrets.token_hex(4)
         self._folder = folder.resolve()
         self._agents = Agents()
+        self._client_links: ClientLinks | None = None
         self._engine: Engine | None = None
         self._reaper = Reaper("cluster.places.docker.reaper", self.run, str(self._folder))
         self._nodes: dict[str, N] = {}
@@ -85,6 +103,10 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
                 raise PlaceError(f"the clean-up process could not be started: {problem}") from problem
             image = await engine.call("the image", image_build.ensure, engine.client, logger.info)
             await self._launch(Containers(engine, self.run, self._folder, image))
+            if Capability.HOST_CLIENTS in self._equipment:
+                nodes = {node: self.client_address(node) for node in self.nodes}
+                agents = {node: network.control for node, network in self._networks.by_node.items()}
+                self._client_links = ClientLinks(self._agents, {MAIN_PORT: nodes, AGENT: agents})
         except BaseException:
             await self.close()
             raise
@@ -128,8 +150,24 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         return self._node(node).log.read(offset)
 
     @property
-    def links(self) -> Agents:
-        return self._agents
+    def links(self) -> Links:
+        return self._client_links or self._agents
+
+    async def add_client(self, client: str) -> Mapping[str, Address]:
+        """Return the client's address for each node: a proxy if the run's faults name clients, else the node's own."""
+        if self._client_links is None:
+            return {node: self.client_address(node) for node in self.nodes}
+        return await self._client_links.add_client(client)
+
+    async def start_client(self, client: str, *argv: str, **options: Any) -> Process:
+        process = await asyncio.create_subprocess_exec(*argv, **options)
+        if self._client_links is not None:
+            with contextlib.suppress(psutil.NoSuchProcess):
+                self._client_links.processes[client] = psutil.Process(process.pid)
+        return process
+
+    async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
+        return () if self._client_links is None else await self._client_links.ways_around(links)
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         if not self._networks.direct or Capability.CUT_CLIENTS not in self._equipment:
@@ -158,6 +196,8 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         return f"the engine was stopped, or its containers were: those of {', '.join(ended)} are no longer up"
 
     async def close(self) -> None:
+        if self._client_links is not None:
+            self._client_links.close()
         await self._agents.close()
         engine = self._engine
         if engine is None:

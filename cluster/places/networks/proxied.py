@@ -125,7 +125,7 @@ class ProxiedNetwork:
         """Return the links whose nodes are connected directly instead of through a proxy."""
         wanted = list(links)
         hosts = sorted({host for link in wanted for host in link})
-        found = await asyncio.gather(*(asyncio.to_thread(_connections, self._started.get(host)) for host in hosts))
+        found = await asyncio.gather(*(asyncio.to_thread(connections, self._started.get(host)) for host in hosts))
         ends = dict(zip(hosts, found, strict=True))
         return [link for link in wanted if any((there, here) in ends[link.target] for here, there in ends[link.source])]
 
@@ -143,7 +143,7 @@ class ProxiedNetwork:
         await self._reaper.stop()
 
 
-def _connections(process: psutil.Process | None) -> set[tuple[Any, Any]]:
+def connections(process: psutil.Process | None) -> set[tuple[Any, Any]]:
     """Return the local and remote address of each TCP connection of the process and its descendants."""
     found: set[tuple[Any, Any]] = set()
     if process is not None:

@@ -67,20 +67,17 @@ SAMPLE = {("etcd", "local"), ("redis-sentinel", "docker")}
 DELAY_S = 0.1
 
 
-def faults(system, place):
-    """Return the scenario entry for each of FAULTS that applies. A single server has links to its clients only."""
+def faults(system):
+    """Return the scenario entry for each of FAULTS. A single server has links to its clients only."""
     nodes = node_names(systems.default_nodes(system))
     links = [list(link) for link in itertools.permutations(nodes, 2)]
-    entries = {
+    return {
         "delay": {"fault": "delay", "delay": f"{DELAY_S}s", "cuts": links or [["client-0", "n1"]]},
         "partition": {"fault": "partition", "cuts": links} if links else {"fault": "client-partition", "target": "all"},
         "kill": {"fault": "kill", "target": "all"},
         "pause": {"fault": "pause", "target": "all"},
         "clock": {"fault": "clock", "clock": "wall", "jump": "+1h", "target": "all"},
     }
-    if not links and place == "docker":
-        del entries["delay"]
-    return entries
 
 
 def cells():
@@ -142,7 +139,7 @@ class Observer:
 @pytest.mark.usefixtures("long_budgets")
 @pytest.mark.parametrize(("system", "place"), list(cells()))
 async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
-    entries = faults(system, place)
+    entries = faults(system)
     fields = {
         "library": CASES[system].library,
         "place": place,
@@ -188,9 +185,7 @@ async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
 
 def support_table():
     rows = [["system", *FAULTS], ["---"] * (len(FAULTS) + 1)]
-    for system in CASES:
-        where = ([place for place in PLACES if fault in faults(system, place)] for fault in FAULTS)
-        rows.append([f"`{system}`", *("both" if len(found) > 1 else f"`{found[0]}`" for found in where)])
+    rows += ([f"`{system}`", *("both" if fault in faults(system) else "no" for fault in FAULTS)] for system in CASES)
     return "".join(f"|{'|'.join(row)}|\n" for row in rows)
 
 

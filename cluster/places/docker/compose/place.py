@@ -22,12 +22,11 @@ from cluster.places.docker.compose import compose_cli, images, isolation, projec
 from cluster.places.docker.compose.compose_cli import Document
 from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.node_base import ContainerNode
-from cluster.places.docker.place_base import ContainerPlace
+from cluster.places.docker.place_base import AGENT, ContainerPlace
 from cluster.places.processes.reaper import MARK_VARIABLE
 from cluster.systems.base import Address, NodeUnreachable, System
 from cluster.systems.server import ask
 
-_AGENT = "agent"
 _SERVICE_LABEL = "com.docker.compose.service"
 
 
@@ -77,7 +76,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
     async def _launch(self, containers: Containers) -> None:
         pool = isolation.address_pool(self._project)
         self._networks = await networks.lay_out(
-            containers, self._agents, self._endpoints, {_AGENT: AGENT_PORT}, pool=pool, always_publish=False
+            containers, self._agents, self._endpoints, {AGENT: AGENT_PORT}, pool=pool, always_publish=False
         )
         await self._proxy_links()
         for node in self.nodes if Capability.CUT_CLIENTS in self._equipment else ():
@@ -128,7 +127,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
 
     async def probe_link(self, link: Link, timeout: float) -> bool:
         """Probe the target's agent, which shares its address, so the server's protocol does not matter."""
-        async with self._agents.probe_address(link, _AGENT) as address:
+        async with self.links.probe_address(link, AGENT) as address:
             try:
                 await ask(address, timeout, self._agents.ping(), until=b"\n")
             except NodeUnreachable:
