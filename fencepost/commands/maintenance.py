@@ -15,6 +15,7 @@ from fencepost.commands.app import EPILOG, AcceptOption, JsonOption, VerboseOpti
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.maintenance import cleanup as upkeep
 from fencepost.maintenance import doctor as doctors
+from fencepost.runs.interrupts import terminable
 from fencepost.scenario import hosts_file
 
 app = typer.Typer()
@@ -102,7 +103,10 @@ def build_image(
     base is built from Debian packages, with a notice.
     """
     client = docker_engine.connect()
-    image = image_build.build(client, print, from_packages=True) if from_packages else image_build.ensure(client, print)
+    with terminable():
+        image = (
+            image_build.build(client, print, from_packages=True) if from_packages else image_build.ensure(client, print)
+        )
     print(f"the node image is {image}")
     raise Finished(Exit.VALID)
 

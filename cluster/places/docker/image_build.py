@@ -9,9 +9,11 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
+import os
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import tarfile
 import tempfile
@@ -38,6 +40,8 @@ PACKAGES = ("python3", "iproute2", "iptables", "nftables")
 
 #: Making a base from packages takes about a minute; a mirror that doesn't answer must not take forever.
 MMDEBSTRAP_BUDGET_S = 900.0
+#: How long an interrupted mmdebstrap may take to unmount and delete its directory.
+MMDEBSTRAP_STOP_BUDGET_S = 60.0
 ERROR_LINES_MAX = 15
 
 #: The package versions in an image, as JSON.
@@ -163,20 +167,40 @@ def _import_packages(
     repository, _, tag = base.partition(":")
     with tempfile.TemporaryDirectory(prefix="fencepost-base-") as folder:
         archive = Path(folder) / "base.tar"
-        command = ["mmdebstrap", "--variant=minbase", f"--include={','.join(packages)}", release, str(archive)]
-        try:
-            done = subprocess.run(
-                command, capture_output=True, text=True, check=False, timeout=MMDEBSTRAP_BUDGET_S, cwd="/"
-            )
-        except subprocess.TimeoutExpired as problem:
-            raise PlaceError(f"mmdebstrap was not done within {MMDEBSTRAP_BUDGET_S:.0f} s") from problem
-        if done.returncode != 0:
-            tail = "\n".join(f"  {line}" for line in done.stderr.splitlines()[-ERROR_LINES_MAX:])
-            raise PlaceError(f"mmdebstrap failed:\n{tail}")
+        _mmdebstrap("--variant=minbase", f"--include={','.join(packages)}", release, str(archive))
         with explained("the base could not be imported"):
             told = json.dumps(_installed(archive, packages))
             changes = [f"LABEL {VERSIONS_LABEL}={shlex.quote(told)}"]
             client.api.import_image_from_file(str(archive), repository=repository, tag=tag, changes=changes)
+
+
+def _mmdebstrap(*arguments: str) -> None:
+    """Run mmdebstrap. Raises PlaceError.
+
+    It has mounts, which SIGKILL would leave behind. If interrupted, it gets SIGTERM and the time to remove them.
+    """
+    with tempfile.TemporaryFile("w+", errors="replace") as log:
+        process = subprocess.Popen(
+            ["mmdebstrap", *arguments],
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            cwd="/",
+            start_new_session=True,
+        )
+        try:
+            code = process.wait(MMDEBSTRAP_BUDGET_S)
+        except subprocess.TimeoutExpired as problem:
+            raise PlaceError(f"mmdebstrap was not done within {MMDEBSTRAP_BUDGET_S:.0f} s") from problem
+        finally:
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGTERM)
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(MMDEBSTRAP_STOP_BUDGET_S)
+        if code != 0:
+            log.seek(0)
+            tail = "\n".join(f"  {line}" for line in log.read().splitlines()[-ERROR_LINES_MAX:])
+            raise PlaceError(f"mmdebstrap failed:\n{tail}")
 
 
 def _installed(archive: Path, packages: Sequence[str]) -> dict[str, str]:
