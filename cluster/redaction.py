@@ -6,11 +6,8 @@ exception, in Compose's error output.
 
 from __future__ import annotations
 
-import contextlib
 import json
 import re
-from collections.abc import Iterable
-from pathlib import Path
 from urllib.parse import quote
 
 MASK = "***"
@@ -46,10 +43,30 @@ def redact_bytes(data: bytes) -> bytes:
     return redact(data.decode(errors="surrogateescape")).encode(errors="surrogateescape")
 
 
-def redact_files(paths: Iterable[Path]) -> None:
-    """Mask secrets in logs that other processes wrote directly."""
-    for path in paths if _spellings else ():
-        with contextlib.suppress(FileNotFoundError):
-            content = path.read_bytes()
-            if (masked := redact_bytes(content)) != content:
-                path.write_bytes(masked)
+def active() -> bool:
+    """Return whether any secret is registered."""
+    return bool(_spellings)
+
+
+class StreamRedactor:
+    """Masks secrets in a stream, where one may span several chunks."""
+
+    def __init__(self) -> None:
+        self._pending = b""
+
+    def feed(self, chunk: bytes) -> bytes:
+        """Return the masked data that is safe to store. A possible start of a secret waits for the next chunk."""
+        data = self._pending + chunk
+        secrets = [spelling.encode(errors="surrogateescape") for spelling in _spellings]
+        starts = (len(data) - size for one in secrets for size in range(1, len(one)) if data.endswith(one[:size]))
+        end = min(starts, default=len(data))
+        for one in secrets:  # do not cut through a complete secret whose end resembles the start of one
+            if 0 <= (found := data.find(one, max(0, end - len(one) + 1))) < end:
+                end = found
+        self._pending = data[end:]
+        return redact_bytes(data[:end])
+
+    def finish(self) -> bytes:
+        """Return the masked rest at the end of the stream."""
+        rest, self._pending = self._pending, b""
+        return redact_bytes(rest)

@@ -27,6 +27,7 @@ from cluster.places.base import ClockSetting, Process, ProcessState
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.places.processes.reaper import kill_marked
+from cluster.redaction import StreamRedactor
 from cluster.systems.base import ENDED, Launch
 
 #: Enough to import a large library on a busy machine.
@@ -67,6 +68,7 @@ class ClientProcess:
         self._protocol = protocol
         self._spawn = spawn
         self._log = NodeLog(folder / f"{name}.log")
+        self._redactor = StreamRedactor()  # for a program's standard output
         self._mark = uuid.uuid4().hex
         self._process: NodeProcess | None = None
         self._input = self._output = -1
@@ -249,9 +251,7 @@ class ClientProcess:
                 self._fail(ProtocolError(f"{self.name} is waiting for input but has not sent {owed}: {advice}"))
 
     def _append_to_log(self, output: bytes) -> None:
-        if output:
-            with self._log.path.open("ab") as log:
-                log.write(output)
+        self._log.append(self._redactor.feed(output))
 
     def _truncate_log(self) -> None:
         with contextlib.suppress(OSError):
@@ -264,6 +264,8 @@ class ClientProcess:
             os.close(self._input)
             os.close(self._output)
             self._input = self._output = -1
+            self._log.append(self._redactor.finish())
+            self._log.drain()
 
     # ---- faults
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 
-from cluster import places, redaction, systems
+from cluster import places, systems
 from cluster.errors import PlaceError
 from cluster.places.base import CutsClients, Equippable, KnowsVersion, Place
 from cluster.places.proxies.client_proxies import ClientProxies
@@ -35,7 +35,6 @@ class Service:
         """Create the system, the place and the clients. Raises PhaseError if a library cannot be installed."""
         self._scenario = scenario
         self.system = systems.create(scenario.system, scenario.mutant, scenario.server_version)
-        self._folder = folder
         servers, access = credentials.resolve(scenario.servers, scenario.auth, scenario.tls, self.system)
         if isinstance(self.system, Server):
             self.system.access = access
@@ -122,6 +121,4 @@ class Service:
                 await bounded(part.close(), stop_budget_s(self._scenario), f"the {who} did not stop")
             except (PlaceError, PhaseError) as problem:
                 problems.append(str(problem))
-        for written_by_others in ("clients/*.log", "nodes/*/*.log", ".wrap-*/errors"):
-            redaction.redact_files(self._folder.path.glob(written_by_others))
         return problems

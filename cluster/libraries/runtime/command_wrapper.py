@@ -56,8 +56,9 @@ class Attempt:
             SUBSTITUTION.sub(lambda m: values[m[3]] if m[3] else os.environ.get(m[1] or m[2], m[0]), word)
             for word in shlex.split(line)
         ]
-        with (self._folder / "errors").open("ab") as errors:
-            self._process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=sys.stderr, stderr=errors)
+        # A file without a name, because the command may print a password.
+        self._errors = tempfile.TemporaryFile("a+", errors="replace", dir=self._folder)  # noqa: SIM115
+        self._process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=sys.stderr, stderr=self._errors)
 
     def acquire(self) -> bool:
         """Wait for the lock command, send the harness its answer, and return whether the lock was granted."""
@@ -101,7 +102,9 @@ class Attempt:
         os.write(self._stop, b"\n")
         code = self._process.wait()
         os.close(self._stop)
-        errors = (self._folder / "errors").read_text(errors="replace")
+        with self._errors:
+            self._errors.seek(0)
+            errors = self._errors.read()
         print(errors, end="", file=sys.stderr, flush=True)
         shutil.rmtree(self._folder)
         return code, errors.strip().rpartition("\n")[2]

@@ -9,11 +9,10 @@ from pathlib import Path
 
 from docker.models.containers import Container
 
-from cluster.redaction import redact_bytes
+from cluster.redaction import StreamRedactor
 
 #: The stream ends a moment after the container does.
 DRAIN_BUDGET_S = 5.0
-LINE_BYTES_MAX = 1024 * 1024
 
 
 class LogFollower:
@@ -31,12 +30,8 @@ class LogFollower:
 
 
 def _copy(stream: Iterable[bytes], path: Path) -> None:
-    pending = b""
+    redactor = StreamRedactor()
     with contextlib.suppress(OSError), path.open("ab", buffering=0) as log:
         for chunk in stream:
-            pending += chunk
-            # Whole lines only: a secret may span two chunks.
-            end = len(pending) if len(pending) > LINE_BYTES_MAX else pending.rfind(b"\n") + 1
-            log.write(redact_bytes(pending[:end]))
-            pending = pending[end:]
-        log.write(redact_bytes(pending))
+            log.write(redactor.feed(chunk))
+        log.write(redactor.finish())

@@ -2,32 +2,77 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import os
 from pathlib import Path
+from typing import BinaryIO
 
-from cluster.redaction import redact
+from cluster import redaction
 
 #: Enough for a traceback, and still readable in an error message.
 TAIL_LINES = 15
 TAIL_BYTES = 8_192
+#: The largest capacity of a pipe without privileges, so one read empties it.
+PIPE_BYTES_MAX = 1024 * 1024
 
 
 class NodeLog:
     def __init__(self, path: Path) -> None:
         self.path = path
         self._start = 0
+        self._pipes: dict[int, redaction.StreamRedactor] = {}
 
     def begin(self) -> None:
         """Mark the start of a new process's output."""
         self._start = self._size()
 
+    def open(self) -> BinaryIO:
+        """Return the output file for a new process. The caller closes it once the process has started.
+
+        If there are secrets, this is a pipe that the event loop masks and copies, so that the log never holds one.
+        """
+        log = self.path.open("ab")
+        if not redaction.active():
+            return log
+        log.close()
+        ours, theirs = os.pipe()
+        os.set_blocking(ours, False)
+        self._pipes[ours] = redaction.StreamRedactor()
+        asyncio.get_running_loop().add_reader(ours, self._copy, ours)
+        return os.fdopen(theirs, "wb")
+
+    def drain(self) -> None:
+        """Store the output that is waiting in pipes, and close those whose writers have exited."""
+        for _ in ("data", "end of file"):
+            for pipe in tuple(self._pipes):
+                self._copy(pipe)
+
+    def _copy(self, pipe: int) -> None:
+        try:
+            chunk = os.read(pipe, PIPE_BYTES_MAX)
+        except BlockingIOError:
+            return
+        if chunk:
+            self.append(self._pipes[pipe].feed(chunk))
+            return
+        asyncio.get_running_loop().remove_reader(pipe)
+        os.close(pipe)
+        self.append(self._pipes.pop(pipe).finish())
+
+    def append(self, masked: bytes) -> None:
+        if masked:
+            with contextlib.suppress(OSError), self.path.open("ab") as log:  # a full disk loses only log lines
+                log.write(masked)
+
     def tail(self) -> str:
         """Return the current process's last lines, formatted for an error message."""
+        self.drain()
         try:
             with self.path.open("rb") as log:
                 size = log.seek(0, os.SEEK_END)
                 log.seek(max(self._start, size - TAIL_BYTES))
-                lines = redact(log.read().decode(errors="replace")).splitlines()
+                lines = redaction.redact(log.read().decode(errors="replace")).splitlines()
         except OSError:
             lines = []
         if not lines:

@@ -92,7 +92,7 @@ class NodeProcess:
                 self._faketime.restore()
                 preload = self._faketime.environment
             self.log.begin()
-            with self.log.path.open("ab") as log:
+            with self.log.open() as log:
                 self._terminating, self._wall, self._paused, self._halted = False, None, False, False
                 self._limits, self._address_space = replace(self._limits, memory=None), None
                 try:
@@ -195,6 +195,7 @@ class NodeProcess:
                 await self._process.wait()
         except TimeoutError:
             return False
+        self.log.drain()
         return True
 
     def signal(self, number: signal.Signals) -> None:

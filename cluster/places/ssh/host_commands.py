@@ -16,6 +16,7 @@ from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_config import PYTHON_MIN, Host
 from cluster.places.ssh.host_info import HostInfo
+from cluster.redaction import redact_bytes
 
 #: The timeout for an inspection. Python takes a second or two to start on a loaded host.
 INSPECTION_BUDGET_S = 30.0
@@ -167,4 +168,5 @@ def _unpack(archive: bytes, folder: Path) -> None:
                 path.mkdir(parents=True, exist_ok=True)
             elif member.isfile() and (content := members.extractfile(member)) is not None:
                 path.parent.mkdir(parents=True, exist_ok=True)
-                path.write_bytes(content.read())
+                is_log = path.parent == root and path.suffix == ".log"  # data files are copied unchanged
+                path.write_bytes(redact_bytes(content.read()) if is_log else content.read())
