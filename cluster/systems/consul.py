@@ -23,7 +23,7 @@ class Consul(Server):
     schemes = ("http", "https")
     hello = b"GET /v1/status/leader HTTP/1.0\r\n\r\n"
     #: A read that needs a majority. Sessions can be created only after the leader has registered this check.
-    question = b"GET /v1/health/state/passing?consistent HTTP/1.0\r\n\r\n"
+    readiness_path = "/v1/health/state/passing?consistent"
     welcome = b"serfHealth"
 
     def launch(self, node: NodeView) -> Launch:
@@ -50,6 +50,14 @@ class Consul(Server):
         command = shell(START, node.data / "consul.json", json.dumps(config), self.program)
         return replace(command, env={"CHECKPOINT_DISABLE": "1"})
 
+    def readiness_request(self) -> bytes:
+        return self._get(self.readiness_path)
+
+    def _get(self, path: str) -> bytes:
+        """Return a request with the scenario's password as its ACL token."""
+        token = f"X-Consul-Token: {self.access.password}\r\n" if self.access.password else ""
+        return f"GET {path} HTTP/1.0\r\n{token}\r\n".encode()
+
     async def serving(self, address: Address, timeout: float) -> str | None:
         return f"{self.name} {(await self._describe(address, timeout))[0]}"
 
@@ -59,7 +67,7 @@ class Consul(Server):
 
     async def _describe(self, address: Address, timeout: float) -> tuple[str, int, str]:
         """Return the node's version, Raft term and Raft state. A client agent has no Raft state."""
-        reply = await self.send_probe(address, timeout, b"GET /v1/agent/self HTTP/1.0\r\n\r\n")
+        reply = await self.send_probe(address, timeout, self._get("/v1/agent/self"))
         try:
             agent = json.loads(reply.partition(b"\r\n\r\n")[2])
             raft = agent["Stats"].get("raft", {})

@@ -58,6 +58,17 @@ MERGED = {
     "symfony-timeout": "symfony:timeout",
     "tooz-etcd-apart": "tooz-etcd:Apart",
 }
+#: The shipped adapters that pass neither a password nor TLS settings to their library, by file name.
+WITHOUT_CREDENTIALS = frozenset(
+    """celery_once curator etcd3 etcd3gw etcdctl flock go-etcd kazoo kazoo_read_write kazoo_semaphore laravel planted
+    proper-lockfile pysyncobj redis_setnx rslock sherlock_files symfony tooz_etcd tooz_files tooz_mysql tooz_postgresql
+    tooz_redis tooz_zookeeper""".split()  # noqa: SIM905
+)
+
+
+def ignores_credentials(found: Adapter) -> bool:
+    """Return whether the adapter is a shipped one that would connect without the scenario's `auth` and `tls`."""
+    return found.root == SHIPPED.resolve() and found.file.stem in WITHOUT_CREDENTIALS
 
 
 def of(scenario: Scenario) -> Adapter | None:

@@ -22,7 +22,7 @@ from cluster.registry import UnknownNameError
 from cluster.systems import versions
 from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from fencepost.scenario import adapters, dependency_validation, deployments, fault_plan, step_validation
+from fencepost.scenario import adapters, credentials, dependency_validation, deployments, fault_plan, step_validation
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.yaml_document import choice
 from nemesis.kinds import LOSE_REPLY, WIRE_FAULTS
@@ -57,6 +57,7 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
     yield from _usage(scenario)
     yield from _faults(scenario)
     yield from _client_links(scenario)
+    yield from _credentials(scenario)
     for problem in dependency_validation.problems(scenario):
         yield RuleViolation(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
     yield from _coverage(scenario)
@@ -171,6 +172,22 @@ def _library(scenario: Scenario) -> Iterator[RuleViolation]:
         yield RuleViolation(
             "library", str(problem), f"module:Class of your own (`fencepost docs libraries`), or one of {shipped}"
         )
+
+
+def _credentials(scenario: Scenario) -> Iterator[RuleViolation]:
+    """Reject a password or TLS settings that the clients would not use."""
+    try:
+        found = adapters.of(scenario)
+        _, access = credentials.resolve(scenario.servers, scenario.auth, scenario.tls, systems.create(scenario.system))
+    except (UnknownNameError, credentials.CredentialError):  # reported elsewhere
+        return
+    field = "tls" if scenario.tls else "auth" if scenario.auth != credentials.Auth() else "servers"
+    if found is not None and adapters.ignores_credentials(found) and (access.password or access.tls or field == "auth"):
+        ignored = f"{'TLS' if access.tls else 'a login'} for {scenario.library}, whose adapter does not support that"
+        remedy = f"an unprotected server, or your own copy of {found.file} that uses it (`fencepost docs clusters`)"
+        yield RuleViolation(field, ignored, remedy, ("library",))
+    elif scenario.system == "kubernetes" and access.password and not access.tls:
+        yield RuleViolation(field, "a token without `tls`", "`tls` too: tokens are sent only to a verified server")
 
 
 def _usage(scenario: Scenario) -> Iterator[RuleViolation]:
@@ -312,7 +329,7 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
             yield RuleViolation(f"{path}.{problem.field}", problem.found, problem.remedy, rests_on)
 
 
-def _client_links(scenario: Scenario) -> Iterator[Complaint]:
+def _client_links(scenario: Scenario) -> Iterator[RuleViolation]:
     """Reject faults on clients' links if the clients connect through the harness's proxies, which replace those."""
     linked = [position for position, spec in enumerate(scenario.nemesis) if spec.linked_clients]
     if not linked:
@@ -321,7 +338,7 @@ def _client_links(scenario: Scenario) -> Iterator[Complaint]:
     proxied = sorted(named & {LOSE_REPLY, *WIRE_FAULTS}) or (["`wire: true`"] if scenario.workload.wire else [])
     for position in linked if proxied else ():
         found = f"a client's link together with {proxied[0]}"
-        yield Complaint(f"nemesis[{position}].cuts", found, "one of them: each needs its own route for the clients")
+        yield RuleViolation(f"nemesis[{position}].cuts", found, "one of them: each needs its own route for the clients")
 
 
 def resolved(scenario: Scenario, faults: Sequence[FaultSpec]) -> Scenario:

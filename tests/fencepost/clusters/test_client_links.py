@@ -7,7 +7,7 @@ import contextlib
 import time
 
 import pytest
-from fencepost.runs.service import Service
+from fencepost.runs.service_under_test import Service
 
 from cluster import places, systems
 from cluster.places.base import Link

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 import os
@@ -11,17 +12,61 @@ import subprocess
 
 import pytest
 
-from cluster.systems.server import AS_USER, shell
+from cluster import redaction, systems
+from cluster.systems import mongodb, versions
+from cluster.systems.base import Address, NodeUnreachable
+from cluster.systems.credentials import Tls, tls_context
+from cluster.systems.server import AS_USER, Handshake, ask, missing, shell
+from fencepost import scenario as scenarios
+from fencepost.scenario import adapters
 from fencepost.scenario.adapters import SHIPPED
 from tests.fencepost.clusters import team
-from tests.needed import needs_program
+from tests.fencepost.started import start
+from tests.needed import needs, needs_program
+from tests.patience import PATIENCE_S, until
 from tests.ports import free_ports
 
 TLS = "tls: {ca: tls/cert.pem, cert: tls/cert.pem, key: tls/key.pem, name: lock}\n"
 
-#: Each serves on 127.0.0.1:$1 and demands TLS and the password $PW. $2 is a spare port.
-REDIS = """exec redis-server --bind 127.0.0.1 --port 0 --tls-port $1 --save "" --tls-cert-file tls/cert.pem \
-  --tls-key-file tls/key.pem --tls-ca-cert-file tls/cert.pem --user default off --user app on ">$PW" '~*' +@all"""
+#: Each serves on 127.0.0.1:$1 and demands TLS and the password $PW. $3 is the program; $2 and $4 are spare ports.
+REDIS = """exec "$3" --bind 127.0.0.1 --port 0 --tls-port $1 --save "" --tls-cert-file tls/cert.pem \
+  --tls-key-file tls/key.pem --tls-ca-cert-file tls/cert.pem --user default off --user app on ">$PW" '~*' '&*' +@all"""
+REDIS_CLUSTER = f"""
+printf '%040d 127.0.0.1:%s@%s myself,master - 0 0 1 connected 0-16383\\n' 1 $1 $2 >nodes.conf
+{REDIS} --cluster-enabled yes --tls-cluster yes --cluster-port $2 --cluster-announce-ip 127.0.0.1
+"""
+SENTINEL = f"""
+({REDIS.replace("$1", "$2")}) &
+printf 'sentinel %s\\n' "monitor main 127.0.0.1 $2 1" "auth-user main app" "auth-pass main $PW" >sentinel.conf
+{REDIS.replace("--bind", "sentinel.conf --sentinel --tls-replication yes --bind")}
+"""
+MYSQL = """
+common="--no-defaults --user=$(id -un) --datadir=$PWD/db --skip-log-bin --performance-schema=OFF"
+"$3" $common --initialize-insecure --auto-generate-certs=OFF --innodb-flush-method=nosync
+echo "CREATE USER app IDENTIFIED BY '$PW' REQUIRE X509;" >init.sql
+exec "$3" $common --socket= --mysqlx=OFF --bind-address=127.0.0.1 --port=$1 --skip-name-resolve --host-cache-size=0 \
+  --init-file=$PWD/init.sql --ssl-ca=$PWD/tls/cert.pem --ssl-cert=$PWD/tls/cert.pem --ssl-key=$PWD/tls/key.pem
+"""
+CONSUL = """
+CHECKPOINT_DISABLE=1 exec "$3" agent -server -bootstrap -data-dir db -node n1 -bind 127.0.0.1 -hcl "
+disable_update_check = true, session_ttl_min = \\"1s\\", performance { raft_multiplier = 1 }
+ports { https = $1, server = $2, serf_lan = $4, http = -1, dns = -1, serf_wan = -1, grpc = -1 }
+verify_incoming_https = true, ca_file = \\"tls/cert.pem\\"
+cert_file = \\"tls/cert.pem\\", key_file = \\"tls/key.pem\\"
+acl { enabled = true, default_policy = \\"deny\\", tokens { master = \\"$PW\\", agent = \\"$PW\\" } }"
+"""
+#: The first user can be created from loopback without a login.
+MONGODB = """
+mkdir db; cat tls/cert.pem tls/key.pem >pair.pem
+exec "$3" --bind_ip 127.0.0.1 --port $1 --dbpath db --nounixsocket --quiet --wiredTigerCacheSizeGB 0.25 --auth \
+  --tlsMode requireTLS --tlsCertificateKeyFile pair.pem --tlsCAFile tls/cert.pem \
+  --setParameter diagnosticDataCollectionEnabled=false
+"""
+S3 = """
+mkdir certs; cp tls/cert.pem certs/public.crt; cp tls/key.pem certs/private.key
+export MINIO_UPDATE=off MINIO_CALLHOME_ENABLE=off MINIO_BROWSER=off MINIO_ROOT_USER=app MINIO_ROOT_PASSWORD="$PW"
+exec "$3" server --address 127.0.0.1:$1 --config-dir config --certs-dir certs db
+"""
 ETCD = """
 start="etcd --listen-peer-urls http://127.0.0.1:$2 --advertise-client-urls http://127.0.0.1:$1"
 $start --listen-client-urls unix://setup:0 &
@@ -82,6 +127,10 @@ command: |
     case $reply in OK | 1) echo @fencepost yes ;; "") echo @fencepost no ;; *) echo "@fencepost error $reply" ;; esac
   done
 """
+TALKATIVE_COMMAND = """
+server: redis
+wrap: sh -c 'printenv LOCK_PASSWORD >&2; exec "$@"' {key} {command}
+"""
 
 
 @pytest.fixture
@@ -90,10 +139,10 @@ def serve(tmp_path):
     team.certificate(tmp_path)
     with contextlib.ExitStack() as stack:
 
-        def serve(script):
-            port, spare = free_ports(2)
+        def serve(script, program="redis-server"):
+            port, spare, other = free_ports(3)
             environment = {**os.environ, "PW": team.PASSWORD}
-            argv = shell(script, port, spare).argv
+            argv = shell(script, port, spare, program, other).argv
             server = stack.enter_context(subprocess.Popen(argv, cwd=tmp_path, env=environment, start_new_session=True))
             stack.callback(os.killpg, server.pid, signal.SIGKILL)
             return f"127.0.0.1:{port}"
@@ -109,6 +158,12 @@ def run(folder, library, fields):
     return code, output
 
 
+def write_adapter(folder, name, text):
+    (folder / name.partition(":")[0]).write_text(text)
+    for file in ("redis_py.py", "_access.py"):
+        shutil.copy(SHIPPED / file, folder)
+
+
 def grants(folder):
     events = map(json.loads, (folder / "store/latest/history.jsonl").read_text().splitlines())
     return sum((event.get("f"), event.get("type")) == ("acquire", "ok") for event in events)
@@ -121,9 +176,7 @@ def grants(folder):
     ids=["python", "program"],
 )
 def test_a_client_logs_in_and_what_it_says_is_masked(tmp_path, serve, name, text):
-    (tmp_path / name.partition(":")[0]).write_text(text)
-    for file in ("redis_py.py", "_access.py"):
-        shutil.copy(SHIPPED / file, tmp_path)
+    write_adapter(tmp_path, name, text)
     address = serve(REDIS)
     assert run(tmp_path, name, f"servers: ['rediss://app:$PW@{address}/2']\n{TLS}")[0] == 0
     assert grants(tmp_path) > 0
@@ -133,20 +186,107 @@ def test_a_client_logs_in_and_what_it_says_is_masked(tmp_path, serve, name, text
     assert "***" in (tmp_path / "store/latest/clients/client-0.log").read_text()
 
 
+#: For each system: its script, and the shipped adapters that log in to it.
+LOGINS = {
+    "redis": (
+        REDIS,
+        "redis-py redis-py:Impatient redis-py:FromUrl celery-singleton dramatiq portalocker portalocker:Patient pottery"
+        " python-redis-lock python-redis-lock:FromUrl python-redis-lock:Redis4 redbeat redis-asyncio redis-lock-py"
+        " redlock-py sherlock walrus",
+    ),
+    "redis-cluster": (REDIS_CLUSTER, "redis-cluster"),
+    "redis-sentinel": (SENTINEL, "redis-sentinel"),
+    "valkey": (REDIS, "valkey"),
+    "etcd": (ETCD, "etcd-lock etcd-lock-service"),
+    "nats": (NATS, "nats-kv"),
+    "mariadb": (MARIADB, "mariadb-get-lock"),
+    "mysql": (MYSQL, "mysql-get-lock"),
+    "postgresql": (POSTGRESQL, "postgresql-advisory pals sqlalchemy-dlock"),
+    "consul": (CONSUL, "consul"),
+    "mongodb": (MONGODB, "mongodb"),
+    "s3": (S3, "s3"),
+}
+
+
+def create_mongodb_user(folder, address):
+    tls = Tls(*(str(folder / "tls" / name) for name in ("cert.pem", "cert.pem", "key.pem")))
+    request = mongodb.request(createUser="app", pwd=team.PASSWORD, roles=["root"])
+    host, port = address.split(":")
+
+    def created():
+        handshake = Handshake(tls_context(tls, check_name=True), "lock")
+        with contextlib.suppress(NodeUnreachable):
+            return asyncio.run(ask(Address(host, int(port)), PATIENCE_S, request, until=b"\x01ok\0", tls=handshake))
+
+    until(created, "MongoDB's first user", PATIENCE_S)
+
+
 @pytest.mark.slow
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize(
-    ("library", "script", "user"),
+    ("name", "library"),
     [
-        pytest.param("etcd-lock", ETCD, "root", marks=needs_program("etcdctl"), id="etcd"),
-        pytest.param("nats-kv", NATS, "app", marks=needs_program("nats-server"), id="nats"),
-        pytest.param("mariadb-get-lock", MARIADB, "app", marks=needs_program("mariadbd"), id="mariadb"),
-        pytest.param("postgresql-advisory", POSTGRESQL, "app", id="postgresql"),
+        pytest.param(name, library, marks=needs(missing(systems.create(name))), id=library)
+        for name, (_, libraries) in LOGINS.items()
+        for library in libraries.split()
     ],
 )
-def test_shipped_adapters_log_in(tmp_path, serve, library, script, user):
-    fields = f"servers: ['{serve(script)}']\nauth: {{user: {user}, password: $PW}}\nready_timeout: 2m\n{TLS}"
+def test_shipped_adapters_log_in(tmp_path, serve, name, library):
+    system = systems.create(name)
+    versions.take(system, print)
+    address, user = serve(LOGINS[name][0], system.program), "root" if name == "etcd" else "app"
+    if name == "mongodb":
+        create_mongodb_user(tmp_path, address)
+    fields = f"servers: ['{address}']\nauth: {{user: {user}, password: $PW}}\nready_timeout: 2m\n{TLS}"
     assert run(tmp_path, library, fields)[0] == 0
     assert grants(tmp_path) > 0
+
+
+def test_every_shipped_adapter_logs_in_or_is_refused():
+    files = {file.stem for suffix in ("py", "yaml") for file in SHIPPED.glob(f"[!_]*.{suffix}")}
+    tested = {adapters.find(one, None).file.stem for _, libraries in LOGINS.values() for one in libraries.split()}
+    assert files - adapters.WITHOUT_CREDENTIALS == tested | {"kubernetes", "kubernetes_aio"}
+
+
+@pytest.mark.parametrize(
+    ("fields", "complaint"),
+    [
+        ("library: kazoo\nservers: [a:1]\ntls: true", "tls: found TLS for kazoo, whose adapter does not support"),
+        ("library: laravel\nservers: [a:1]\nauth: {password: $PW}", "auth: found a login for laravel"),
+        ("library: tooz-redis\nservers: ['redis://:$PW@a:1']", "servers: found a login for tooz-redis"),
+        ("library: kubernetes\nservers: [a:1]\nauth: {password: $PW}", "auth: found a token without `tls`"),
+    ],
+)
+def test_credentials_that_would_be_ignored_are_refused(tmp_path, monkeypatch, fields, complaint):
+    monkeypatch.setenv("PW", team.PASSWORD)
+    monkeypatch.setattr(redaction, "_spellings", ())
+    (tmp_path / "s.yaml").write_text(f"{fields}\ntime_limit: 9s\n{team.WORKLOAD}")
+    with pytest.raises(scenarios.ScenarioError, match=complaint):
+        scenarios.load(tmp_path / "s.yaml")
+
+
+@pytest.mark.slow
+@needs_program("redis-server")
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [("talks.py:Talkative", TALKATIVE_ADAPTER), ("talks.yaml", TALKATIVE_PROGRAM), ("talks.yaml", TALKATIVE_COMMAND)],
+    ids=["python", "program", "command"],
+)
+def test_a_killed_harness_leaves_no_password(tmp_path, serve, name, text):
+    write_adapter(tmp_path, name, text)
+    fields = f"library: {name}\nservers: ['rediss://app:$PW@{serve(REDIS)}']\ntime_limit: 5m\n"
+    (tmp_path / "s.yaml").write_text(fields + TLS + team.WORKLOAD)
+
+    def logged():
+        return any(b"***" in log.read_bytes() for log in tmp_path.glob("store/**/clients/*.log"))
+
+    with start("run", "s.yaml", cwd=tmp_path, env={"PW": team.PASSWORD}) as harness:
+        try:
+            until(lambda: logged() or harness.poll() is not None, "a masked password in a log", PATIENCE_S)
+        finally:
+            harness.kill()
+    assert harness.returncode == -signal.SIGKILL
+    team.assert_no_password(tmp_path, "")
 
 
 @pytest.mark.slow

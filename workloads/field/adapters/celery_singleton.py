@@ -2,6 +2,7 @@
 
 from uuid import uuid4
 
+from _access import redis_url
 from celery_singleton.backends.redis import RedisBackend
 
 
@@ -18,7 +19,7 @@ class CelerySingleton:
     unpromised = ["answers", "timely", "second-release"]
 
     def __init__(self, server):
-        self.backend = RedisBackend(f"redis://{server.host}:{server.port}/0")
+        self.backend = RedisBackend(redis_url(server))
 
     def acquire(self, key, lease_s, wait_s):
         return key if self.backend.lock(key, uuid4().hex, expiry=None) else None

@@ -5,6 +5,7 @@ import math
 import time
 
 import consul
+from _access import configure_pool
 from consul.callback import CB
 
 
@@ -14,7 +15,11 @@ class ConsulSession:
     promises = {"survives": ["restart", "failover", "minority"]}
 
     def __init__(self, server):
-        self.consul = consul.Consul(server.host, server.port, connections_timeout=5)
+        tls = {"verify": server.tls_ca or True, "cert": server.tls_cert and (server.tls_cert, server.tls_key)}
+        scheme = "https" if server.tls else "http"
+        self.consul = consul.Consul(server.host, server.port, server.password, scheme, connections_timeout=5, **tls)
+        self.consul.http.session.headers.update(self.consul.prepare_headers())  # for the direct request below
+        configure_pool(server, self.consul.http.session.get_adapter("https://").poolmanager)
 
     def acquire(self, key, lease_s, wait_s):
         end = time.monotonic() + wait_s

@@ -1,5 +1,6 @@
 """dramatiq's mutex on Redis: a concurrency limit of one. It never waits."""
 
+from _access import redis_url
 from dramatiq.rate_limits import ConcurrentRateLimiter
 from dramatiq.rate_limits.backends import RedisBackend
 
@@ -10,7 +11,7 @@ class Dramatiq:
     unpromised = ["answers", "timely", "second-release"]
 
     def __init__(self, server):
-        self.backend = RedisBackend(url=f"redis://{server.host}:{server.port}/0")
+        self.backend = RedisBackend(url=redis_url(server))
 
     def acquire(self, key, lease_s, wait_s):
         mutex = ConcurrentRateLimiter(self.backend, key, limit=1, ttl=round(lease_s * 1000))

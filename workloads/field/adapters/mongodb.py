@@ -4,6 +4,7 @@ import time
 import uuid
 
 import pymongo
+from _access import mongodb_options
 
 
 class MongoLock:
@@ -13,8 +14,11 @@ class MongoLock:
 
     def __init__(self, server):
         nodes = [f"{node.host}:{node.port}" for node in server.nodes]
-        client = pymongo.MongoClient(nodes, directConnection=len(nodes) == 1, w="majority", timeoutMS=3000)
-        self.locks = client.fencepost.locks
+        with mongodb_options(server) as access:
+            client = pymongo.MongoClient(
+                nodes, directConnection=len(nodes) == 1, w="majority", timeoutMS=3000, **access
+            )
+        self.locks = client[server.database or "fencepost"].locks
 
     def acquire(self, key, lease_s, wait_s):
         owner, end = uuid.uuid4().hex, time.monotonic() + wait_s

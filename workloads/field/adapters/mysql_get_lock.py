@@ -3,6 +3,7 @@
 import math
 
 import mysql.connector
+from _access import mysql_options
 
 
 class GetLock:
@@ -12,7 +13,7 @@ class GetLock:
     unpromised = ["timely"]  # MySQL waits for whole seconds
 
     def __init__(self, server):
-        self.options = {"host": server.host, "port": server.port, "user": "root", "ssl_disabled": True}
+        self.options = mysql_options(server)
 
     def acquire(self, key, lease_s, wait_s):
         connection = mysql.connector.connect(**self.options)

@@ -1,6 +1,7 @@
 """PALs' read and write locks on PostgreSQL. Each lock has a pooled connection and ends with it."""
 
 import pals
+from _access import postgresql_url
 
 
 class Pals:
@@ -9,7 +10,7 @@ class Pals:
     promises = {"lease": "session", "survives": []}
 
     def __init__(self, server):
-        self.locker = pals.Locker("fencepost", f"postgresql+psycopg://postgres@{server.host}:{server.port}/postgres")
+        self.locker = pals.Locker("fencepost", postgresql_url(server))
 
     def acquire(self, key, lease_s, wait_s, shared=False):
         lock = self.locker.lock(key, shared=shared)

@@ -1,6 +1,7 @@
 """portalocker's lock on Redis. It is a subscription, and ends with its connection."""
 
 import redis
+from _access import redis_options
 from portalocker import RedisLock
 from portalocker.exceptions import AlreadyLocked
 
@@ -12,7 +13,7 @@ class Common:
     options = {}
 
     def __init__(self, server):
-        self.connection = {"redis_kwargs": {"host": server.host, "port": server.port}}
+        self.connection = {"redis_kwargs": {"host": server.host, "port": server.port, **redis_options(server)}}
 
     def acquire(self, key, lease_s, wait_s):
         lock = RedisLock(key, **self.connection, **self.options)
@@ -53,4 +54,6 @@ class Patient(Unfenced):
     options = {"unavailable_timeout": 20}
 
     def __init__(self, server):
-        self.connection = {"connection": redis.Redis(server.host, server.port, decode_responses=True)}
+        self.connection = {
+            "connection": redis.Redis(server.host, server.port, decode_responses=True, **redis_options(server))
+        }

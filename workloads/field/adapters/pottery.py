@@ -1,6 +1,7 @@
 """pottery's Redlock on independent Redis servers."""
 
 import redis
+from _access import redis_options
 from pottery import Redlock
 from pottery.exceptions import ReleaseUnlockedLock
 
@@ -12,7 +13,7 @@ class Pottery:
     certain = (ReleaseUnlockedLock,)
 
     def __init__(self, server):
-        self.masters = {redis.Redis(node.host, node.port) for node in server.nodes}
+        self.masters = {redis.Redis(node.host, node.port, **redis_options(server)) for node in server.nodes}
 
     def acquire(self, key, lease_s, wait_s):
         lock = Redlock(key=key, masters=self.masters, auto_release_time=lease_s)

@@ -4,6 +4,7 @@ import math
 
 import redis
 import redis_lock
+from _access import redis_options, redis_url
 
 
 class PythonRedisLock:
@@ -13,7 +14,7 @@ class PythonRedisLock:
     certain = (redis_lock.NotAcquired, redis_lock.AlreadyStarted)
 
     def __init__(self, server):
-        self.redis = redis.Redis(server.host, server.port)
+        self.redis = redis.Redis(server.host, server.port, **redis_options(server))
 
     def lock_for(self, key, lease_s):
         return redis_lock.Lock(self.redis, key, expire=math.ceil(lease_s), auto_renewal=True)
@@ -38,7 +39,7 @@ class FromUrl(PythonRedisLock):
     """Uses a client from `from_url`, which does not retry commands."""
 
     def __init__(self, server):
-        self.redis = redis.Redis.from_url(f"redis://{server.host}:{server.port}/0")
+        self.redis = redis.Redis.from_url(redis_url(server))
 
 
 class Kept(PythonRedisLock):

@@ -1,5 +1,6 @@
 """celery-redbeat's lock, which lets one scheduler at a time send tasks. A completed tick counts as a grant."""
 
+from _access import redis_url
 from celery import Celery, beat
 from celery.signals import beat_init
 from redbeat import RedBeatScheduler
@@ -12,7 +13,7 @@ class Redbeat:
     unpromised = ["answers", "timely"]
 
     def __init__(self, server):
-        self.url = f"redis://{server.host}:{server.port}/0"
+        self.url = redis_url(server)
 
     def acquire(self, key, lease_s, wait_s):
         options = {"redbeat_redis_url": self.url, "redbeat_lock_key": key, "redbeat_lock_timeout": lease_s}

@@ -3,6 +3,7 @@
 import asyncio
 
 import redis.asyncio as redis
+from _access import redis_options
 
 
 class RedisAsyncio:
@@ -12,7 +13,7 @@ class RedisAsyncio:
     certain = (redis.lock.LockError,)
 
     def __init__(self, server):
-        self.redis = redis.Redis(host=server.host, port=server.port)
+        self.redis = redis.Redis(host=server.host, port=server.port, **redis_options(server))
 
     async def acquire(self, key, lease_s, wait_s):
         lock = self.redis.lock(key)

@@ -1,6 +1,7 @@
 """redis-py's Lock on Redis Cluster. Replication is asynchronous, so a lock may not survive a failover."""
 
 import redis
+from _access import redis_options
 
 
 class RedisCluster:
@@ -13,7 +14,8 @@ class RedisCluster:
         nodes = [redis.cluster.ClusterNode(node.host, node.port) for node in server.nodes]
         # A retried SET NX or release is refused because of its own first attempt.
         once = redis.retry.Retry(redis.backoff.NoBackoff(), 0)
-        self.redis = redis.RedisCluster(startup_nodes=nodes, socket_timeout=1, socket_connect_timeout=1, retry=once)
+        options = {"socket_timeout": 1, "socket_connect_timeout": 1, "retry": once, **redis_options(server)}
+        self.redis = redis.RedisCluster(startup_nodes=nodes, **options)
 
     def acquire(self, key, lease_s, wait_s):
         lock = self.redis.lock(key, timeout=lease_s)

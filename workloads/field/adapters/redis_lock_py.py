@@ -3,6 +3,7 @@
 import math
 
 import redis
+from _access import redis_options
 from redis_lock import RedisLock
 from redis_lock.exceptions import LockNotOwnedError
 
@@ -13,7 +14,7 @@ class RedisLockPy:
     certain = (LockNotOwnedError,)
 
     def __init__(self, server):
-        self.redis = redis.Redis(server.host, server.port)
+        self.redis = redis.Redis(server.host, server.port, **redis_options(server))
 
     def acquire(self, key, lease_s, wait_s):
         # The library rejects a timeout of 0.

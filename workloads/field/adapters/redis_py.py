@@ -1,7 +1,7 @@
 """redis-py's Lock."""
 
 import redis
-from _access import redis_options
+from _access import redis_options, redis_url
 
 
 class RedisPy:
@@ -65,7 +65,7 @@ class Impatient(WithoutTimeout):
     """Uses a socket timeout of 0.5 s."""
 
     def __init__(self, server):
-        self.redis = redis.Redis(server.host, server.port, socket_timeout=0.5)
+        self.redis = redis.Redis(server.host, server.port, socket_timeout=0.5, **redis_options(server))
 
 
 class FromUrl(WithoutTimeout):
@@ -74,7 +74,7 @@ class FromUrl(WithoutTimeout):
     certain = (redis.exceptions.LockError,)
 
     def __init__(self, server):
-        self.redis = redis.Redis.from_url(f"redis://{server.host}:{server.port}/0")
+        self.redis = redis.Redis.from_url(redis_url(server))
 
     def acquire(self, key, lease_s, wait_s):
         lock = self.redis.lock(key)

@@ -1,6 +1,7 @@
 """redis-py's Lock on the primary that Sentinel reports. A promoted replica may lack recent writes."""
 
 import redis
+from _access import redis_options
 from redis.sentinel import Sentinel
 
 
@@ -11,8 +12,9 @@ class RedisSentinel:
     certain = (redis.exceptions.LockNotOwnedError,)
 
     def __init__(self, server):
-        sentinels = Sentinel([(node.host, node.port) for node in server.nodes], socket_timeout=1)
-        self.redis = sentinels.master_for("main", socket_timeout=1)
+        options = {"socket_timeout": 1, **redis_options(server)}
+        sentinels = Sentinel([(node.host, node.port) for node in server.nodes], sentinel_kwargs={**options, "db": 0})
+        self.redis = sentinels.master_for("main", **options)
 
     def acquire(self, key, lease_s, wait_s):
         lock = self.redis.lock(key, timeout=lease_s)

@@ -2,6 +2,7 @@
 
 import time
 
+from _access import redis_options
 from redlock import MultipleRedlockException, Redlock
 
 
@@ -15,7 +16,9 @@ class RedlockPy:
     unpromised = ["answers"]
 
     def __init__(self, server):
-        self.redlock = Redlock([{"host": node.host, "port": node.port} for node in server.nodes])
+        self.redlock = Redlock(
+            [{"host": node.host, "port": node.port, **redis_options(server)} for node in server.nodes]
+        )
 
     def acquire(self, key, lease_s, wait_s):
         end = time.monotonic() + wait_s

@@ -4,6 +4,7 @@ import math
 
 import redis
 import sherlock
+from _access import redis_options
 
 
 class Sherlock:
@@ -12,7 +13,7 @@ class Sherlock:
     retry_s = 0.05
 
     def __init__(self, server):
-        self.redis = redis.Redis(server.host, server.port)
+        self.redis = redis.Redis(server.host, server.port, **redis_options(server))
 
     def acquire(self, key, lease_s, wait_s):
         lock = sherlock.RedisLock(

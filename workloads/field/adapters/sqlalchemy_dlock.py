@@ -1,5 +1,6 @@
 """sqlalchemy-dlock's lock on PostgreSQL. Each lock has its own connection and ends with it."""
 
+from _access import postgresql_url
 from sqlalchemy import create_engine
 from sqlalchemy_dlock import create_sadlock
 
@@ -10,7 +11,7 @@ class SqlalchemyDlock:
     promises = {"lease": "session", "survives": []}
 
     def __init__(self, server):
-        self.engine = create_engine(f"postgresql+psycopg://postgres@{server.host}:{server.port}/postgres")
+        self.engine = create_engine(postgresql_url(server))
 
     def acquire(self, key, lease_s, wait_s):
         lock = create_sadlock(self.engine.connect(), key)

@@ -1,6 +1,7 @@
 """valkey-py's Lock, with a lease."""
 
 import valkey
+from _access import redis_options
 
 
 class ValkeyPy:
@@ -9,7 +10,7 @@ class ValkeyPy:
     certain = (valkey.exceptions.LockNotOwnedError,)
 
     def __init__(self, server):
-        self.valkey = valkey.Valkey(server.host, server.port)
+        self.valkey = valkey.Valkey(server.host, server.port, **redis_options(server))
 
     def acquire(self, key, lease_s, wait_s):
         lock = self.valkey.lock(key, timeout=lease_s)

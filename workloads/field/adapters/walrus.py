@@ -3,6 +3,7 @@
 import time
 
 import walrus
+from _access import redis_options
 
 
 class Walrus:
@@ -10,7 +11,7 @@ class Walrus:
     packages = ["walrus==0.9.8", "redis==8.2.1"]
 
     def __init__(self, server):
-        self.database = walrus.Database(host=server.host, port=server.port)
+        self.database = walrus.Database(host=server.host, port=server.port, **redis_options(server))
 
     def acquire(self, key, lease_s, wait_s):
         lock, end = self.database.lock(key, ttl=int(lease_s * 1000)), time.monotonic() + wait_s
