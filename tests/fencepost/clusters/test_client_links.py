@@ -7,12 +7,13 @@ import contextlib
 import time
 
 import pytest
-from fencepost.runs.service_under_test import Service
 
 from cluster import places, systems
 from cluster.places.base import Link
+from cluster.systems.base import NodeUnreachable
 from fencepost import scenario as scenarios
 from fencepost.run_folder import RunFolder
+from fencepost.runs.service_under_test import Service
 from fencepost.scenario import deployments, fault_plan
 from nemesis.faults.clocks import EXACT
 from nemesis.faults.registry import built_in
@@ -20,6 +21,7 @@ from nemesis.injector import Skipped
 from tests import ssh_hosts
 from tests.docker_engine import engine
 from tests.fencepost.clusters import team
+from tests.patience import eventually
 
 pytestmark = [
     *(pytest.mark.slow, pytest.mark.containers, pytest.mark.timeout(900), pytest.mark.usefixtures("long_budgets"))
@@ -29,7 +31,7 @@ DELAY_S = 1.0
 FAULTS = {
     "delay": f"delay: {DELAY_S}s",
     "partition": "",
-    "flapping": "down: 5s",
+    "flapping": "down: 60s",
     "stall": "",
     "reset": "",
     "throttle": "rate: 100B/s",
@@ -71,23 +73,34 @@ async def test_each_link_fault_affects_only_the_named_client(tmp_path, kind):
     else:
         server = f"place: docker\nversion: {{server: {ssh_hosts.image(servers=False)}}}"
     async with started(tmp_path, f"library: redis-py\n{server}", FAULTS) as (service, faults):
-        for name, (injector, planned) in faults.items():
-            await grant_s(service, 0)
-            fault = await injector.prepare(planned)
-            applying = asyncio.create_task(injector.apply(fault))
-            while not applying.done():  # some evidence needs traffic
-                affected = asyncio.create_task(grant_s(service, 0))
-                await asyncio.wait({applying, affected}, return_when=asyncio.FIRST_COMPLETED)
-            print(name, await applying)
-            if name in ("delay", "partition", "flapping"):
-                await asyncio.wait({affected}, timeout=DELAY_S * (name == "delay") * 2)
-                affected = asyncio.create_task(grant_s(service, 0)) if affected.done() else affected
-            await grant_s(service, 1)
-            if name not in ("reset", "loss"):
-                assert not affected.done(), name
-            await injector.undo(fault)
-            assert ", but " not in await injector.confirm(fault)
-            await asyncio.gather(affected, return_exceptions=True)
+        took_s = []
+
+        async def traffic():
+            while True:
+                with contextlib.suppress(AssertionError, NodeUnreachable):
+                    took_s.append(await grant_s(service, 0))
+                await asyncio.sleep(0.001)
+
+        task = asyncio.create_task(traffic())
+        try:
+            for name, (injector, planned) in faults.items():
+                took_s.clear()
+                await eventually(lambda: len(took_s) > 1, f"grants before {name}")
+                fault = await injector.prepare(planned)
+                print(name, await injector.apply(fault))  # raises Skipped without evidence
+                took_s.clear()
+                for _ in range(20):
+                    await grant_s(service, 1)
+                if name in ("partition", "flapping", "stall", "large-packets"):
+                    assert len(took_s) <= 1, name  # one reply may have been on its way
+                elif name in ("delay", "throttle"):
+                    await eventually(lambda: len(took_s) > 1, f"grants during {name}")
+                    assert took_s[1] >= DELAY_S, name
+                await injector.undo(fault)
+                assert ", but " not in await injector.confirm(fault)
+        finally:
+            task.cancel()
+            await asyncio.wait({task})
 
 
 async def test_a_fault_is_skipped_for_a_client_that_bypasses_its_proxies(tmp_path):

@@ -151,7 +151,8 @@ def serve(tmp_path):
 
 
 def run(folder, library, fields):
-    scenario = f"library: {library}\ntime_limit: 3s\nchecks: [mutual-exclusion]\n{team.WORKLOAD}{fields}"
+    claim = "read-write" if library == "pals" else "mutual-exclusion"
+    scenario = f"library: {library}\ntime_limit: 3s\nchecks: [{claim}]\n{team.WORKLOAD}{fields}"
     (folder / "s.yaml").write_text(scenario)
     code, output = team.fencepost(folder, "run", "s.yaml", "-v")
     team.assert_no_password(folder, output)
