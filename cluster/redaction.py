@@ -58,11 +58,11 @@ class StreamRedactor:
         """Return the masked data that is safe to store. A possible start of a secret waits for the next chunk."""
         data = self._pending + chunk
         secrets = [spelling.encode(errors="surrogateescape") for spelling in _spellings]
-        starts = (len(data) - size for one in secrets for size in range(1, len(one)) if data.endswith(one[:size]))
+        starts = {len(data) - size for one in secrets for size in range(1, len(one)) if data.endswith(one[:size])}
+        # Never cut through a complete secret whose end resembles the start of one.
+        for match in re.finditer(b"|".join(map(re.escape, secrets)), data) if starts else ():
+            starts.difference_update(range(match.start() + 1, match.end()))
         end = min(starts, default=len(data))
-        for one in secrets:  # do not cut through a complete secret whose end resembles the start of one
-            if 0 <= (found := data.find(one, max(0, end - len(one) + 1))) < end:
-                end = found
         self._pending = data[end:]
         return redact_bytes(data[:end])
 
