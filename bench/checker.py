@@ -139,8 +139,8 @@ def _measure(path: Path) -> dict[str, float | str]:
             column_claims.check_resource(columns, narrator),
         ]
         marks.append(time.process_time())
-        refused = [(key, one) for key, one in verdicts if isinstance(one, column_sweep.Refused)]
-        findings = [linearizable.finding(key, column_sweep.explained(one), narrator) for key, one in refused]
+        refused = [(key, one) for key, one in verdicts if isinstance(one, column_sweep.Violation)]
+        findings = [linearizable.finding(key, column_sweep.explain_violation(one), narrator) for key, one in refused]
         marks.append(time.process_time())
     assert len(others) == 3
     assert all(finding.operations for finding in findings)

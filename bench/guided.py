@@ -24,7 +24,7 @@ from typing import NamedTuple
 from cluster.mutants import MUTANTS
 from fencepost.scenario import Scenario, load
 from fencepost.search import corpus, scenario_schedule
-from fencepost.search.fuzz import CoverageGuide, jobs_of, work
+from fencepost.search.fuzz import CoverageGuide, jobs_of, run_job
 from fencepost.search.kill_matrix import SEED_STRIDE, TARGETED_SCENARIOS
 from fencepost.search.simulated_run import simulate
 
@@ -82,7 +82,7 @@ def search(
     guide = CoverageGuide(planned, kept)
     started, runs = time.process_time(), 0
     while time.process_time() - started < most_s:
-        ran = work(replace(next(guide if guided else planned), twice=False, edges=guided))
+        ran = run_job(replace(next(guide if guided else planned), twice=False, edges=guided))
         runs += 1
         if ran.finding:
             took = time.process_time() - started

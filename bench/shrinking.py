@@ -24,7 +24,7 @@ from fencepost.scenario import Scenario
 from fencepost.search import kill_matrix as matrix
 from fencepost.search import shrink
 from fencepost.search.fuzz import Job
-from fencepost.search.simulated_run import Simulated, simulate
+from fencepost.search.simulated_run import SimulatedRun, simulate
 
 FAULTS, OPERATIONS, NODES, BUDGET_S = 3, 12, 3, 120.0
 #: Mutants that need more nodes. With three nodes one other vote elects a leader anyway, however often it is counted.
@@ -111,7 +111,7 @@ def shrunk(mutant: str, plan: Scenario) -> Row | None:
     """Shrink the run; None if it violates nothing."""
     started, cpu = time.monotonic(), time.process_time()
 
-    def enough(run: Simulated) -> bool:
+    def enough(run: SimulatedRun) -> bool:
         return small(mutant, shrink.measures(run))
 
     shrinker = shrink.Shrinker(None, lambda _: None, BUDGET_S, clock=time.process_time, enough=enough)

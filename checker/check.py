@@ -367,11 +367,11 @@ def _check_columns(
     from checker.columns import claims as column_claims
     from checker.columns.reader import read_columns
     from checker.columns.table import UnsupportedHistoryError
-    from checker.parallel import usable
+    from checker.parallel import usable_cpus
 
     with paused_collector():
         try:
-            jobs = jobs or (usable() if size >= JOBS_BYTES_MIN else 1)
+            jobs = jobs or (usable_cpus() if size >= JOBS_BYTES_MIN else 1)
             columns = read_columns(path, jobs)
             return _with_vacuity_warnings(column_claims.check(columns, wanted, options, jobs), options)
         except UnsupportedHistoryError:

@@ -95,7 +95,7 @@ def _refused(operations: Sequence[Operation]) -> bool:
 
 
 def _refused_together(operations: Sequence[Operation]) -> bool:
-    return isinstance(together.decide(_by_key(operations)), together.Refused)
+    return isinstance(together.decide(_by_key(operations)), together.Violation)
 
 
 def _by_key(operations: Sequence[Operation]) -> dict[str, list[Operation]]:

@@ -79,7 +79,7 @@ class Result:
             return
         if self.failure is not None:
             yield f"the harness failed: {self.failure}"
-        found = explanation.chosen(self.results.to_dict())
+        found = explanation.first_violation(self.results.to_dict())
         if found is not None:
             clock_error = clock_error_of(RunFolder(self.folder))
             wire = log.read(RunFolder(self.folder).wire)

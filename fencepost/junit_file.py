@@ -13,14 +13,14 @@ from fencepost.atomic_files import write_text
 _FORBIDDEN = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
 
-def plain(text: str) -> str:
+def xml_safe(text: str) -> str:
     """Replace the characters that XML 1.0 cannot hold, even escaped."""
     return _FORBIDDEN.sub("�", text)
 
 
 def write_suite(path: Path, name: str, cases: Iterable[TestCase]) -> None:
     """Write one test suite as a JUnit XML file. Raises OSError."""
-    suite = TestSuite(plain(name))
+    suite = TestSuite(xml_safe(name))
     for case in cases:
         suite.add_testcase(case)
     suite.update_statistics()  # type: ignore[no-untyped-call]

@@ -21,7 +21,7 @@ FILE = Path("fencepost.toml")
 PREFIX = "FENCEPOST_"
 
 
-def of(command: str, options: dict[str, str]) -> dict[str, Any]:
+def for_command(command: str, options: dict[str, str]) -> dict[str, Any]:
     """Return a command's configured defaults by parameter name. Raises UserError.
 
     `options` maps the command's option names to its parameter names.

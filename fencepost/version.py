@@ -6,10 +6,10 @@ from importlib import metadata
 
 
 def own() -> str:
-    return of("fencepost") or "unknown"
+    return installed("fencepost") or "unknown"
 
 
-def of(library: str) -> str | None:
+def installed(library: str) -> str | None:
     """Return a distribution's version, or None if it is not installed."""
     try:
         return metadata.version(library)

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Protocol, runtime_checkable
 
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 
 
@@ -42,7 +42,7 @@ class Fault:
 class FaultInjector(Protocol):
     kind: str
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         """Choose the targets of the planned fault, without changing anything. Raises Skipped."""
 
     async def apply(self, fault: Fault) -> str:
@@ -68,9 +68,9 @@ class SupportsLateEvidence(Protocol):
 class NeedsLookahead(Protocol):
     """An injector that must inspect the cluster `lookahead_ns` before its fault starts."""
 
-    def lookahead_ns(self, planned: Planned) -> int: ...
+    def lookahead_ns(self, planned: PlannedFault) -> int: ...
 
-    async def look_ahead(self, planned: Planned) -> None:
+    async def look_ahead(self, planned: PlannedFault) -> None:
         """Inspect the cluster without changing it. If that fails, `prepare` should skip the fault."""
 
 

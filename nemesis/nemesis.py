@@ -30,7 +30,7 @@ from nemesis.faults.registry import built_in
 from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsClientTimeout, SupportsLateEvidence
 from nemesis.kinds import DROPS, MESSAGE_FAULTS
 from nemesis.named_events import HEALED, TIMEOUT, Signals
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Trigger
 from nemesis.triggers import await_trigger
 
@@ -58,7 +58,7 @@ class Recorder(Protocol):
 
 
 @dataclass(slots=True)
-class Active:
+class ActiveFault:
     """A fault that may be in effect, and the time at which it began (`since_ns`, on the history's clock)."""
 
     fault: Fault
@@ -82,7 +82,7 @@ class Nemesis:
     def __init__(
         self,
         place: Place,
-        plan: Iterable[Planned],
+        plan: Iterable[PlannedFault],
         *,
         record: Recorder,
         ledger: Ledger,
@@ -101,7 +101,7 @@ class Nemesis:
         self._clock = clock
         self._time_limit_ns = time_limit_ns
         self._started_ns = 0
-        self._active: dict[str, Active] = {}
+        self._active: dict[str, ActiveFault] = {}
         self._done: dict[str, _Done] = {}
         self._step = asyncio.Lock()
         self._unfinished: set[asyncio.Task[Any]] = set()
@@ -109,7 +109,7 @@ class Nemesis:
         self._moments: dict[str, str] = {}
 
     @property
-    def active(self) -> Sequence[Active]:
+    def active(self) -> Sequence[ActiveFault]:
         """The faults that are in effect now, oldest first."""
         return tuple(self._active.values())
 
@@ -144,17 +144,17 @@ class Nemesis:
 
     # ---- running one fault
 
-    async def _perform(self, planned: Planned) -> None:
+    async def _perform(self, planned: PlannedFault) -> None:
         if not planned.spec.waits_for or await self._signalled(planned):
             await self._inject_and_heal(planned)
         self._signal(planned)
         self._signal(planned, HEALED)
 
-    def _signal(self, planned: Planned, suffix: str = "") -> None:
+    def _signal(self, planned: PlannedFault, suffix: str = "") -> None:
         if planned.spec.id is not None:
             self._signals.from_fault(planned.spec.id + suffix)
 
-    async def _signalled(self, planned: Planned) -> bool:
+    async def _signalled(self, planned: PlannedFault) -> bool:
         """Wait for the signals that start a fault; return whether they came within the time limit."""
         try:
             async with asyncio.timeout(self._left_ns() / 1e9):
@@ -184,7 +184,7 @@ class Nemesis:
             for task in tasks:
                 task.cancel()
 
-    async def _inject_and_heal(self, planned: Planned) -> None:
+    async def _inject_and_heal(self, planned: PlannedFault) -> None:
         injector = self._injectors[planned.spec.fault]
         if isinstance(injector, NeedsLookahead):
             await self._sleep_until(planned.start_ns - injector.lookahead_ns(planned))
@@ -228,7 +228,7 @@ class Nemesis:
     def _left_ns(self) -> int:
         return self._started_ns + self._time_limit_ns - self._clock()
 
-    async def _moment(self, planned: Planned, wanted: Trigger) -> bool:
+    async def _moment(self, planned: PlannedFault, wanted: Trigger) -> bool:
         try:
             seen = await await_trigger(self._place, self._place.nodes, wanted)
         except (Skipped, PlaceError) as reason:
@@ -252,7 +252,7 @@ class Nemesis:
         while (left_ns := self._started_ns + moment_ns - self._clock()) > SOON_NS:
             await asyncio.sleep(left_ns / 1e9)
 
-    async def _inject(self, planned: Planned) -> Fault | None:
+    async def _inject(self, planned: PlannedFault) -> Fault | None:
         injector = self._injectors[planned.spec.fault]
         try:
             fault = await injector.prepare(planned)
@@ -263,7 +263,7 @@ class Nemesis:
 
     async def _apply(self, injector: FaultInjector, fault: Fault) -> bool:
         self._ledger.write(Entry(fault.id, fault.kind, "inject", fault.targets, fault.detail))
-        self._active[fault.id] = Active(fault, self._clock())
+        self._active[fault.id] = ActiveFault(fault, self._clock())
         self._record_fault(fault, "inject")
         try:
             async with asyncio.timeout(STEP_BUDGET_S):

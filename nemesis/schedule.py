@@ -16,7 +16,7 @@ from nemesis.spec import FaultSpec, first_start_ns
 
 
 @dataclass(frozen=True, slots=True)
-class Planned:
+class PlannedFault:
     """One injection: `id` is unique in the run, times are nanoseconds since the start of its main phase."""
 
     id: str
@@ -31,7 +31,7 @@ class Planned:
         return random.Random(self.stream)
 
 
-def plan(specs: Iterable[FaultSpec], seed: int, time_limit_ns: int) -> tuple[Planned, ...]:
+def plan(specs: Iterable[FaultSpec], seed: int, time_limit_ns: int) -> tuple[PlannedFault, ...]:
     """Return all injections that end within the time limit, ordered by start time."""
     seen: Counter[FaultSpec] = Counter()
     drafts = []
@@ -42,7 +42,7 @@ def plan(specs: Iterable[FaultSpec], seed: int, time_limit_ns: int) -> tuple[Pla
             drafts.append((start_ns, position, spec, f"{stream}/{number}"))
     drafts.sort(key=lambda draft: draft[:2])
     return tuple(
-        Planned(f"f{number}", spec, start_ns, start_ns + spec.for_ns, stream)
+        PlannedFault(f"f{number}", spec, start_ns, start_ns + spec.for_ns, stream)
         for number, (start_ns, _, spec, stream) in enumerate(drafts, start=1)
     )
 

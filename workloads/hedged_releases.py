@@ -20,7 +20,7 @@ HEDGED_SHARE = 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class Hedged:
+class HedgedReleases:
     """A generator that runs `inner` on thread `first`, and repeats a fraction of its releases on thread `second`.
 
     `seen` counts the releases so far.

@@ -455,7 +455,7 @@ def _is_cut_off(client: LockClient | None) -> bool:
 async def _ask(client: LockClient, op: Op) -> Outcome:
     value = op.value or {}
     key = op.key or ""
-    if (used := call_context.of(value)) and isinstance(client, call_context.SupportsUsage):
+    if (used := call_context.from_value(value)) and isinstance(client, call_context.SupportsUsage):
         client.using(**used)
     match op.f:
         case call_context.FORK if isinstance(client, call_context.SupportsUsage):

@@ -15,7 +15,7 @@ from workloads.final_generator import recovery
 from workloads.generator import Generator
 from workloads.ghost_clients import Ghost
 from workloads.guarded_resource import GuardedResource
-from workloads.hedged_releases import Hedged
+from workloads.hedged_releases import HedgedReleases
 from workloads.holder_queries import HolderQueries
 from workloads.interpreter import Call
 from workloads.library_usage import Worker
@@ -149,4 +149,4 @@ def _pair(threads: Sequence[int], one: Callable[[int], Generator], root: Seed) -
     first = threads[0]
     if len(threads) == 1:
         return threads, one(first)
-    return threads, Hedged(one(first), first, threads[1], root.split("hedge").split(first))
+    return threads, HedgedReleases(one(first), first, threads[1], root.split("hedge").split(first))

@@ -13,7 +13,7 @@ from checker.columns.table import UnsupportedHistoryError
 from checker.history import OPEN, Operation
 from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens
-from checker.lock.lease_constraints import Timed
+from checker.lock.lease_constraints import TimedOperations
 from checker.lock.operation_index import OperationIndex, TokenEvidence
 from checker.lock.sweep import PartialLinearization, Sweep
 from checker.verifier import Witness
@@ -37,7 +37,7 @@ def of_columns(path: str | os.PathLike[str], *, one_order: bool) -> dict[str, Wi
 
 def _intervals(lock: column_sweep.Lock) -> list[column_sweep.Interval]:
     verdict = column_sweep.decide(lock)
-    assert isinstance(verdict, column_sweep.Fits)
+    assert isinstance(verdict, column_sweep.Linearization)
     return column_sweep.intervals(verdict)
 
 
@@ -55,7 +55,7 @@ def of_keys(keys: Mapping[str, Sequence[Operation]], *, one_order: bool) -> dict
     if not one_order:
         return {key: _swept(Sweep(OperationIndex.of(operations)), operations) for key, operations in keys.items()}
     verdict = together.decide(keys)
-    assert isinstance(verdict, together.Fits)
+    assert isinstance(verdict, together.Linearization)
     return {
         key: witness(OperationIndex.of(operations).token_evidence, operations, verdict.ways[key])
         for key, operations in keys.items()
@@ -117,9 +117,9 @@ def lease_witness(
 
     `times` has the time (ns) of every event of the history.
     """
-    timed = Timed.of(operations, clock_error)
+    timed = TimedOperations.of(operations, clock_error)
     verdict = together.decide_timed(key, timed)
-    if not isinstance(verdict, together.Fits):
+    if not isinstance(verdict, together.Linearization):
         return None
     found = witness(OperationIndex.of(timed.operations).token_evidence, timed.operations, verdict.ways[key])
     enters = [timed.clock.placed(moment, times) for moment in found.enter]

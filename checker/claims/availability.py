@@ -23,7 +23,7 @@ from checker.claims import reacquire_after_heal
 from checker.claims.exemptions import SETTLE_NS, Exemptions
 from checker.claims.fault_impact import FOREVER
 from checker.claims.fault_windows import DISTURBED, FaultWindows
-from checker.claims.possible_holds import Span, possible, refused, wait_end
+from checker.claims.possible_holds import Span, possible_spans, refused, wait_end
 from checker.claims.reacquire_after_heal import FREE_NS
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
@@ -65,7 +65,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, op
         disturbed += len(since) - len(calls)
         if not calls:
             continue
-        held = list(possible(operations, exemptions, options.late_s_max))
+        held = list(possible_spans(operations, exemptions, options.late_s_max))
         refusals = [one for one in calls if not _may_hold(one.by)]
         found = list(_free(refusals, held, _isolated(operations, ISOLATED_NS), permits, timeline))
         for one in calls:

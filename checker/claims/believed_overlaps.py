@@ -12,7 +12,7 @@ from collections.abc import Sequence
 
 from checker.explain.finding_messages import FindingBuilder
 from checker.history import History, Operation
-from checker.lock.grant_intervals import Terms, by_time, uses
+from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant
 from checker.lock.ordered_exclusion import NEVER
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -58,8 +58,8 @@ def check(history: History, narrator: FindingBuilder) -> ClaimResult:
 def _boundaries(operations: Sequence[Operation]) -> list[tuple[int, bool, Operation]]:
     """Return the times at which clients start (True) and stop (False) believing they hold the key; stops sort first."""
     boundaries: list[tuple[int, bool, Operation]] = []
-    writes = uses(operations, ("write",))
-    for hold in by_time(operations, Terms(endless=True)):
+    writes = calls_by_grant(operations, ("write",))
+    for hold in by_time(operations, LeaseTerms(endless=True)):
         grant = operations[hold.grant]
         start, end = hold.shown[0], hold.given_up[0]
         if hold.given_up == NEVER:

@@ -23,7 +23,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from checker.claims.fault_impact import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
-from checker.lock.grant_intervals import Terms, uses
+from checker.lock.grant_intervals import LeaseTerms, calls_by_grant
 from checker.lock.ordered_exclusion import NEVER, Moment
 from checker.operations import GAVE_UP, LOST, OPEN, Operation
 from checker.promises import EVERYTHING, Promises
@@ -62,7 +62,7 @@ class Threat(NamedTuple):
     doubt: str | None = None
 
 
-def terms_of(promises: Promises, clock_error: float, timeline: Timeline, operations: Sequence[Operation]) -> Terms:
+def terms_of(promises: Promises, clock_error: float, timeline: Timeline, operations: Sequence[Operation]) -> LeaseTerms:
     """Return the rules for how long a run's grants must last, given the lock's promises and the run's faults."""
     return Exemptions(promises, clock_error, timeline, operations).terms
 
@@ -108,7 +108,7 @@ class Exemptions:
         self._by_client: dict[tuple[int, str | None, int | None], list[Threat]] = {}
         self._by_grant: dict[int, list[Threat]] = {}
         nests_until = 0 if abandons else OPEN if timeline.final is None else timeline.final
-        self.terms = self.strict = Terms(clock_error, promises.lease != "ends", nests_until=nests_until)
+        self.terms = self.strict = LeaseTerms(clock_error, promises.lease != "ends", nests_until=nests_until)
         if self._connected or set(promises.survives) != set(EVERYTHING):
             self.terms = self._terms(UNCERTAIN_CAUSES)
 
@@ -116,7 +116,7 @@ class Exemptions:
     def impacts(self) -> Impacts:
         return Impacts(self.timeline, self._operations)
 
-    def judge(self, check: Callable[[Terms], ClaimResult]) -> ClaimResult:
+    def judge(self, check: Callable[[LeaseTerms], ClaimResult]) -> ClaimResult:
         """Return the result of `check`, downgraded to `unknown` if it is valid only by an unproven exemption."""
         result = check(self.terms)
         if result.verdict is not Verdict.VALID:
@@ -165,14 +165,14 @@ class Exemptions:
         seen = [nanoseconds(after.time_s) for _, after in self.timeline.leader_changes()]
         return [(time - SETTLE_NS, time) for time in seen]
 
-    def _terms(self, doubts: Iterable[str]) -> Terms:
+    def _terms(self, doubts: Iterable[str]) -> LeaseTerms:
         allowed = {None, *doubts}
 
         def ends(grant: Operation) -> Moment:
             starts = [one.start for one in self._of(grant) if one.doubt in allowed]
             return (max(min(starts), grant.invoke.time), -1) if starts else NEVER
 
-        return Terms(self.strict.clock_error, self.strict.endless, ends, self.strict.nests_until)
+        return LeaseTerms(self.strict.clock_error, self.strict.endless, ends, self.strict.nests_until)
 
     def _of(self, grant: Operation) -> list[Threat]:
         """Return the faults and other causes that can have ended this grant."""
@@ -292,7 +292,7 @@ class _Key:
     """The evidence from one key's calls about when its grants were held or lost. Times are in nanoseconds."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
-        self._uses = uses(operations)
+        self._uses = calls_by_grant(operations)
         self._acquires = [one for one in operations if one.f == "acquire"]
         self._grants = sorted((one for one in self._acquires if one.outcome == "ok"), key=lambda one: one.end)
 

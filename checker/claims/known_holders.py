@@ -6,7 +6,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 
 from checker.history import Operation
-from checker.lock.grant_intervals import Terms, by_time, is_stray, uses
+from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant, is_stray
 from checker.lock.ordered_exclusion import Hold
 
 
@@ -16,10 +16,10 @@ class Holders:
     `alone` is set for an exclusive lock, where each grant ends the previous one.
     """
 
-    def __init__(self, operations: Sequence[Operation], terms: Terms, *, alone: bool = True) -> None:
+    def __init__(self, operations: Sequence[Operation], terms: LeaseTerms, *, alone: bool = True) -> None:
         self._alone = alone
         self._operations = operations
-        self._uses = uses(operations)
+        self._uses = calls_by_grant(operations)
         self.holds = sorted(by_time(operations, terms), key=lambda hold: hold.shown)
         self._shown = [hold.shown for hold in self.holds]
 

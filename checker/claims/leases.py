@@ -27,8 +27,8 @@ from checker.claims.mutual_exclusion import CLOCK_ERROR, PROOFS, broken_assumpti
 from checker.explain import linearizability_cycles, two_op_cycles
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
-from checker.lock.cross_grant_constraints import Refused, Undecided, decide_timed
-from checker.lock.lease_constraints import Timed
+from checker.lock.cross_grant_constraints import Undecided, Violation, decide_timed
+from checker.lock.lease_constraints import TimedOperations
 from checker.lock.sweep import Refusal, decide
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Finding, Verdict
@@ -71,16 +71,16 @@ def check(
                     exempt = any(CLOCK_ERROR in fault.breaks for fault in active)
                     findings.append(_too_late(grant, *late, narrator, late_s_max, exempt=exempt))
         if not lost and decide(operations) is None:
-            together = decide_timed(key, Timed.of(operations, clock_error))
+            together = decide_timed(key, TimedOperations.of(operations, clock_error))
             if isinstance(together, Undecided):
                 findings.append(_undecided(key, together))
-            elif isinstance(together, Refused):
-                timed = Timed.of(operations, clock_error, lambda grant, end: _trusted(grant, end, timeline))
+            elif isinstance(together, Violation):
+                timed = TimedOperations.of(operations, clock_error, lambda grant, end: _trusted(grant, end, timeline))
                 trusted = decide_timed(key, timed)
-                exempt = not isinstance(trusted, Refused)
+                exempt = not isinstance(trusted, Violation)
                 early += not exempt
                 reason = together if exempt else trusted
-                assert isinstance(reason, Refused)
+                assert isinstance(reason, Violation)
                 findings.append(_together(history, reason, timed, narrator, exempt=exempt))
     verdict = Verdict.worst([Verdict.VALID, *(finding.verdict for finding in findings)])
     numbers = {"early": early, "latest_s": round(latest_s, 3)}
@@ -100,14 +100,16 @@ def _undecided(key: str, together: Undecided) -> Finding:
     return Finding(CLAIM, Verdict.UNKNOWN, headline, key, data={"kind": "undecided", "cases": together.cases})
 
 
-def _together(history: History, refused: Refused, timed: Timed, narrator: FindingBuilder, *, exempt: bool) -> Finding:
+def _together(
+    history: History, refused: Violation, timed: TimedOperations, narrator: FindingBuilder, *, exempt: bool
+) -> Finding:
     """Return the finding for a grant that ended before its lease, where only several operations together show it.
 
     `exempt`: a fault exceeded the declared clock error, so the verdict is `unknown`.
     """
     assert isinstance(refused.reason, Refusal)
     given = {operation.invoke.index: operation for operation in history.by_key[refused.key]}
-    cited = linearizable.cited(refused.reason)
+    cited = linearizable.cited_operations(refused.reason)
     roles = [(given[operation.invoke.index], role) for operation, role in cited]
     tokens = sorted({operation.token for operation, _ in roles if operation.f == "acquire" and operation.token})
     headline = (

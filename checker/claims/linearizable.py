@@ -50,7 +50,7 @@ def _observes_lock(one: Operation) -> bool:
 def _decide_keys(keys: Keys, narrator: FindingBuilder, tokens_span_keys: bool, tokens_dense: bool) -> ClaimResult:
     joint = together.decide(keys, tokens_dense=tokens_dense) if tokens_span_keys and len(keys) > 1 else None
     counted = tokens_dense and joint is None
-    if isinstance(joint, together.Fits):
+    if isinstance(joint, together.Linearization):
         return ClaimResult(Verdict.VALID, (), {"keys": len(keys), "violations": 0})
     findings: list[Finding] = []
     refused = 0
@@ -78,11 +78,11 @@ def _counted(key: str, reason: Duplicate | Refusal, narrator: FindingBuilder) ->
     assert isinstance(reason, Refusal)
     headline = f"key {key!r}, with consecutive tokens: {_headline(reason)}"
     data = {"kind": "no-moment-left", **_moment(reason), "dense": True, "cycle": _cycle(reason)}
-    return narrator.finding(CLAIM, Verdict.INVALID, headline, cited(reason), key=key, data=data)
+    return narrator.finding(CLAIM, Verdict.INVALID, headline, cited_operations(reason), key=key, data=data)
 
 
 def together_result(
-    joint: together.Refused | together.Undecided, decided: Keys, keys: int, narrator: FindingBuilder
+    joint: together.Violation | together.Undecided, decided: Keys, keys: int, narrator: FindingBuilder
 ) -> ClaimResult:
     """Return the result when each key is linearizable alone, but the check across keys failed or was undecided.
 
@@ -98,7 +98,7 @@ def together_result(
     return ClaimResult(Verdict.INVALID, (_together(joint, decided, narrator),), {"keys": keys, "violations": 1})
 
 
-def _together(joint: together.Refused, decided: Keys, narrator: FindingBuilder) -> Finding:
+def _together(joint: together.Violation, decided: Keys, narrator: FindingBuilder) -> Finding:
     reason = joint.reason
     data: dict[str, Any]
     if isinstance(reason, together.AcquireShortage):
@@ -114,7 +114,7 @@ def _together(joint: together.Refused, decided: Keys, narrator: FindingBuilder) 
         data = {"kind": "duplicate", "token": reason.token}
         evidence = [(operation, f"shows token {reason.token}") for operation in (reason.first, reason.second)]
     else:
-        evidence = cited(reason)
+        evidence = cited_operations(reason)
         headline = f"all keys together: {_headline(reason)} (key {joint.key!r})"
         if joint.cases > 1:
             headline += f", in all {joint.cases} ways to assign the acquires of unknown outcome; the first is shown"
@@ -148,7 +148,7 @@ def finding(key: str, reason: Duplicate | Refusal, narrator: FindingBuilder) -> 
         done = "granted" if reason.first.f == "acquire" else "released"
         headline = f"key {key!r}: token {reason.token} was {done} twice"
         data: dict[str, Any] = {"kind": "duplicate", "token": reason.token, "cycle": _cycle(reason)}
-        return narrator.finding(CLAIM, Verdict.INVALID, headline, cited(reason), key=key, data=data)
+        return narrator.finding(CLAIM, Verdict.INVALID, headline, cited_operations(reason), key=key, data=data)
     steps = _steps(reason)
     headline = f"key {key!r}: {_headline(reason)}{_describe_unknown(reason, steps)}"
     data = {"kind": "no-moment-left", **_moment(reason), "steps": [step.to_dict() for step in steps]}
@@ -157,19 +157,19 @@ def finding(key: str, reason: Duplicate | Refusal, narrator: FindingBuilder) -> 
     return narrator.finding(CLAIM, Verdict.INVALID, headline, operations, key=key, data=data)
 
 
-def joint_cycle(joint: together.Refused, decided: Keys) -> list[Edge]:
+def joint_cycle(joint: together.Violation, decided: Keys) -> list[Edge]:
     """Return the precedence cycle that explains why several keys contradict each other; empty if there is none."""
     reason = joint.reason
     if isinstance(reason, together.AcquireShortage):
-        return cross_key_cycles.missing(reason, decided)
-    operations = [operation for operation, _ in cited(reason)]
+        return cross_key_cycles.missing_tokens_cycle(reason, decided)
+    operations = [operation for operation, _ in cited_operations(reason)]
     steps = _steps(reason) if isinstance(reason, Refusal) else []
     tokens = sorted({token for step in steps for token in step.moments})
     by_bounds = [step.says for step in steps] == ["not-after", "not-before"] and steps[1].operation.outcome == "ok"
     return cross_key_cycles.cycle_of(joint, decided, operations, tokens, by_bounds=by_bounds)
 
 
-def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
+def cited_operations(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
     """Return the operations that contradict each other, each with its role."""
     if isinstance(reason, Duplicate):
         done = "granted" if reason.first.f == "acquire" else "released"
@@ -179,7 +179,7 @@ def cited(reason: Duplicate | Refusal) -> list[tuple[Operation, str]]:
 
 def _cycle(reason: Duplicate | Refusal) -> list[dict[str, Any]]:
     """Return the contradiction as a list of edges; empty if it depends on counting acquires of unknown outcome."""
-    return [edge.to_dict() for edge in cycle_of(reason, [operation for operation, _ in cited(reason)])]
+    return [edge.to_dict() for edge in cycle_of(reason, [operation for operation, _ in cited_operations(reason)])]
 
 
 def _moment(refusal: Refusal) -> dict[str, Any]:

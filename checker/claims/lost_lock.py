@@ -13,14 +13,14 @@ from __future__ import annotations
 from checker.claims.known_holders import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
-from checker.lock.grant_intervals import Terms
+from checker.lock.grant_intervals import LeaseTerms
 from checker.operations import LOST
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "told"
 
 
-def check(history: History, narrator: FindingBuilder, terms: Terms) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, terms: LeaseTerms) -> ClaimResult:
     findings: list[Finding] = []
     violations = asked = denied = 0
     for operations in history.by_key.values():

@@ -13,18 +13,18 @@ from heapq import heappop, heappush
 
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
-from checker.lock.grant_intervals import Terms, by_time, uses
+from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant
 from checker.lock.ordered_exclusion import Hold
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "protects"
 
 
-def check(history: History, narrator: FindingBuilder, terms: Terms, *, outlive: bool) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, terms: LeaseTerms, *, outlive: bool) -> ClaimResult:
     findings: list[Finding] = []
     writes = lost = exempt = 0
     for operations in history.by_key.values():
-        used = uses(operations, ("write",))
+        used = calls_by_grant(operations, ("write",))
         under = [
             (one, hold)
             for hold in by_time(operations, terms)

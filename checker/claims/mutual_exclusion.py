@@ -21,7 +21,7 @@ from checker.explain import two_op_cycles
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock import precedence
-from checker.lock.grant_intervals import PROOFS, Terms
+from checker.lock.grant_intervals import PROOFS, LeaseTerms
 from checker.lock.ordered_exclusion import NEVER, Overlap, Undecided
 from checker.lock.overlaps import find_overlaps
 from checker.operations import is_shared
@@ -37,7 +37,7 @@ def check(
     history: History,
     narrator: FindingBuilder,
     timeline: Timeline,
-    terms: Terms,
+    terms: LeaseTerms,
     *,
     ordered: bool = True,
     prefilter: bool = False,
@@ -46,14 +46,14 @@ def check(
     tally = Tally(narrator, timeline, terms)
     for key, operations in history.by_key.items():
         tally.add(key, operations, find_overlaps(operations, terms, ordered=ordered, prefilter=prefilter))
-    return tally.result(*measured(history, terms))
+    return tally.result(*grant_counts(history, terms))
 
 
 def with_exemptions(
     history: History,
     exemptions: Exemptions,
-    decide: Callable[[Terms], ClaimResult],
-    overlaps: Callable[[Sequence[Operation], Terms], list[Overlap] | Undecided],
+    decide: Callable[[LeaseTerms], ClaimResult],
+    overlaps: Callable[[Sequence[Operation], LeaseTerms], list[Overlap] | Undecided],
 ) -> ClaimResult:
     """Return the result of `decide`, plus a count, by reason, of the `overlaps` that are exempt because of a fault."""
     result = exemptions.judge(decide)
@@ -74,7 +74,7 @@ def with_exemptions(
     return replace(result, judged=(result.judged or 0) - exempted.total(), exempted=dict(exempted))
 
 
-def measured(history: History, terms: Terms) -> tuple[int, int]:
+def grant_counts(history: History, terms: LeaseTerms) -> tuple[int, int]:
     """Return the number of acknowledged grants, and how many of them have no known lease."""
     grants = [one for one in history.operations if one.f == "acquire" and one.outcome == "ok" and one.settled is None]
     return len(grants), 0 if terms.endless else sum(grant.lease_ns is None for grant in grants)
@@ -84,7 +84,7 @@ class Tally:
     """Collects the overlaps of each key into findings and counts. Other claims about concurrent holders pass
     `claim`."""
 
-    def __init__(self, narrator: FindingBuilder, timeline: Timeline, terms: Terms, claim: str = CLAIM) -> None:
+    def __init__(self, narrator: FindingBuilder, timeline: Timeline, terms: LeaseTerms, claim: str = CLAIM) -> None:
         self._claim = claim
         self._narrator = narrator
         self._timeline = timeline
@@ -141,7 +141,12 @@ class _Cited(NamedTuple):
 
 
 def finding(
-    operations: _Cited, clash: Overlap, broken: Fault | None, narrator: FindingBuilder, terms: Terms, claim: str = CLAIM
+    operations: _Cited,
+    clash: Overlap,
+    broken: Fault | None,
+    narrator: FindingBuilder,
+    terms: LeaseTerms,
+    claim: str = CLAIM,
 ) -> Finding:
     first, second = operations.at(clash.first.grant), operations.at(clash.second.proof)
     tokens = first.token is not None and second.token is not None and first.token != second.token
@@ -202,7 +207,7 @@ def _last_lease(clash: Overlap, operations: _Cited) -> Operation | None:
     return next((operations.at(place) for place, one in enumerate(operations.outlines) if one.index in ends), None)
 
 
-def _why(clash: Overlap, last: Operation, terms: Terms) -> str:
+def _why(clash: Overlap, last: Operation, terms: LeaseTerms) -> str:
     lease = "" if last.lease_ns is None or terms.endless else f"lease {last.lease_ns / NANOSECONDS:g} s, "
     if clash.until == clash.first.given_up:
         return f"{lease}given up at {clash.until[0] / NANOSECONDS:.3f} s"

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
 from checker.claims.fault_impact import CLOCKS, FOREVER
-from checker.lock.grant_intervals import is_stray, uses
+from checker.lock.grant_intervals import calls_by_grant, is_stray
 from checker.operations import CANCELLED, GAVE_UP, LOST, NANOSECONDS_PER_MS, Operation
 from checker.timeline import NANOSECONDS
 
@@ -46,10 +46,10 @@ def wait_end(acquire: Operation) -> int:
     return acquire.invoke.time + round(wait_ms * NANOSECONDS_PER_MS)
 
 
-def possible(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
+def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late_s_max: float | None) -> Iterator[Span]:
     """Yield the period in which each possibly granted acquire may have held the key, in invocation order."""
     grace_ns = GRACE_NS if late_s_max is None else round(late_s_max * NANOSECONDS)
-    promises, used = exemptions.promises, uses(operations)
+    promises, used = exemptions.promises, calls_by_grant(operations)
     latest = 0
     for one in operations:
         if one.f != "acquire":

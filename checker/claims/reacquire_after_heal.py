@@ -21,7 +21,7 @@ from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
 from checker.claims.fault_impact import FOREVER, nanoseconds
 from checker.claims.fault_windows import FaultWindows
 from checker.claims.known_holders import Holders
-from checker.claims.possible_holds import GRACE_NS, Span, possible, refused, wait_end
+from checker.claims.possible_holds import GRACE_NS, Span, possible_spans, refused, wait_end
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.operations import CANCELLED, STEPPED_DOWN
@@ -107,7 +107,7 @@ class _Key:
         self._exemptions = exemptions
         self._calm = FaultWindows(exemptions.impacts)
         self._bound_ns = nanoseconds(options.recovery_s_max)
-        self._spans = list(possible(operations, exemptions, options.late_s_max))
+        self._spans = list(possible_spans(operations, exemptions, options.late_s_max))
         self._acquires = [one for one in operations if one.f == "acquire" and _counts(one)]
 
     def failing(self, worked: set[str]) -> Iterator[Finding]:

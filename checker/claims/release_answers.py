@@ -21,7 +21,7 @@ from checker.claims.fault_windows import FaultWindows
 from checker.claims.known_holders import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
-from checker.lock.grant_intervals import Terms
+from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.ordered_exclusion import NEVER, Hold
 from checker.operations import LOST
 from checker.timeline import NANOSECONDS
@@ -33,7 +33,7 @@ CLAIM = "answers"
 EARLY_NS = NANOSECONDS // 10
 
 
-def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, terms: Terms) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, terms: LeaseTerms) -> ClaimResult:
     alone, session = not exemptions.promises.several, exemptions.promises.lease == "session"
     findings: list[Finding] = []
     violations = judged = disturbed = 0
@@ -93,7 +93,7 @@ def _may_have_worked(release: Operation, answer: Operation) -> bool:
 
 
 def _wrong_answer(
-    hold: Hold, answer: Operation, holders: Holders, terms: Terms, narrator: FindingBuilder
+    hold: Hold, answer: Operation, holders: Holders, terms: LeaseTerms, narrator: FindingBuilder
 ) -> tuple[str, list[tuple[Operation, str]]] | None:
     """Return a headline and the operations to cite if `answer` misreports whether `hold` was in force, else None."""
     assert answer.completion is not None

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.claims.exemptions import Exemptions
-from checker.claims.mutual_exclusion import Tally, measured, with_exemptions
+from checker.claims.mutual_exclusion import Tally, grant_counts, with_exemptions
 from checker.explain.finding_messages import FindingBuilder
 from checker.history import History, Operation
-from checker.lock.grant_intervals import Terms, by_time
+from checker.lock.grant_intervals import LeaseTerms, by_time
 from checker.lock.ordered_exclusion import Overlap, Undecided
 from checker.lock.sharing_policies import Permits, SharingPolicy
 from checker.lock.tokenless_exclusion import in_any_order
@@ -30,13 +30,13 @@ def judge(
 ) -> ClaimResult:
     """Return the result of `claim`: whether no key had more simultaneous holders than `policy` allows."""
 
-    def overlaps(operations: Sequence[Operation], terms: Terms) -> list[Overlap] | Undecided:
+    def overlaps(operations: Sequence[Operation], terms: LeaseTerms) -> list[Overlap] | Undecided:
         return in_any_order(by_time(operations, terms), policy)
 
-    def decide(terms: Terms) -> ClaimResult:
+    def decide(terms: LeaseTerms) -> ClaimResult:
         tally = Tally(narrator, exemptions.timeline, terms, claim)
         for key, operations in history.by_key.items():
             tally.add(key, operations, overlaps(operations, terms))
-        return tally.result(*measured(history, terms))
+        return tally.result(*grant_counts(history, terms))
 
     return with_exemptions(history, exemptions, decide, overlaps)

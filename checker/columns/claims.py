@@ -37,7 +37,7 @@ from checker.columns.table import (
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.lock import cross_grant_constraints as together
 from checker.lock import overlaps, sweep
-from checker.lock.grant_intervals import Terms
+from checker.lock.grant_intervals import LeaseTerms
 from checker.operations import OPEN, Operation
 from checker.options import Options
 from checker.parallel import in_processes
@@ -121,10 +121,10 @@ def _decide_linearizable(columns: Columns, narrator: FindingBuilder, tokens_span
     if spans and not refused:
         decided = operations_by_key(Locks(list(locks.values())).impossible())
         joint = together.decide(decided)
-        if isinstance(joint, together.Fits):
+        if isinstance(joint, together.Linearization):
             decided = operations_by_key(columns.operations(np.arange(len(columns.f))))
             joint = together.decide(decided)
-        if not isinstance(joint, together.Fits):
+        if not isinstance(joint, together.Linearization):
             return linearizable.together_result(joint, decided, len(locks), narrator)
     result = Verdict.INVALID if refused else Verdict.VALID
     return ClaimResult(result, tuple(findings), {"keys": len(columns.keys), "violations": refused})
@@ -138,11 +138,11 @@ def _refused(
     findings: list[Finding] = []
     for key in keys:
         verdict = column_sweep.decide(locks[key])
-        if isinstance(verdict, column_sweep.Fits):
+        if isinstance(verdict, column_sweep.Linearization):
             continue
         refused += 1
         if len(findings) < FINDINGS_MAX:
-            findings.append(linearizable.finding(key, column_sweep.explained(verdict), narrator))
+            findings.append(linearizable.finding(key, column_sweep.explain_violation(verdict), narrator))
     return refused, findings
 
 
@@ -269,7 +269,7 @@ def _stale(columns: Columns, rows: Ints) -> Iterator[tuple[int, int]]:
 def check_mutual_exclusion(
     columns: Columns, narrator: FindingBuilder, timeline: Timeline, *, clock_error: float
 ) -> ClaimResult:
-    terms = Terms(clock_error)
+    terms = LeaseTerms(clock_error)
     tally = mutual_exclusion.Tally(narrator, timeline, terms)
     for key, rows in suspects(columns, partial(_one_after_the_other, clock_error=clock_error)):
         if len(rows) <= SHORT or not _one_after_the_other(columns, rows, clock_error):

@@ -14,7 +14,7 @@ from typing import TypeVar
 import numpy as np
 
 from checker.columns import sweep as column_sweep
-from checker.columns.sweep import NO_ROW, Fits, Lock
+from checker.columns.sweep import NO_ROW, Linearization, Lock
 from checker.columns.table import Ints
 from checker.operations import OPEN, Operation
 
@@ -48,7 +48,7 @@ class Locks:
         """Return each key's hold intervals; None if no solution was found."""
         return self._found(lambda verdicts: [column_sweep.intervals(verdict) for verdict in verdicts])
 
-    def _found(self, made: Callable[[list[Fits]], T]) -> T | None:
+    def _found(self, made: Callable[[list[Linearization]], T]) -> T | None:
         """Search for a joint linearization of all keys, and return the callback `made` applied to it, or None.
 
         `made` runs while each key's bounds are still tightened by those of the other keys.
@@ -62,14 +62,14 @@ class Locks:
             for lock, limits, lowest in zip(self._locks, self._limits, self._lowest, strict=True):
                 lock.limits, lock.lowest = limits, lowest
 
-    def _search(self) -> list[Fits] | None:
+    def _search(self) -> list[Linearization] | None:
         enters = self._joined([lock.limits[0:-1:2] for lock in self._locks])
         for lock, of_lock in zip(self._locks, self._split(self._floors()), strict=True):
             lowest = lock.lowest.copy()
             lowest[0::2] = of_lock
             lock.lowest = np.maximum.accumulate(lowest) if lock.count else lowest
         ways = [lock.limits[:-1] for lock in self._locks]
-        verdicts: list[Fits] = []
+        verdicts: list[Linearization] = []
         fresh = True
         for _ in range(ROUNDS_MAX):
             least = np.minimum.accumulate(enters[::-1])[::-1]
@@ -80,7 +80,7 @@ class Locks:
                     continue
                 lock.limits = _limits(lock.limits, of_lock)
                 verdict = column_sweep.decide(lock)
-                if not isinstance(verdict, Fits):
+                if not isinstance(verdict, Linearization):
                     return None
                 verdicts[place : place + 1] = [verdict]
                 ways[place] = column_sweep.moments(verdict)

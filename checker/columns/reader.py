@@ -15,9 +15,9 @@ from checker.columns.table import (
     Sink,
     Source,
     UnsupportedHistoryError,
+    append_chunk,
     paired,
     require,
-    take,
 )
 from checker.events import Event
 from checker.history import BOM, UNREADABLE, cut_warning
@@ -82,7 +82,7 @@ def _read_part(path: Path, start: int, end: int) -> _Part:
                 part.first = ANY.decode(data[: data.find(b"\n")]).index
             first = part.first + part.count
             part.pieces.append(Chunk(offset, len(data), first))
-            part.count += take(data, first, part.sink, part.others)
+            part.count += append_chunk(data, first, part.sink, part.others)
     except OverflowError:
         raise UnsupportedHistoryError(TOO_LARGE) from None
     except (*UNREADABLE, OSError) as problem:

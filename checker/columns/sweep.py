@@ -8,7 +8,8 @@ range becomes empty. From each of these the sweep proceeds step by step, by the 
 is back at an upper bound. That path dominates all others, which used more unknown acquires and got no further, so the
 sweep jumps to the next such moment.
 
-Operations are represented by their index among the key's rows. `explained` decodes the few that a finding needs.
+Operations are represented by their index among the key's rows. `explain_violation` decodes the few that a finding
+needs.
 """
 
 from __future__ import annotations
@@ -73,8 +74,8 @@ class Interval(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
-    """Why a key is not linearizable. The function `explained` adds the operations involved.
+class Violation:
+    """Why a key is not linearizable. The function `explain_violation` adds the operations involved.
 
     Either `moment`, the start or end of a grant, fits nowhere, or two rows are a `duplicate` grant or release.
     """
@@ -86,7 +87,7 @@ class Refused:
 
 
 @dataclass(frozen=True, slots=True)
-class Fits:
+class Linearization:
     """A linearization of one key, stored as its `last` step, from which the earlier steps are linked."""
 
     lock: Lock
@@ -259,10 +260,10 @@ def _duplicate(order: Ints, number: Ints, f: npt.NDArray[np.int8]) -> tuple[int,
     return best
 
 
-def decide(lock: Lock) -> Fits | Refused:
+def decide(lock: Lock) -> Linearization | Violation:
     """Decide whether the key is linearizable, like `checker.lock.sweep.decide`."""
     if lock.duplicate is not None:
-        return Refused(lock, 0, (), lock.duplicate)
+        return Violation(lock, 0, (), lock.duplicate)
     return _Walk(lock).run()
 
 
@@ -281,12 +282,12 @@ class _Walk:
         self._events = lock.events()
         self._final = 2 * lock.count
 
-    def run(self) -> Fits | Refused:
+    def run(self) -> Linearization | Violation:
         lock, final = self._lock, self._final
         start = Step(0, START, -1, False, NO_ROW, None)
         events = self._events.tolist()
         if not events:
-            return Fits(lock, Step(0, OPEN, final, False, NO_ROW, start))
+            return Linearization(lock, Step(0, OPEN, final, False, NO_ROW, start))
         self._limits: list[int] = lock.limits.tolist()
         self._lowest: list[int] = lock.lowest.tolist()
         self._granted: list[bool] = (lock.grant >= 0).tolist()
@@ -301,18 +302,18 @@ class _Walk:
                     moment = ahead
                     reaches = [Step(reaches[0].used, self._limits[moment - 1], moment - 1, False, NO_ROW, reaches[0])]
                 if moment > final:
-                    return Fits(lock, reaches[0])
+                    return Linearization(lock, reaches[0])
             if moment == final:
                 candidates = self._stay_free(reaches, moment)
                 if candidates[-1].latest == OPEN:
-                    return Fits(lock, candidates[-1])
-                return Refused(lock, moment, tuple(candidates))
+                    return Linearization(lock, candidates[-1])
+                return Violation(lock, moment, tuple(candidates))
             candidates = self._exit(reaches, moment) if moment % 2 else self._enter(reaches, moment)
             lowest = self._lowest[moment]
             unknown = self._unknown
             reaches = [one for one in candidates if lowest <= one.latest and unknown[one.used] <= one.latest]
             if not reaches:
-                return Refused(lock, moment, tuple(candidates))
+                return Violation(lock, moment, tuple(candidates))
             moment += 1
 
     def _enter(self, reaches: list[Step], moment: int) -> list[Step]:
@@ -386,7 +387,7 @@ def _keep(candidates: list[Step], reach: Step) -> bool:
     return True
 
 
-def moments(fits: Fits) -> Ints:
+def moments(fits: Linearization) -> Ints:
     """Return the latest history positions in a linearization: start of grant 1, its end, start of grant 2, ..."""
     lock, final = fits.lock, 2 * fits.lock.count
     latest: Ints = lock.limits[:-1].copy()
@@ -398,7 +399,7 @@ def moments(fits: Fits) -> Ints:
     return latest
 
 
-def intervals(fits: Fits) -> list[Interval]:
+def intervals(fits: Linearization) -> list[Interval]:
     """Return a linearization's hold intervals, with each start and end as late as the next one allows."""
     lock, final = fits.lock, 2 * fits.lock.count
     latest = lock.limits[:-1].copy()
@@ -432,7 +433,7 @@ def intervals(fits: Fits) -> list[Interval]:
     ]
 
 
-def explained(refused: Refused) -> Duplicate | Refusal:
+def explain_violation(refused: Violation) -> Duplicate | Refusal:
     """Convert a violation to the result type of `checker.lock.sweep`, keeping only the tokens that explain it."""
     lock = refused.lock
     if refused.duplicate is not None:

@@ -270,7 +270,7 @@ class Source:
         return found
 
 
-def take(data: bytes, first: int, sink: Sink, others: list[Event]) -> int:
+def append_chunk(data: bytes, first: int, sink: Sink, others: list[Event]) -> int:
     """Append the events of a chunk of lines to the columns. Return the number of lines."""
     count = int(np.count_nonzero(np.frombuffer(data, np.uint8) == NEWLINE)) + (not data.endswith(b"\n"))
     try:

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 
 from checker.explain import linearizability_cycles
 from checker.explain.linearizability_cycles import NEVER, Edge, Node, Window
-from checker.lock.cross_grant_constraints import AcquireShortage, Refused
+from checker.lock.cross_grant_constraints import AcquireShortage, Violation
 from checker.lock.operation_index import OperationIndex
 from checker.lock.sweep import Refusal
 from checker.operations import Operation
@@ -22,7 +22,7 @@ TOKENS_MAX = 16
 
 
 def cycle_of(
-    joint: Refused,
+    joint: Violation,
     keys: Mapping[str, Sequence[Operation]],
     cited: Sequence[Operation],
     tokens: Sequence[int],
@@ -46,7 +46,7 @@ def cycle_of(
     return cycle or (paths.counted(reason) if joint.cases == 1 else [])
 
 
-def missing(reason: AcquireShortage, keys: Mapping[str, Sequence[Operation]]) -> list[Edge]:
+def missing_tokens_cycle(reason: AcquireShortage, keys: Mapping[str, Sequence[Operation]]) -> list[Edge]:
     """Return the cycle for a gap in consecutive tokens that too few acquires of unknown outcome can explain."""
     shown = reason.shown_by
     token = shown.token or 0
@@ -79,7 +79,7 @@ def _moment(refusal: Refusal) -> Node:
 
 
 def _windows(
-    joint: Refused, keys: Mapping[str, Sequence[Operation]], cited: Sequence[Operation], tokens: Sequence[int]
+    joint: Violation, keys: Mapping[str, Sequence[Operation]], cited: Sequence[Operation], tokens: Sequence[int]
 ) -> list[Window]:
     """Return the cited operations of each key involved, with their context; empty if they span too many tokens."""
     named = {*tokens, *(operation.token for operation in cited if operation.token is not None)}
@@ -167,7 +167,9 @@ class _Paths:
         path: list[Edge] = []
         if start.what == "exit":
             shown = (
-                one.token for one in self._keys[of_start] if linearizability_cycles.shows(one) and one.token is not None
+                one.token
+                for one in self._keys[of_start]
+                if linearizability_cycles.shows_token(one) and one.token is not None
             )
             following = Node("enter", min(token for token in shown if token > start.of))
             path, start = self._path(start, of_start, following, of_start), following

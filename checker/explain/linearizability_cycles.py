@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
-from checker.lock.lease_constraints import NEVER_BEFORE, Timed
+from checker.lock.lease_constraints import NEVER_BEFORE, TimedOperations
 from checker.lock.operation_index import Duplicate
 from checker.lock.sweep import Refusal
 from checker.operations import OPEN, Operation
@@ -119,10 +119,10 @@ class Window(msgspec.Struct, frozen=True):
     ends: bool
     unknown: Sequence[int]
     owned: frozenset[int]
-    timed: Timed | None = None
+    timed: TimedOperations | None = None
 
 
-def window_of(refusal: Refusal, operations: Sequence[Operation], timed: Timed | None = None) -> Window:
+def window_of(refusal: Refusal, operations: Sequence[Operation], timed: TimedOperations | None = None) -> Window:
     """Return the `operations` that explain a violation, with the tokens and unknown acquires around them."""
     tokens = [evidence.token for evidence in refusal.token_evidence]
     named = [operation.token for operation in operations if operation.token is not None]
@@ -202,7 +202,7 @@ def _own(window: Window, add: Add) -> None:
     known = [operation for operation in window.operations if operation.outcome != "info"]
     owned = {o.token for o in known if o.f == "acquire" and o.outcome == "ok"}
     for operation in known:
-        if not shows(operation) or operation.token is None or operation.token in owned:
+        if not shows_token(operation) or operation.token is None or operation.token in owned:
             continue
         if operation.token in window.owned or (window.unknown and window.unknown[0] < operation.end):
             continue
@@ -211,14 +211,14 @@ def _own(window: Window, add: Add) -> None:
         add(Node("end", index), Node("enter", operation.token), because, index, rule="nobody")
 
 
-def shows(operation: Operation) -> bool:
+def shows_token(operation: Operation) -> bool:
     return operation.outcome == "ok" and operation.f in ("acquire", "release", "renew", "inspect")
 
 
 def _bound(operation: Operation, add: Add) -> None:
     """Add the edges that order an operation against the start and the end of the grant that it shows."""
     token, index = operation.token, operation.invoke.index
-    if not shows(operation) or token is None:
+    if not shows_token(operation) or token is None:
         return
     begin, end = Node("invoke", index), Node("end", index)
     enter, left = Node("enter", token), Node("exit", token)
@@ -355,7 +355,9 @@ def _size(cycle: Sequence[Edge]) -> tuple[int, int]:
     return len(_operations(cycle)), len(cycle)
 
 
-def cycle_of(reason: Duplicate | Refusal, operations: Sequence[Operation], timed: Timed | None = None) -> list[Edge]:
+def cycle_of(
+    reason: Duplicate | Refusal, operations: Sequence[Operation], timed: TimedOperations | None = None
+) -> list[Edge]:
     """Return a cycle that shows why these operations of one key contradict each other, or the leases in `timed`."""
     if isinstance(reason, Duplicate):
         return _duplicate_token_cycle(reason.first, reason.second)

@@ -27,7 +27,7 @@ _WORDS = {
 }
 
 
-def decoded(data: bytes, name: str) -> str | None:
+def decode(data: bytes, name: str) -> str | None:
     """Decode a file that is not UTF-8, with a warning. Return None if the code page is ambiguous."""
     lines = [line for line in data.splitlines() if not line.isascii()]
     if any(_read(line, "utf-8") is not None for line in lines):  # damaged, or put together from two files

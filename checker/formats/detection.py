@@ -56,7 +56,7 @@ def detect(path: str | os.PathLike[str]) -> Format:
         if start[0] in "{[(#":
             return Format.EDN
         break
-    if any(map(logged, text.splitlines())) or "jepsen." in text:
+    if any(map(parse_log_line, text.splitlines())) or "jepsen." in text:
         return Format.JEPSEN_LOG
     known = ", ".join(format.value for format in Format if format is not Format.AUTO)
     raise HistoryError(
@@ -101,7 +101,7 @@ def bytes_of(path: str | os.PathLike[str], most: int = -1) -> bytes:
 _TYPE = re.compile(r"\s:(invoke|ok|fail|info)\s+")
 
 
-def logged(line: str) -> tuple[str, str, str] | None:
+def parse_log_line(line: str) -> tuple[str, str, str] | None:
     """Parse a Jepsen log line into process, type and remaining text; return None if it is not an operation.
 
     The process is preceded by nothing (history.txt) or by the name of a Jepsen logger.

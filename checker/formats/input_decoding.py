@@ -105,7 +105,7 @@ def _repaired(file: Path, name: str) -> bytes | None:
     try:
         codecs.getincrementaldecoder("utf-8")().decode(data)  # its writer may have been killed within a character
     except UnicodeDecodeError:
-        if (text := code_pages.decoded(data, name)) is not None:
+        if (text := code_pages.decode(data, name)) is not None:
             data = text.encode()
     return None if data == found else data
 

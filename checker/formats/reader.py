@@ -11,7 +11,7 @@ from typing import Any
 
 from checker.events import HistoryError
 from checker.formats import edn
-from checker.formats.detection import Format, bytes_of, detect, logged
+from checker.formats.detection import Format, bytes_of, detect, parse_log_line
 from checker.formats.normalization import Layout, records_of
 from checker.formats.records import Record, process_of
 from checker.history import cut_warning, read_events
@@ -109,7 +109,7 @@ def _json(text: str, warnings: list[str]) -> Iterator[tuple[int, Any]]:
 
 def _of_log(text: str) -> Iterator[tuple[int, Any]]:
     for number, line in enumerate(text.splitlines(), 1):
-        found = logged(line)
+        found = parse_log_line(line)
         if found is None:
             continue
         process, type, rest = found

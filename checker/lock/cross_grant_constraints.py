@@ -41,7 +41,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from checker.lock.lease_constraints import Timed
+from checker.lock.lease_constraints import TimedOperations
 from checker.lock.operation_index import Duplicate, OperationIndex, TokenEvidence
 from checker.lock.sweep import (
     NO_LIMIT,
@@ -107,7 +107,7 @@ class Split(msgspec.Struct, frozen=True):
         }
 
 
-class Refused(msgspec.Struct, frozen=True):
+class Violation(msgspec.Struct, frozen=True):
     """Why the keys cannot be linearized together.
 
     `reason` is a grant start or end of `key` that cannot be placed, a duplicate token, or a shortage of acquires.
@@ -120,7 +120,7 @@ class Refused(msgspec.Struct, frozen=True):
     split: Split | None = None
 
 
-class Fits(msgspec.Struct, frozen=True):
+class Linearization(msgspec.Struct, frozen=True):
     """A linearization of all keys, found after trying `cases` cases.
 
     For each key, `moments` has the positions of its grants' starts and ends, alternating, and `ways` has the last step
@@ -132,7 +132,9 @@ class Fits(msgspec.Struct, frozen=True):
     cases: int
 
 
-def decide(keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = False) -> Refused | Fits | Undecided:
+def decide(
+    keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = False
+) -> Violation | Linearization | Undecided:
     """Decide whether the keys are linearizable under one token order. Each key's operations are in invocation order.
 
     `tokens_dense`: every number between two tokens was granted too, on some key. That check is sound but not complete.
@@ -141,33 +143,33 @@ def decide(keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = Fals
     owner: dict[int, tuple[str, TokenEvidence]] = {}
     for key, of_key in facts.items():
         if of_key.duplicate is not None:
-            return Refused(key, of_key.duplicate)
+            return Violation(key, of_key.duplicate)
         for evidence in of_key.token_evidence:
             if evidence.token in owner:
                 other = owner[evidence.token][1].first_shown
                 assert other is not None
                 assert evidence.first_shown is not None
                 first, second = sorted([other, evidence.first_shown], key=lambda operation: operation.index)
-                return Refused(key, Duplicate(evidence.token, first, second))
+                return Violation(key, Duplicate(evidence.token, first, second))
             owner[evidence.token] = key, evidence
     return _Search([_Key(key, of_key) for key, of_key in facts.items()], tokens_dense=tokens_dense).run()
 
 
-def decide_timed(key: str, timed: Timed) -> Refused | Fits | Undecided:
+def decide_timed(key: str, timed: TimedOperations) -> Violation | Linearization | Undecided:
     """Decide whether one key is linearizable with no grant ending before its lease expires.
 
     In a negative result, the operations' positions are on the time scale of `checker.lock.lease_constraints`.
     """
     facts = OperationIndex.of(timed.operations)
     if facts.duplicate is not None:
-        return Refused(key, facts.duplicate)
+        return Violation(key, facts.duplicate)
     return _Search([_Key(key, facts, timed)]).run()
 
 
 class _Key:
     """One key's indexed operations and leases, and its most recent linearizability check."""
 
-    def __init__(self, name: str, facts: OperationIndex, timed: Timed | None = None) -> None:
+    def __init__(self, name: str, facts: OperationIndex, timed: TimedOperations | None = None) -> None:
         self.name = name
         self.facts = facts
         self.timed = timed
@@ -199,9 +201,9 @@ class _Search:
             )
         ]
 
-    def run(self) -> Refused | Fits | Undecided:
+    def run(self) -> Violation | Linearization | Undecided:
         cases = [_Case({}, {})]
-        first: Refused | None = None
+        first: Violation | None = None
         splits: dict[int, tuple[tuple[int, int], int]] = {}
         tried = 0
         while cases:
@@ -230,9 +232,9 @@ class _Search:
                     continue
             names = [key.name for key in self._keys]
             ended = [_ended(key) for key in self._keys]
-            return Fits(dict(zip(names, ways, strict=True)), dict(zip(names, ended, strict=True)), tried)
+            return Linearization(dict(zip(names, ways, strict=True)), dict(zip(names, ended, strict=True)), tried)
         assert first is not None
-        return Refused(first.key, first.reason, tried, self._split(splits, 1))
+        return Violation(first.key, first.reason, tried, self._split(splits, 1))
 
     def _split(self, splits: Mapping[int, tuple[tuple[int, int], int]], case: int) -> Split | None:
         if case not in splits:
@@ -242,7 +244,7 @@ class _Search:
         point = "exit" if moment % 2 else "enter", key.facts.token_evidence[moment // 2].token
         return Split(key.name, point, gap, self._split(splits, 2 * case), self._split(splits, 2 * case + 1))
 
-    def _short(self) -> Refused | None:
+    def _short(self) -> Violation | None:
         """Return a violation if some grant needs more acquires of unknown outcome than had been invoked by then."""
         invokes = sorted(operation.index for key in self._keys for operation in key.facts.unknown)
         needed = 0
@@ -257,7 +259,7 @@ class _Search:
             available = bisect_right(invokes, latest)
             if needed > available:
                 assert evidence.first_shown is not None
-                return Refused(key.name, AcquireShortage(evidence.first_shown, latest, needed, available))
+                return Violation(key.name, AcquireShortage(evidence.first_shown, latest, needed, available))
         return None
 
     def _cut(
@@ -310,7 +312,7 @@ class _Search:
                 least = enter, (place, 2 * number)
         return None
 
-    def _tighten(self, upper: dict[tuple[int, int], Bound], floors: Sequence[Sequence[Bound]]) -> Refused | None:
+    def _tighten(self, upper: dict[tuple[int, int], Bound], floors: Sequence[Sequence[Bound]]) -> Violation | None:
         """Recheck the keys until no bound changes, recording new bounds in `upper`. Return the violation, if any."""
         limits = self._limits(upper)
         crossed = self._crossed(limits, floors)
@@ -326,13 +328,13 @@ class _Search:
                 key.sweep = key.sweep.again(limits[place], first // 2)
                 refusal = key.sweep.run()
                 if refusal is not None:
-                    return Refused(key.name, refusal)
+                    return Violation(key.name, refusal)
                 self._lowered(place, upper)
             if calm:
                 return None
             limits = self._limits(upper)
 
-    def _crossed(self, limits: Sequence[Sequence[Bound]], floors: Sequence[Sequence[Bound]]) -> Refused | None:
+    def _crossed(self, limits: Sequence[Sequence[Bound]], floors: Sequence[Sequence[Bound]]) -> Violation | None:
         """Return the violation for a grant whose latest start precedes its earliest start, if there is one."""
         for place, number in self._order:
             limit, floor = limits[place][2 * number], floors[place][2 * number]
@@ -341,7 +343,7 @@ class _Search:
                 start = PartialLinearization(0, START, -1, False, None, None)
                 too_early = PartialLinearization(0, limit.gap, 2 * number, False, None, start)
                 sweep = Sweep(key.facts, limits=limits[place])
-                return Refused(key.name, sweep.refusal(2 * number, [too_early], floor))
+                return Violation(key.name, sweep.refusal(2 * number, [too_early], floor))
         return None
 
     def _lowered(self, place: int, found: dict[tuple[int, int], Bound]) -> None:

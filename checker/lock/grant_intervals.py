@@ -27,7 +27,7 @@ def _never(_: Operation) -> Moment:
     return NEVER
 
 
-class Terms(msgspec.Struct, frozen=True):
+class LeaseTerms(msgspec.Struct, frozen=True):
     """The rules for how long an unreleased grant must last.
 
     It lasts for its lease, within `clock_error`, or forever if the lock is `endless`. `ends` returns the first moment
@@ -41,7 +41,7 @@ class Terms(msgspec.Struct, frozen=True):
     nests_until: int = 0
 
 
-def by_token(operations: Sequence[Operation], terms: Terms) -> tuple[list[Hold], bool]:
+def by_token(operations: Sequence[Operation], terms: LeaseTerms) -> tuple[list[Hold], bool]:
     """Return a key's grants in token order, and whether real time allows that order."""
     shown: dict[int, int] = {}
     granted: dict[int, int] = {}
@@ -83,14 +83,14 @@ def by_token(operations: Sequence[Operation], terms: Terms) -> tuple[list[Hold],
 _BY_TOKEN = frozenset((*PROOFS, LOST))
 
 
-def by_time(operations: Sequence[Operation], terms: Terms) -> list[Hold]:
+def by_time(operations: Sequence[Operation], terms: LeaseTerms) -> list[Hold]:
     """Return a `Hold` for each successful acquire of a key, ignoring tokens."""
-    used = uses(operations)
+    used = calls_by_grant(operations)
     holds = _holds(operations, lambda grant: used[grant.index], terms)
     return [hold for place, hold in holds.items() if operations[place].settled is None]
 
 
-def uses(
+def calls_by_grant(
     operations: Sequence[Operation], functions: Collection[str] = ("release", "renew", LOST)
 ) -> dict[int, list[Operation]]:
     """Return the calls about each grant, by the position of its acquire.
@@ -134,7 +134,7 @@ def reentries(operations: Sequence[Operation]) -> set[int]:
     grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok" and one.token is not None]
     if len({one.token for one in grants}) == len(grants):
         return set()
-    releases = uses(operations, ("release",))
+    releases = calls_by_grant(operations, ("release",))
     outermost: dict[tuple[object, ...], int] = {}
     found = set()
     for one in grants:
@@ -150,7 +150,7 @@ def _names(token: int | None, value: dict[str, Any] | None) -> list[tuple[str, A
 
 
 def _holds(
-    operations: Sequence[Operation], used: Callable[[Operation], Sequence[Operation]], terms: Terms
+    operations: Sequence[Operation], used: Callable[[Operation], Sequence[Operation]], terms: LeaseTerms
 ) -> dict[int, Hold]:
     """Return the hold of each successful acquire, by its index in `operations`. `used` returns a grant's calls."""
     holds: dict[int, Hold] = {}
@@ -200,7 +200,7 @@ def _inside(outer: Hold, inner: Hold) -> Hold:
     return inner._replace(given_up=until, shared=outer.shared)
 
 
-def _hold(grant: Operation, place: int, own: Sequence[Operation], terms: Terms) -> Hold:
+def _hold(grant: Operation, place: int, own: Sequence[Operation], terms: LeaseTerms) -> Hold:
     asked, shown, shared = _invoked(grant), _completed(grant), is_shared(grant)
     if grant.settled is not None:
         return Hold(asked, shown, START, (), place, place, shared)

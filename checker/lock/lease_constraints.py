@@ -79,7 +79,7 @@ class Clock(NamedTuple):
         return min(bisect_right(times, time), following) - 1, time
 
 
-class Timed(msgspec.Struct, frozen=True):
+class TimedOperations(msgspec.Struct, frozen=True):
     """One key's operations with their positions converted to `Clock`'s time scale, and each token's lease."""
 
     operations: Sequence[Operation]
@@ -92,7 +92,7 @@ class Timed(msgspec.Struct, frozen=True):
         operations: Sequence[Operation],
         clock_error: float,
         trusted: Callable[[Operation, int], bool] = lambda _, __: True,
-    ) -> Timed:
+    ) -> TimedOperations:
         """Renumber the operations and collect their leases.
 
         A lease of unknown length is no constraint. Neither is that of a grant for which `trusted(grant, position)` is

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.lock import precedence
-from checker.lock.grant_intervals import Terms, by_time, by_token
+from checker.lock.grant_intervals import LeaseTerms, by_time, by_token
 from checker.lock.ordered_exclusion import Hold, Overlap, Undecided, in_order
 from checker.lock.tokenless_exclusion import in_any_order
 from checker.operations import Operation
@@ -15,7 +15,7 @@ GRAPH_GRANTS_MAX = 10_000
 
 
 def find_overlaps(
-    operations: Sequence[Operation], terms: Terms, *, ordered: bool = True, prefilter: bool = False
+    operations: Sequence[Operation], terms: LeaseTerms, *, ordered: bool = True, prefilter: bool = False
 ) -> list[Overlap] | Undecided:
     """Return the overlaps among the grants of one key.
 
@@ -39,13 +39,13 @@ def find_overlaps(
     return swept + [clash for clash in definite if clash.first not in firsts and clash.second not in seconds]
 
 
-def succession(operations: Sequence[Operation], terms: Terms, *, ordered: bool = True) -> precedence.Succession:
+def succession(operations: Sequence[Operation], terms: LeaseTerms, *, ordered: bool = True) -> precedence.Succession:
     """Return the key's operations and those of its holds whose order is known, as input for the precedence graph."""
     holds, by_tokens = _holds(operations, terms, ordered)
     return operations, holds if by_tokens else precedence.reply_order(holds)
 
 
-def _holds(operations: Sequence[Operation], terms: Terms, ordered: bool) -> tuple[list[Hold], bool]:
+def _holds(operations: Sequence[Operation], terms: LeaseTerms, ordered: bool) -> tuple[list[Hold], bool]:
     """Return a key's grants, and whether they are in token order. They are not if the tokens contradict real time."""
     if ordered:
         holds, consistent = by_token(operations, terms)

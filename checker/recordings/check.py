@@ -10,7 +10,7 @@ from checker.check import check as check_history
 from checker.claims import availability, mutual_exclusion, release_answers
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import Event, History, Operation
-from checker.lock.grant_intervals import Terms
+from checker.lock.grant_intervals import LeaseTerms
 from checker.options import Options, OptionsError
 from checker.recordings import clock_offsets, overlapping_work
 from checker.recordings.calls import Recording
@@ -89,7 +89,7 @@ def _exclusion(joined: MergedRecording, recording: Recording, assumptions: Assum
         finding = Finding(mutual_exclusion.CLAIM, Verdict.NOT_JUDGED, message, data={"kind": "no-lease"})
         return ClaimResult(Verdict.NOT_JUDGED, (finding,))
     timeline = Timeline.of(())
-    terms = Terms(assumptions.clock_error)
+    terms = LeaseTerms(assumptions.clock_error)
     by_clock: dict[str, list[Operation]] = {}
     for one in judged:
         by_clock.setdefault(_clock(one, joined, recording), []).append(one)

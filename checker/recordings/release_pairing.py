@@ -34,7 +34,7 @@ _FORCED = "release(force)"
 _Client = tuple[int, int]
 
 
-class Use(NamedTuple):
+class RecordedCall(NamedTuple):
     """A call recorded by `fencepost.watch`. `lock` identifies the lock object within its process.
 
     Versions 1 and 2 of the file format provide only `call`.
@@ -52,13 +52,13 @@ class Use(NamedTuple):
     def in_block(self) -> bool:
         return self.method in _BLOCK_METHODS
 
-    def same_object(self, other: Use) -> bool:
+    def same_object(self, other: RecordedCall) -> bool:
         return self.lock == other.lock and self.call.writer == other.call.writer
 
 
 @dataclass(slots=True, eq=False)
 class _Grant:
-    use: Use
+    use: RecordedCall
     outer: _Grant | None
     release: Call | None = None
     #: Rule 2: the release that counts if no better one follows.
@@ -78,11 +78,11 @@ class _Key:
     suspended: dict[_Client, list[_Grant]] = field(default_factory=dict)
     handed_over: bool = False
     #: One call of `acquire` or `release`, outside `with`, for each outcome that it had.
-    direct: dict[tuple[str, str], Use] = field(default_factory=dict)
+    direct: dict[tuple[str, str], RecordedCall] = field(default_factory=dict)
     #: The last acquire of each client.
-    attempts: dict[_Client, Use] = field(default_factory=dict)
+    attempts: dict[_Client, RecordedCall] = field(default_factory=dict)
 
-    def acquire(self, use: Use) -> None:
+    def acquire(self, use: RecordedCall) -> None:
         call = use.call
         self.calls.append(call)
         self.attempts[use.client] = use
@@ -100,7 +100,7 @@ class _Key:
             grants.append(grant)
         del self.open[:-OPEN_GRANTS_MAX]
 
-    def release(self, use: Use) -> None:
+    def release(self, use: RecordedCall) -> None:
         call = use.call
         call.grant = None
         attempt = self.attempts.get(use.client)
@@ -132,7 +132,7 @@ class _Key:
                 self.calls.append(replace(call))
                 self._close(outer, self.calls[-1])
 
-    def renew(self, use: Use) -> None:
+    def renew(self, use: RecordedCall) -> None:
         if (grant := self._grant_for(use)) is None:
             return
         if use.call.outcome == "ok" and use.call.writer == grant.use.call.writer:
@@ -140,26 +140,26 @@ class _Key:
         while grant is not None and not grant.expired and grant.use.call.lease_s is not None:
             grant.use.call.lease_s, grant = None, grant.outer
 
-    def suspend(self, use: Use) -> None:
+    def suspend(self, use: RecordedCall) -> None:
         self.suspended[use.client] = grants = list(self.stacks.get(use.client, ()))
         for grant in grants:
             self.calls.append(replace(use.call, f="release"))
             self._close(grant, self.calls[-1])
 
-    def resume(self, use: Use) -> None:
+    def resume(self, use: RecordedCall) -> None:
         for level, grant in enumerate(self.suspended.pop(use.client, ())):
             self.acquire(grant.use._replace(call=replace(use.call, f="acquire", grant=f"{use.call.grant}.{level}")))
 
-    def other(self, use: Use) -> None:
+    def other(self, use: RecordedCall) -> None:
         self.doubt(use, f"was used through {use.method}(), which may acquire or release it unrecorded")
         if (grant := self._grant_for(use)) is not None and grant.use.same_object(use):
             self.calls.append(replace(use.call, f="release", outcome="info", error=use.method))
             self._close(grant, self.calls[-1])
 
-    def doubt(self, use: Use, what: str) -> None:
+    def doubt(self, use: RecordedCall, what: str) -> None:
         self.doubts[f"key {use.call.key!r} {what}"] = None
 
-    def _grant_for(self, use: Use) -> _Grant | None:
+    def _grant_for(self, use: RecordedCall) -> _Grant | None:
         own = self.stacks.get(use.client, [])[-OPEN_GRANTS_MAX:]
         return max(
             chain(reversed(own), reversed(self.open)),
@@ -214,7 +214,7 @@ def _effective(call: Call) -> int:
     return call.ended if call.ended is not None and call.f in ("acquire", "resume") else call.began
 
 
-def _steps(use: Use) -> Iterable[Use]:
+def _steps(use: RecordedCall) -> Iterable[RecordedCall]:
     if use.call.f != "wait":
         return (use,)
     suspend = use._replace(call=replace(use.call, f="suspend", outcome="info"))
@@ -226,7 +226,7 @@ def _steps(use: Use) -> Iterable[Use]:
 _HANDLERS = {step.__name__: step for step in (_Key.acquire, _Key.release, _Key.renew, _Key.suspend, _Key.resume)}
 
 
-def paired(uses: Iterable[Use], to_wall: Callable[[int], int]) -> tuple[list[Call], tuple[str, ...]]:
+def paired(uses: Iterable[RecordedCall], to_wall: Callable[[int], int]) -> tuple[list[Call], tuple[str, ...]]:
     """Return the acquires and releases, each release naming its grant, and warnings about calls that were ambiguous."""
     doubts: dict[str, None] = {}
     keys: dict[str, _Key] = {}

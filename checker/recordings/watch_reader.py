@@ -16,7 +16,7 @@ import msgspec
 from checker.events import HistoryError
 from checker.formats.input_decoding import plain
 from checker.recordings.calls import Call, Clock, Outcome, Recording, Writer
-from checker.recordings.release_pairing import Use, paired
+from checker.recordings.release_pairing import RecordedCall, paired
 
 T = TypeVar("T")
 
@@ -65,7 +65,7 @@ _KEY_AND_LEASE = msgspec.json.Decoder(tuple[str, float | None])
 def read(paths: Sequence[Path]) -> Recording:
     """Read the files as one recording. Raises HistoryError."""
     writers: list[Writer] = []
-    uses: list[Use] = []
+    uses: list[RecordedCall] = []
     samples: dict[str, list[tuple[int, int]]] = {}
     hosts: dict[str, set[str]] = {}
     warnings: list[str] = []
@@ -149,14 +149,14 @@ def _decoded(decoder: msgspec.json.Decoder[T], data: bytes) -> T:
         return decoder.decode(re.sub("[\ud800-\udfff]", lambda lone: rf"\\u{ord(lone[0]):x}", text))
 
 
-def _uses(lines: Sequence[_Line], writer: int) -> Iterator[Use]:
+def _uses(lines: Sequence[_Line], writer: int) -> Iterator[RecordedCall]:
     ends = {line.end: line for line in lines if line.end is not None}
     for line in lines:
         if line.call is not None:
             call = Call(writer, line.by, line.f, line.key, line.at, grant=f"{writer}/{line.call}", lease_s=line.lease_s)
             if (end := ends.get(line.call)) is not None:
                 call.ended, call.outcome, call.error = max(end.at, line.at), end.outcome, end.error
-            yield Use(call, line.method, line.object)
+            yield RecordedCall(call, line.method, line.object)
 
 
 def _clock(host: str, samples: Sequence[tuple[int, int]]) -> Clock:

@@ -23,7 +23,7 @@ from checker.search import rules
 from checker.search.calls import Call, by_key
 from checker.search.findings import of_contradiction, of_search, undecided
 from checker.search.models import MODELS, Model, ModelError, create
-from checker.search.round_robin import Report, search_all
+from checker.search.round_robin import ProgressReport, search_all
 from checker.search.wgl import SearchResult
 from checker.verdict import ClaimResult, Finding, Verdict
 
@@ -33,10 +33,10 @@ IN_PROCESS_S = 0.2
 #: The most findings that are reported. `numbers` counts them all.
 FINDINGS_MAX = 10
 
-NOTHING = SearchResult(None, (), None, None, 0)
+NO_RESULT = SearchResult(None, (), None, None, 0)
 
 #: Keys with at most this many calls are searched in this process even with a user's model.
-SMALL = 12
+SMALL_KEY_CALLS_MAX = 12
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ def check(
     state = _State(by_key(known.considered(calls)))
     state.decide_by_rule(known)
     # A user's model may never return from a step. But one defined in `__main__` can run only in this process.
-    if model in MODELS or all(len(state.keys[number]) <= SMALL for number in state.open):
+    if model in MODELS or all(len(state.keys[number]) <= SMALL_KEY_CALLS_MAX for number in state.open):
         state.try_in_process(known)
     if not state.violations and state.open:
         numbers = list(state.open)
@@ -72,7 +72,8 @@ def check(
         left = _Worker(budget, deadline)
         for report in left.run(task):
             state.take(
-                Report(numbers[report.number], report.found), f"the memory budget of {budget.megabytes} MB was used up"
+                ProgressReport(numbers[report.number], report.found),
+                f"the memory budget of {budget.megabytes} MB was used up",
             )
             if state.violations or not state.open:
                 break
@@ -99,7 +100,7 @@ class _State:
 
     def __post_init__(self) -> None:
         self.keys, self.names = list(self.by_key.values()), list(self.by_key)
-        self.open = dict.fromkeys(range(len(self.keys)), NOTHING)
+        self.open = dict.fromkeys(range(len(self.keys)), NO_RESULT)
 
     def decide_by_rule(self, model: Model) -> None:
         for number, calls in enumerate(self.keys):
@@ -118,11 +119,11 @@ class _State:
         numbers = list(self.open)
         for report in search_all([self.keys[number] for number in numbers], model):
             if report.found is not None and report.found.fits is not None:
-                self.take(Report(numbers[report.number], report.found), "")
+                self.take(ProgressReport(numbers[report.number], report.found), "")
             if self.violations or time.monotonic() > end:
                 return
 
-    def take(self, report: Report, reason: str) -> None:
+    def take(self, report: ProgressReport, reason: str) -> None:
         """Record a progress report from the search. One without a result means that it was aborted for `reason`."""
         number, found = report
         if found is None:
@@ -167,7 +168,7 @@ class _Worker:
         self._deadline = deadline
         self.reason = f"the time budget of {budget.seconds:g} s was used up"
 
-    def run(self, task: Any) -> Iterator[Report]:
+    def run(self, task: Any) -> Iterator[ProgressReport]:
         """Start the subprocess, and yield its reports until it exits or the deadline passes."""
         if self._deadline <= time.monotonic():
             return
@@ -191,7 +192,7 @@ class _Worker:
                 worker.kill()
                 worker.wait()
 
-    def _converse(self, worker: subprocess.Popen[bytes], reports: Connection, task: Any) -> Iterator[Report]:
+    def _converse(self, worker: subprocess.Popen[bytes], reports: Connection, task: Any) -> Iterator[ProgressReport]:
         gone = f"the search process exited unexpectedly; {self._budget.megabytes} MB may be too little"
         assert worker.stdin is not None
         try:

@@ -22,7 +22,7 @@ SIZES = (2, 4, 8, 16, 32, 64)
 STEPS = 1_000
 
 
-def refuse(calls: Sequence[Call], model: Model, stuck: int) -> bool:
+def refutes(calls: Sequence[Call], model: Model, stuck: int) -> bool:
     """Return whether some window that ends with the call `stuck` has no valid order. False is inconclusive.
 
     `calls` belong to one key and are sorted by start.

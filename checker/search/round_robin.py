@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from checker.search.calls import Call
 from checker.search.models import Model
-from checker.search.register_windows import refuse
+from checker.search.register_windows import refutes
 from checker.search.wgl import Search, SearchResult
 
 #: The length of a turn in the first round. It doubles with each round.
@@ -20,14 +20,14 @@ TIME_SLICE_S = 0.05
 STEPS_PER_CHECK = 1 << 6
 
 
-class Report(NamedTuple):
+class ProgressReport(NamedTuple):
     """The progress of the search of key `number`. `found` is None if the search ran out of memory and was aborted."""
 
     number: int
     found: SearchResult | None
 
 
-def search_all(keys: Sequence[Sequence[Call]], model: Model) -> Iterator[Report]:
+def search_all(keys: Sequence[Sequence[Call]], model: Model) -> Iterator[ProgressReport]:
     """Search all keys round-robin, yielding a progress report after each turn."""
     waiting: deque[tuple[int, Search | None]] = deque((number, None) for number in range(len(keys)))
     turn_s = TIME_SLICE_S
@@ -39,7 +39,7 @@ def search_all(keys: Sequence[Sequence[Call]], model: Model) -> Iterator[Report]
             try:
                 while (found := search.resume(STEPS_PER_CHECK)).fits is None and time.monotonic() < end:
                     pass
-                if found.fits is None and found.stuck is not None and refuse(keys[number], model, found.stuck):
+                if found.fits is None and found.stuck is not None and refutes(keys[number], model, found.stuck):
                     found = replace(found, fits=False)
             except MemoryError:
                 # Abort the largest search. If that is another one, this one was interrupted and restarts.
@@ -47,9 +47,9 @@ def search_all(keys: Sequence[Sequence[Call]], model: Model) -> Iterator[Report]
                 if greedy[0] != number:
                     waiting.remove(greedy)
                     waiting.append((number, None))
-                yield Report(greedy[0], None)
+                yield ProgressReport(greedy[0], None)
                 continue
-            yield Report(number, found)
+            yield ProgressReport(number, found)
             if found.fits is None:
                 waiting.append((number, search))
         turn_s *= 2

@@ -10,7 +10,7 @@ from multiprocessing.connection import Connection
 
 from checker.search.findings import StateRepr
 from checker.search.models import ModelError, create
-from checker.search.round_robin import Report, search_all
+from checker.search.round_robin import ProgressReport, search_all
 
 
 def main() -> None:
@@ -24,7 +24,9 @@ def main() -> None:
     try:
         for number, found in search_all(keys, create(name, settings)):
             # The parent may be unable to import the state's class, and only needs its repr.
-            reports.send(Report(number, None if found is None else replace(found, state=StateRepr(repr(found.state)))))
+            reports.send(
+                ProgressReport(number, None if found is None else replace(found, state=StateRepr(repr(found.state))))
+            )
     except ModelError as problem:
         reports.send(problem)
 

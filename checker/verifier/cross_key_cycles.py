@@ -25,7 +25,7 @@ from checker.verifier.cycles import (
     Step,
     describe_point,
     require_closed,
-    shows,
+    shows_token,
 )
 
 Keys = Mapping[str, Sequence[Operation]]
@@ -40,12 +40,12 @@ def verify(
 ) -> None:
     """Raise InvalidEdgeError unless the cycle is closed and every edge holds."""
     require_closed(cycle)
-    joint = Joint(keys, count, dense=dense)
+    joint = EdgeVerifier(keys, count, dense=dense)
     for step in cycle:
         joint.check(step)
 
 
-class Joint:
+class EdgeVerifier:
     def __init__(
         self, keys: Keys, count: Callable[[], Mapping[str, Sequence[PositionBounds]]], *, dense: bool = False
     ) -> None:
@@ -56,14 +56,14 @@ class Joint:
         self._counted: Mapping[str, Sequence[PositionBounds]] | None = None
         self._key_of: dict[int, str | None] = {}
         for operation in self._operations:
-            if shows(operation) and operation.token is not None:
+            if shows_token(operation) and operation.token is not None:
                 # A token that two keys show has one grant moment, but belongs to neither key.
                 known = self._key_of.setdefault(operation.token, operation.key)
                 self._key_of[operation.token] = known if known == operation.key else None
         self._keys = {name: self._key(name, operations) for name, operations in keys.items()}
 
     def _key(self, name: str, operations: Sequence[Operation]) -> Key:
-        tokens = sorted({one.token for one in operations if shows(one) and one.token is not None})
+        tokens = sorted({one.token for one in operations if shows_token(one) and one.token is not None})
         return Key(operations, tokens, lambda: self._reaches(name), known=self._by_index, check=self.check)
 
     def _reaches(self, name: str) -> Sequence[PositionBounds]:
@@ -108,7 +108,7 @@ class Joint:
         one, other = self._by_index.get(before[1]), self._by_index.get(after[1])
         if one is None or other is None or before[0] != "end" or after[0] != "end":
             return False
-        shown = shows(one) and shows(other) and one.token is not None
+        shown = shows_token(one) and shows_token(other) and one.token is not None
         return shown and one.token == other.token and one.key != other.key
 
     def _concerned(self, step: Step) -> str:

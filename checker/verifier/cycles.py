@@ -153,7 +153,7 @@ class Key:
         self._tokens = set(tokens)
         #: The moments that can end the free interval after each token. With dense tokens that is the grant of the next
         #: number or, if no acquire can have received it, of the next shown token.
-        shown = sorted({one.token for one in operations if shows(one) and one.token is not None})
+        shown = sorted({one.token for one in operations if shows_token(one) and one.token is not None})
         self._following: set[tuple[int, Point]] = {
             (one, ("enter", other)) for ordered in (tokens, shown) for one, other in pairwise(ordered)
         }
@@ -216,7 +216,7 @@ class Key:
         before = step.before[0] == "invoke"
         operation = self._operation(step.before, "invoke") if before else self._operation(step.after, "end")
         what, token = step.after if before else step.before
-        if not shows(operation) or operation.token != token or what not in ("enter", "exit"):
+        if not shows_token(operation) or operation.token != token or what not in ("enter", "exit"):
             return False
         # An operation that shows a token began before its exit, and ended after its entry.
         return what == ("exit" if before else "enter") or operation.f == ("acquire" if before else "release")
@@ -230,7 +230,7 @@ class Key:
         operation, token = self._operation(step.before, "end"), step.after[1]
         owner = self._owner.get(token)
         asked = owner is not None and owner.index < operation.end
-        shown = shows(operation) and operation.token == token and step.after[0] == "enter"
+        shown = shows_token(operation) and operation.token == token and step.after[0] == "enter"
         return shown and not asked and not self._available(operation.end)
 
     def _leave(self, step: Step) -> bool:
@@ -293,7 +293,7 @@ class Key:
         return bool(self._unknown) and self._unknown[0] < end
 
 
-def shows(operation: Operation) -> bool:
+def shows_token(operation: Operation) -> bool:
     return operation.outcome == "ok" and operation.f in ("acquire", "release", "renew", "inspect")
 
 

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from checker.history import NEMESIS, OPEN, Event
 
 
-class Active(NamedTuple):
+class FaultInterval(NamedTuple):
     """A fault's period, in history positions; `ends` is OPEN if it was never healed.
 
     `breaks` names the assumptions that it violates. `slow`: it only slows clocks, which are corrected from `heals` on.
@@ -21,7 +21,7 @@ class Active(NamedTuple):
     heals: int
 
 
-def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Active]:
+def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[FaultInterval]:
     """Yield the faults that were injected; with `attempts`, also those that were started and then skipped."""
     faults: dict[str, dict[str, Event]] = {}
     for event in events:
@@ -36,7 +36,7 @@ def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Activ
         ends = actions["healed"].index if "healed" in actions else OPEN
         heals = actions["heal"].index if "heal" in actions else ends
         assumptions = tuple(breaks) if isinstance(breaks, list) else ()
-        yield Active(first.index, ends, assumptions, _slow(first.value or {}), heals)
+        yield FaultInterval(first.index, ends, assumptions, _slow(first.value or {}), heals)
 
 
 def _slow(value: dict[str, Any]) -> bool:

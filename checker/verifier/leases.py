@@ -17,7 +17,7 @@ from checker.history import OPEN, History, Operation
 from checker.verifier import cycles, witness
 from checker.verifier.case_splits import Cases
 from checker.verifier.certificate_format import Promises, Proof, Rejected, Witness
-from checker.verifier.cycles import shows
+from checker.verifier.cycles import shows_token
 from checker.verifier.lease_timing import Clock, Lease, leases, unreliable
 from checker.verifier.reference_sweep import Lock, count
 
@@ -90,7 +90,7 @@ def _trusted(
     """Yield the tokens in `kept` for which no clock fault (`broken`) lay between their grant and the next token."""
     shown: dict[int, int] = {}
     for one in operations:
-        if shows(one) and one.token is not None:
+        if shows_token(one) and one.token is not None:
             shown[one.token] = min(one.end, shown.get(one.token, OPEN))
     until = OPEN
     for token in sorted(shown, reverse=True):

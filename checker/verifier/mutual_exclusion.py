@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from checker.history import OPEN, History, Operation
 from checker.verifier.certificate_format import Promises, Proof, Rejected
-from checker.verifier.cycles import shows
+from checker.verifier.cycles import shows_token
 from checker.verifier.lease_timing import Clock, Lease, unreliable
 
 #: The most grants whose permutations are tried.
@@ -27,7 +27,7 @@ STATES_MAX = 100_000
 UNPROVABLE = "mutual exclusion cannot be proved for histories with nested acquires or client threads"
 
 
-class Held(NamedTuple):
+class Grant(NamedTuple):
     """One grant, with its times on the scale of `checker.verifier.clock`. `lease` is None if no lease was promised."""
 
     token: int | None
@@ -92,7 +92,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
         raise Rejected("a fault exceeded the declared clock error during these operations")
 
 
-def _possible(grants: Sequence[Held], *, in_order: bool) -> bool:
+def _possible(grants: Sequence[Grant], *, in_order: bool) -> bool:
     if in_order:
         return _one_after_the_other(sorted(grants, key=_token))
     if len(grants) > UNORDERED_MAX:
@@ -100,7 +100,7 @@ def _possible(grants: Sequence[Held], *, in_order: bool) -> bool:
     return any(map(_one_after_the_other, permutations(grants)))
 
 
-def _one_after_the_other(grants: Sequence[Held]) -> bool:
+def _one_after_the_other(grants: Sequence[Grant]) -> bool:
     left = OPEN
     for grant in reversed(grants):
         left = grant.granted_by(left)
@@ -117,9 +117,9 @@ def _fits(operations: Sequence[Operation], clock: Clock, clock_error: float) -> 
     return _in_any_order([grant for one, grant in shown if one.f == "acquire"])
 
 
-def _by_token(shown: Sequence[tuple[Operation, Held]]) -> list[Held] | None:
+def _by_token(shown: Sequence[tuple[Operation, Grant]]) -> list[Grant] | None:
     """Return one grant per token, in token order; None if they cannot have been made in that order."""
-    found: dict[int, Held] = {}
+    found: dict[int, Grant] = {}
     owned: set[int] = set()
     for one, grant in shown:
         token = _token(grant)
@@ -139,7 +139,7 @@ def _by_token(shown: Sequence[tuple[Operation, Held]]) -> list[Held] | None:
     return ordered
 
 
-def _in_any_order(grants: Sequence[Held]) -> bool:
+def _in_any_order(grants: Sequence[Grant]) -> bool:
     ways: dict[frozenset[int], int] = {frozenset(): OPEN}
     ordered = sorted(grants, key=lambda grant: grant.shown)
     for place in reversed(range(len(ordered))):
@@ -155,7 +155,7 @@ def _in_any_order(grants: Sequence[Held]) -> bool:
     return frozenset() in _put_in(ways, ordered)
 
 
-def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict[frozenset[int], int]:
+def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Grant]) -> dict[frozenset[int], int]:
     """Extend the partial schedules `ways` with every way to insert some of the deferred grants at this point.
 
     `ways` maps each set of grants that are still deferred to the latest moment of its schedule.
@@ -176,7 +176,7 @@ def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Held]) -> dict
     return found
 
 
-def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -> Iterator[tuple[Operation, Held]]:
+def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -> Iterator[tuple[Operation, Grant]]:
     """Yield each operation that proves a grant, with the `Held` record that follows from it.
 
     The positions of `operations` must be on the scale of `Clock`.
@@ -197,10 +197,10 @@ def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -
             for owner in _owners(one, owners.get(one.token, ())):
                 moves.setdefault(owner.index, []).append(one)
     for one in operations:
-        if not shows(one) or one.token is None:
+        if not shows_token(one) or one.token is None:
             continue
         if one.f != "acquire" or one.lease_ns is None or one.settled is not None:
-            yield one, Held(one.token, one.index if one.f == "acquire" else -1, one.end, -1, None)
+            yield one, Grant(one.token, one.index if one.f == "acquire" else -1, one.end, -1, None)
             continue
         own = moves.get(one.index, [])
         # Another process's failed release does not end the grant while the holder keeps using it.
@@ -212,7 +212,7 @@ def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -
         ]
         ends = [again[one.index], *(move.index for move in own if move.f == "release" and _gave_up(move))]
         ends += [move.end for move in own if move.f == "renew" and move.error == "not-held"]
-        yield one, Held(one.token, one.index, one.end, min(ends), Lease(one, own, clock, clock_error))
+        yield one, Grant(one.token, one.index, one.end, min(ends), Lease(one, own, clock, clock_error))
 
 
 def _owners(move: Operation, grants: Sequence[Operation]) -> Sequence[Operation]:
@@ -231,6 +231,6 @@ def _gave_up(release: Operation) -> bool:
     return release.outcome != "fail" or release.error == "not-held"
 
 
-def _token(grant: Held) -> int:
+def _token(grant: Grant) -> int:
     assert grant.token is not None
     return grant.token

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 
 from checker.history import OPEN, Operation
-from checker.verifier.cycles import NEVER, Point, PositionBounds, observes, shows
+from checker.verifier.cycles import NEVER, Point, PositionBounds, observes, shows_token
 
 #: A gap for each moment of a key.
 Gaps = dict[Point, int]
@@ -40,7 +40,7 @@ class Lock:
         shown: dict[int, list[Operation]] = {}
         refused: dict[int | None, list[Operation]] = {}
         for operation in operations:
-            if shows(operation) and operation.token is not None:
+            if shows_token(operation) and operation.token is not None:
                 shown.setdefault(operation.token, []).append(operation)
             elif observes(operation) and operation.f != "acquire":
                 refused.setdefault(operation.token, []).append(operation)

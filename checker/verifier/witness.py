@@ -8,7 +8,7 @@ from itertools import pairwise
 
 from checker.history import OPEN, Operation
 from checker.verifier.certificate_format import Rejected, Witness
-from checker.verifier.cycles import observes, shows
+from checker.verifier.cycles import observes, shows_token
 
 Keys = Mapping[str, Sequence[Operation]]
 
@@ -68,7 +68,7 @@ def _seen(operation: Operation, first: int, last: int, place: int | None, witnes
     Even states are free and odd ones held. `place` is the index of the hold interval of the operation's token.
     """
     held = None if place is None else 2 * place + 1
-    if shows(operation):
+    if shows_token(operation):
         if operation.f == "inspect" and operation.token is None:
             return first < last or first % 2 == 0
         if place is None or held is None:

@@ -48,7 +48,7 @@ class Committed(NamedTuple):
     in_term: int
 
 
-class Promises(NamedTuple):
+class HistoryVariables(NamedTuple):
     committed: tuple[Committed, ...] = ()
     leaders: tuple[tuple[int, str], ...] = ()
     told: frozenset[int] = frozenset()  # tokens that a client has heard of
@@ -57,26 +57,26 @@ class Promises(NamedTuple):
     over: frozenset[int] = frozenset()  # tokens whose lease has ended
 
 
-class Ledger:
+class InvariantChecker:
     """Checks the invariants at each step, and interns each distinct value of the history variables as a number."""
 
     def __init__(self, key: str) -> None:
         self._key = key
-        self._numbers: dict[Promises, int] = {}
-        self._all: list[Promises] = []
+        self._numbers: dict[HistoryVariables, int] = {}
+        self._all: list[HistoryVariables] = []
         #: For each applied log: the key's holder initially and after each entry, and the final table.
         self._holders: dict[tuple[Committed, ...], tuple[tuple[int | None, ...], LockTable]] = {}
         self._holders[()] = (None,), LockTable()
-        self.nothing = self.number(Promises())
+        self.nothing = self.number(HistoryVariables())
 
-    def __getitem__(self, number: int) -> Promises:
+    def __getitem__(self, number: int) -> HistoryVariables:
         return self._all[number]
 
     @property
-    def met(self) -> Sequence[Promises]:
+    def met(self) -> Sequence[HistoryVariables]:
         return tuple(self._all)
 
-    def number(self, promises: Promises) -> int:
+    def number(self, promises: HistoryVariables) -> int:
         number = self._numbers.get(promises)
         if number is None:
             number = self._numbers[promises] = len(self._all)
@@ -106,7 +106,9 @@ class Ledger:
             )
         return self._new(promises, node, term, log, one)
 
-    def _new(self, promises: Promises, node: str, term: int, log: tuple[int, Sequence[Entry]], one: Applied) -> int:
+    def _new(
+        self, promises: HistoryVariables, node: str, term: int, log: tuple[int, Sequence[Entry]], one: Applied
+    ) -> int:
         holders, table = self._holders[promises.committed]
         held, after = holders[-1], table.copy()
         expected = after.apply(one.command)

@@ -51,7 +51,7 @@ class Step(NamedTuple):
     failure: str | None = None
 
 
-class Held(NamedTuple):
+class HeldLock(NamedTuple):
     """A held lock's token and its client's node. `direct` is set if that node was the granting leader."""
 
     token: int
@@ -76,7 +76,7 @@ class NodeSummary(NamedTuple):
     life: int
     applied: int
     behind: bool  # it has unapplied entries
-    held: tuple[Held, ...]
+    held: tuple[HeldLock, ...]
 
 
 @dataclass(slots=True)
@@ -285,9 +285,9 @@ class Nodes:
         return {"node_states": len(self._packed), "node_steps": len(self._steps), "messages": len(self.messages)}
 
 
-def _held(token: int, owned: Owned) -> Held:
+def _held(token: int, owned: Owned) -> HeldLock:
     session = owned.origin.session
-    return Held(token, session.node, session.incarnation, owned.origin.direct)
+    return HeldLock(token, session.node, session.incarnation, owned.origin.direct)
 
 
 def _save(node: Node, batch: Batch) -> None:

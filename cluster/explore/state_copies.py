@@ -4,7 +4,7 @@ Copies are pickles. A request handler holds closures for its pending reads, whic
 code and cells and rebuilt around the copied objects.
 
 Two cores are equal if all their attributes are. `freeze` discovers attributes by reflection, including those of
-mutants, so none can be forgotten. It skips only `LEFT_OUT`, which no decision depends on.
+mutants, so none can be forgotten. It skips only `IGNORED_ATTRIBUTES`, which no decision depends on.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from cluster.node.message_base import Message
 
 #: Statistics that affect no decision, and attributes that are constant within an exploration.
-LEFT_OUT = frozenset({"counters", "draw", "timing"})
+IGNORED_ATTRIBUTES = frozenset({"counters", "draw", "timing"})
 
 _ATOMS = frozenset({int, str, bytes, bool, float, type(None)})
 
@@ -99,7 +99,7 @@ def _freeze(thing: Any, met: dict[int, int]) -> Hashable:
         parts.append(value if type(value) in _ATOMS else _freeze(value, met))
     if shape.has_dict:
         for name, value in vars(thing).items():
-            if name not in LEFT_OUT:
+            if name not in IGNORED_ATTRIBUTES:
                 parts.append((name, value if type(value) in _ATOMS else _freeze(value, met)))
     return tuple(parts)
 
@@ -124,7 +124,9 @@ def _shape(kind: type) -> _Shape:
         name=kind.__qualname__,
         itself=issubclass(kind, Message | Enum | type),
         immutable=parameters is not None and parameters.frozen,
-        slots=tuple(name for one in kind.__mro__ for name in getattr(one, "__slots__", ()) if name not in LEFT_OUT),
+        slots=tuple(
+            name for one in kind.__mro__ for name in getattr(one, "__slots__", ()) if name not in IGNORED_ATTRIBUTES
+        ),
         has_dict=hasattr(kind, "__dict__") and kind.__dictoffset__ != 0,
     )
 

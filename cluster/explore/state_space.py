@@ -17,7 +17,7 @@ from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from cluster.explore.invariants import InvariantError, Ledger, logs_match
+from cluster.explore.invariants import InvariantChecker, InvariantError, logs_match
 from cluster.explore.node_transitions import Nodes, Step
 from cluster.node.core import Core
 from cluster.node.messages import VoteRequest
@@ -116,7 +116,7 @@ class Client(NamedTuple):
     since: int = 0
 
 
-class Table(Generic[Value]):
+class InternTable(Generic[Value]):
     """Interns values as consecutive numbers."""
 
     def __init__(self) -> None:
@@ -142,10 +142,10 @@ class Space:
         self.bounds = bounds
         self.names = tuple(f"n{number}" for number in range(1, bounds.nodes + 1))
         self.nodes = Nodes(self.names, core_type, slow_disks=bounds.slow_disks, snapshot_every=bounds.snapshot_every)
-        self.ledger = Ledger(KEY)
-        self.clients: Table[Client] = Table()
-        self.queues: Table[tuple[int, ...]] = Table()
-        self.used: Table[tuple[int, ...]] = Table()
+        self.ledger = InvariantChecker(KEY)
+        self.clients: InternTable[Client] = InternTable()
+        self.queues: InternTable[tuple[int, ...]] = InternTable()
+        self.used: InternTable[tuple[int, ...]] = InternTable()
         self.limits = tuple(int(getattr(bounds, name)) for name in TOTALS)
         self._index = {name: number for number, name in enumerate(self.names)}
         self._pairs = [(a, b) for a in range(bounds.nodes) for b in range(bounds.nodes) if a != b]

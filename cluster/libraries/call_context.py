@@ -22,5 +22,5 @@ class SupportsUsage(Protocol):
         """Fork a child that releases the grant and exits."""
 
 
-def of(value: Mapping[str, Any] | None) -> dict[str, Any]:
+def from_value(value: Mapping[str, Any] | None) -> dict[str, Any]:
     return {name: value[name] for name in FIELDS if name in value} if value else {}

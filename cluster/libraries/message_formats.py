@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import Protocol
 
 from cluster.errors import PlaceError
-from cluster.libraries.runtime.calls import FORGOTTEN, UNABLE, Message
+from cluster.libraries.runtime.calls import PROCESS_GONE, UNABLE, Message
 from cluster.redaction import redact
 
 MARK = b"@fencepost "
@@ -85,7 +85,7 @@ class LineProtocol:
         if name.startswith("acquire"):
             words += [round(call["lease_s"] * 1000), round(call["wait_s"] * 1000), call["key"]]
         elif grant not in (self._granted if name == "release" else self._held):
-            return {"fail": FORGOTTEN}
+            return {"fail": PROCESS_GONE}
         elif from_notices:
             return {"ok": {"held": grant not in self._lost}}
         elif name == "release" and self._releases_once:

@@ -92,7 +92,7 @@ def machine_clock() -> str:
         return boot  # a kernel without time namespaces
 
 
-class Record:
+class AppliedLogWriter:
     """The only writer of a node's applied log. After an OSError the node must stop, or the log would be incomplete."""
 
     def __init__(self, path: Path) -> None:

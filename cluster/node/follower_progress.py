@@ -34,7 +34,7 @@ DEFAULT_SIZES = Sizes()
 
 
 @dataclass(slots=True)
-class Install:
+class SnapshotTransfer:
     """A snapshot transfer. `sent_at` is when the chunk at `offset` was sent (ns); `received` is the byte count that the
     follower last reported."""
 
@@ -62,7 +62,7 @@ class Progress:
     probing: bool = True
     in_flight: int = 0
     round: int = 0
-    install: Install | None = None
+    install: SnapshotTransfer | None = None
 
     # ---- sending
 
@@ -98,7 +98,7 @@ class Progress:
         return self.install is None and self.next <= log.base_index
 
     def begin_install(self, snapshot: Snapshot) -> None:
-        self.install = Install(snapshot, _encode(snapshot))
+        self.install = SnapshotTransfer(snapshot, _encode(snapshot))
 
     def chunk(self, term: int, round: int, now: int, again_after: int, bytes_max: int) -> SnapshotChunk | None:
         """Return the chunk to send now, if any: the next one, or a retry after `again_after` ns without progress."""

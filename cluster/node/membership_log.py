@@ -10,7 +10,7 @@ from cluster.node.raftlog import Entry
 
 
 @dataclass(frozen=True, slots=True)
-class Configured:
+class ConfigurationEntry:
     index: int
     members: Members
 
@@ -19,16 +19,16 @@ class Configurations:
     """The configuration history, starting with `members` at log index `index` (0 for the initial one)."""
 
     def __init__(self, index: int, members: Members) -> None:
-        self._all = [Configured(index, members)]
+        self._all = [ConfigurationEntry(index, members)]
 
     @property
-    def newest(self) -> Configured:
+    def newest(self) -> ConfigurationEntry:
         return self._all[-1]
 
     def note(self, entry: Entry) -> None:
         """Track a newly appended entry if it changes the configuration."""
         if isinstance(entry.command, Configure):
-            self._all.append(Configured(entry.index, entry.command.members))
+            self._all.append(ConfigurationEntry(entry.index, entry.command.members))
 
     def at(self, index: int) -> Members:
         """Return the configuration in effect at `index`."""
@@ -47,4 +47,4 @@ class Configurations:
     def replace(self, index: int, members: Members, *, keep_later: bool) -> None:
         """Adopt the members of the snapshot at `index`, optionally keeping later configurations."""
         later = [one for one in self._all if one.index > index] if keep_later else []
-        self._all = [Configured(index, members), *later]
+        self._all = [ConfigurationEntry(index, members), *later]

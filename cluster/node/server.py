@@ -16,7 +16,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from cluster.node.address import split_address
-from cluster.node.applied_log import Record
+from cluster.node.applied_log import AppliedLogWriter
 from cluster.node.config import Config
 from cluster.node.core import Core, Outputs
 from cluster.node.group_commit import DiskThread, WriteRequest
@@ -63,7 +63,7 @@ class Server:
         self.config = config
         self.connections = Connections(self.call_soon)
         self._clock = clock
-        self._record = None if config.applied is None else Record(config.applied)
+        self._record = None if config.applied is None else AppliedLogWriter(config.applied)
         self._storage = self._open_storage(storage_type)
         self.core = core_type(
             id=config.id,

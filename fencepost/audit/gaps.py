@@ -47,7 +47,7 @@ def untested(scenarios: Sequence[Scenario], entries: Sequence[Entry]) -> list[st
 
 
 def _claims(scenario: Scenario) -> list[str]:
-    adapter, promises = adapters.of(scenario), adapters.promises(scenario) or checker.Promises()
+    adapter, promises = adapters.for_scenario(scenario), adapters.promises(scenario) or checker.Promises()
     if adapter is not None:
         return [claim for claim in adapters.CLAIMS if adapters.why_inapplicable(claim, adapter, promises) is None]
     return [claim for claim in (*checker.DEFAULT_CLAIMS, *scenario.checks) if missing(claim, promises) is None]

@@ -106,7 +106,7 @@ def _render(provider: str, scenarios: Sequence[Scenario], source: str) -> str:
             packages |= set(getattr(systems.create(scenario.system), "packages", ()))
         if scenario.place == "docker":
             packages |= {"mmdebstrap", "debian-archive-keyring"}
-        if (adapter := adapters.of(scenario)) is not None and (python := scenario.python or adapter.python):
+        if (adapter := adapters.for_scenario(scenario)) is not None and (python := scenario.python or adapter.python):
             pythons.add(python)
     seconds = sum(
         (scenario.test.usual_ns if scenario.test else scenario.time_limit_ns) / 1e9 + _OVERHEAD_S

@@ -103,7 +103,7 @@ class LazyGroup(RootGroup):
                 option_defaults.warn_of_typos([name, *options], _all_names)
                 command.context_settings = {
                     **command.context_settings,
-                    "default_map": option_defaults.of(name, options),
+                    "default_map": option_defaults.for_command(name, options),
                 }
             self.add_command(command)
         return super().resolve_command(ctx, args)

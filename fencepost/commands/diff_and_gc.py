@@ -63,7 +63,7 @@ def _runs(of: str, store: Path) -> list[Run]:
     if Path(of).is_dir():
         found = index.runs(Path(of))
     else:
-        found = comparison.of(index.runs(store), of) if store.is_dir() else []
+        found = comparison.runs_of_version(index.runs(store), of) if store.is_dir() else []
     if not found:
         known = dict.fromkeys(run.version for run in index.runs(store, keep=False) if run.version)
         choice = f"; the store has runs of {', '.join([*known][:10])}" if known else ""

@@ -19,7 +19,7 @@ from fencepost.ci import workflow
 from fencepost.commands.app import StoreOption, make_console
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.libraries import starter_files, try_session
-from fencepost.libraries.adapter_checks import CLIENTS, AdapterChecks, Mark
+from fencepost.libraries.adapter_checks import CLIENTS, AdapterChecks, CheckStatus
 from fencepost.scenario import adapters
 from fencepost.store import layout
 from fencepost.terminal_escaping import escape_controls
@@ -91,7 +91,7 @@ def try_adapter(
     if served_by is None:
         raise UserError(f'{found.file} names no server: add `server = "redis"`, or use --system')
     folder = layout.create(store, f"try-{found.class_name}", link=False).path
-    colours = {Mark.FINE: "green", Mark.NOTE: "yellow", Mark.WRONG: "bold red"}
+    colours = {CheckStatus.FINE: "green", CheckStatus.NOTE: "yellow", CheckStatus.WRONG: "bold red"}
     wrong = 0
 
     def say(line: str) -> None:
@@ -99,10 +99,10 @@ def try_adapter(
 
     async def tried() -> AdapterChecks:
         nonlocal wrong
-        async with try_session.opened(found, served_by, folder, CLIENTS, say) as clients:
+        async with try_session.open_session(found, served_by, folder, CLIENTS, say) as clients:
             trial = AdapterChecks(clients, promises)
             async for answer in trial.run():
-                wrong += answer.mark is Mark.WRONG
+                wrong += answer.mark is CheckStatus.WRONG
                 mark = Text(f"{answer.mark:<6}", style=colours[answer.mark])
                 console.print(mark + Text(escape_controls(f"{answer.tried}: {answer.found}"), style=""), soft_wrap=True)
             return trial

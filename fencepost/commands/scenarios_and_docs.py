@@ -53,14 +53,16 @@ def list_scenarios(as_json: JsonOption = False) -> None:
 def _list(as_json: bool) -> None:
     kinds = {"suites": shipped.suites(), "scenarios": shipped.scenarios()}
     if as_json:
-        print_json({kind: {name: shipped.about(file) for name, file in files.items()} for kind, files in kinds.items()})
+        print_json(
+            {kind: {name: shipped.summary(file) for name, file in files.items()} for kind, files in kinds.items()}
+        )
         raise Finished(Exit.VALID)
     columns = make_console(False).width
     longest = max(len(name) for files in kinds.values() for name in files)
     for kind, files in kinds.items():
         print(f"{kind}:")
         for name, file in files.items():
-            print(f"  {name:<{longest}}  {shorten(shipped.about(file), columns - longest - 4, placeholder=' ...')}")
+            print(f"  {name:<{longest}}  {shorten(shipped.summary(file), columns - longest - 4, placeholder=' ...')}")
     print(f"run one: {command_hints.command(['run', 'mutex-kills'])}, {command_hints.command(['suite', 'smoke'])}")
     raise Finished(Exit.VALID)
 

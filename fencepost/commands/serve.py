@@ -14,7 +14,7 @@ import uvicorn
 from fencepost.commands.app import StoreOption
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.findings.accepted import load
-from fencepost.web.app import make
+from fencepost.web.app import create_app
 
 app = typer.Typer()
 
@@ -48,7 +48,9 @@ def serve(
     names = [shown, "localhost", "127.0.0.1", "[::1]"] if local else ["*"]
     print(f"http://{shown}:{number}/{f'?token={token}' if token else ''}", flush=True)
     config = uvicorn.Config(
-        make(folder, findings or folder / "findings", names, token, decided), log_level="warning", access_log=False
+        create_app(folder, findings or folder / "findings", names, token, decided),
+        log_level="warning",
+        access_log=False,
     )
     uvicorn.Server(config).run(sockets=[listening])
     raise Finished(Exit.VALID)

@@ -35,7 +35,7 @@ def write(run: RunFolder, events: Sequence[Event], told: Explanation, target: Ru
         options = replace(stored.options, evidence=None)
         for part in _candidates(events, told):
             results = checker.check(checker.History.of(part), stored.scenario.checks, options)
-            for violation in filter(None, map(explanation.chosen, separate_bugs(results.to_dict()))):
+            for violation in filter(None, map(explanation.first_violation, separate_bugs(results.to_dict()))):
                 again = explanation.explain_finding(*violation, part, options.clock_error)
                 if (again.claim, again.headline, again.steps) == (told.claim, told.headline, told.steps):
                     target.history.write_bytes(msgspec.json.Encoder().encode_lines(part))

@@ -24,10 +24,14 @@ def separate_bugs(results: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
     A liveness violation in addition to a mutual exclusion violation counts as a second bug.
     """
-    main = explanation.chosen(results)
+    main = explanation.first_violation(results)
     claims = results.get("claims") or {}
     stuck = {**results, "claims": {name: claim for name, claim in claims.items() if name in _LIVENESS}}
-    return [results, stuck] if main is not None and main[0] in _EXCLUSION and explanation.chosen(stuck) else [results]
+    return (
+        [results, stuck]
+        if main is not None and main[0] in _EXCLUSION and explanation.first_violation(stuck)
+        else [results]
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +46,7 @@ class Signature:
     @staticmethod
     def of(results: Mapping[str, Any], system: str, library: str = "") -> Signature | None:
         """Return the signature of the violation that `fencepost explain` shows first, or None if the run has none."""
-        found = explanation.chosen(results)
+        found = explanation.first_violation(results)
         if found is None:
             return None
         claim, finding = found

@@ -183,7 +183,7 @@ def _migrated(finding: Finding, folder: Path, entries: Sequence[Entry]) -> Findi
 
 def _add(result: Update, folder: Path, signature: Signature, entry: Entry, run: RunFolder) -> str:
     """Add a violating run to its finding, as the example if it is the best so far. Return the finding's ID."""
-    violation = explanation.chosen(entry.results or {})
+    violation = explanation.first_violation(entry.results or {})
     assert violation is not None
     try:
         events: Sequence[Event] = read(run.history).events

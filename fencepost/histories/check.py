@@ -65,10 +65,10 @@ def request(
         return found
     from fencepost.histories import options_from_run
 
-    return options_from_run.as_run(found, claims, own_error=clock_error is not None, settle=settle)
+    return options_from_run.with_run_options(found, claims, own_error=clock_error is not None, settle=settle)
 
 
-def of_recording(recorded: recordings.Recorded, claims: Sequence[str] | None) -> Request:
+def of_recording(recorded: recordings.RecordingCheck, claims: Sequence[str] | None) -> Request:
     """Build the request for a recording or logs. By default, all applicable claims are checked."""
     options = checker.Options(clock_error=recorded.assumptions.clock_error)
     return Request(recorded.paths[0], claims or (), options, recorded=recorded)

@@ -10,7 +10,7 @@ import msgspec
 
 import checker
 from checker.formats import Format, Layout, Names
-from fencepost.histories.recordings import Recorded
+from fencepost.histories.recordings import RecordingCheck
 
 if TYPE_CHECKING:
     from fencepost.scenario import Scenario
@@ -50,4 +50,4 @@ class Request(msgspec.Struct, frozen=True):
     #: The path that the user gave; `path` may be a decoded copy.
     name: Path | None = None
     #: A recording or logs, instead of a history.
-    recorded: Recorded | None = None
+    recorded: RecordingCheck | None = None

@@ -17,7 +17,7 @@ from fencepost.runs.outcome import cut_short
 from fencepost.scenario import Scenario, ScenarioError, read
 
 
-def as_run(request: Request, claims: Sequence[str] | None, *, own_error: bool, settle: bool) -> Request:
+def with_run_options(request: Request, claims: Sequence[str] | None, *, own_error: bool, settle: bool) -> Request:
     """Return the request with the history, claims and options of the run directory that it names. Raises UserError.
 
     `claims`, if given, replace the run's. With `own_error`, the request keeps its own clock error. `settle` False

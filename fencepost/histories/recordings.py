@@ -19,7 +19,7 @@ from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
 
 
-class Recorded(msgspec.Struct, frozen=True):
+class RecordingCheck(msgspec.Struct, frozen=True):
     """A set of `fencepost.watch` recordings or logs to check, and the assumptions to make.
 
     `fields` is the path of the field map if the files are logs.
@@ -65,7 +65,7 @@ def is_recording(path: Path) -> bool:
 
 def recorded(
     paths: Sequence[Path], clock_error: str | None, complete: bool = False, fields: Path | None = None
-) -> Recorded:
+) -> RecordingCheck:
     """Describe the recordings or logs to check, from the options of `fencepost check`. Raises UserError."""
     share, apart_ns = 0.0, None
     if clock_error is not None:
@@ -73,7 +73,7 @@ def recorded(
             apart_ns = quantities.parse_duration_ns(clock_error)
         except ValueError:
             share = parse_share(clock_error)
-    return Recorded(tuple(paths), Assumptions(apart_ns, share, complete), fields)
+    return RecordingCheck(tuple(paths), Assumptions(apart_ns, share, complete), fields)
 
 
 def parse_share(text: str) -> float:

@@ -41,19 +41,19 @@ CLIENTS = ("client-0", "client-1", "client-2", "client-3")
 CROWD = 3
 
 
-class Mark(StrEnum):
+class CheckStatus(StrEnum):
     FINE = "ok"
     NOTE = "note"
     WRONG = "wrong"
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class CheckResult:
     """The result of one check: what was tried, and what was observed, with any remedy."""
 
     tried: str
     found: str
-    mark: Mark = Mark.FINE
+    mark: CheckStatus = CheckStatus.FINE
 
 
 class AdapterChecks:
@@ -73,13 +73,13 @@ class AdapterChecks:
         self._crowd = 0
         self.lease: str | None = None
 
-    async def run(self) -> AsyncIterator[Answer]:
+    async def run(self) -> AsyncIterator[CheckResult]:
         """Yield the result of each check. Stop early if even a free lock cannot be acquired."""
         first = await self._free_lock()
         if self._promises.permits > 1 and self._acquired:
             yield self._permits()
         yield first
-        if (first.mark is Mark.WRONG and not self._acquired) or self._crowd < self._promises.permits - 1:
+        if (first.mark is CheckStatus.WRONG and not self._acquired) or self._crowd < self._promises.permits - 1:
             return
         for question in (
             self._second_client,
@@ -97,30 +97,38 @@ class AdapterChecks:
         if self._tokens:
             yield self._increase()
 
-    async def _free_lock(self) -> Answer:
+    async def _free_lock(self) -> CheckResult:
         key = await self._key()
         outcome, seconds = await self._acquire(0, key)
         self._acquired = outcome.type == "ok"
         if not self._acquired:
-            return Answer("a free lock", f"could not be acquired: {_describe(outcome)}", Mark.WRONG)
+            return CheckResult("a free lock", f"could not be acquired: {_describe(outcome)}", CheckStatus.WRONG)
         released = await self._release(0, key, outcome)
         if released.type != "ok" and released.error != STEPPED_DOWN:
-            return Answer("a free lock", f"was acquired, but its release failed: {_describe(released)}", Mark.WRONG)
-        return Answer("a free lock", f"is acquired after {seconds:.2f} s, and released")
+            return CheckResult(
+                "a free lock", f"was acquired, but its release failed: {_describe(released)}", CheckStatus.WRONG
+            )
+        return CheckResult("a free lock", f"is acquired after {seconds:.2f} s, and released")
 
-    async def _second_client(self) -> AsyncIterator[Answer]:
+    async def _second_client(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a second client that does not wait"
         second, seconds = await self._contend(key, wait_s=0)
         if second is None:
-            yield Answer(what, _UNTIMELY)
+            yield CheckResult(what, _UNTIMELY)
         elif second.type == "ok":
-            yield Answer(what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault", Mark.WRONG)
+            yield CheckResult(
+                what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault", CheckStatus.WRONG
+            )
         elif second.error in (HELD, GAVE_UP):  # an election has no try-lock
             slow = ", although it should not have waited" if seconds > 2 and second.error == HELD else ""
-            yield Answer(what, f"is refused after {seconds:.2f} s{slow}", Mark.NOTE if slow else Mark.FINE)
+            yield CheckResult(
+                what, f"is refused after {seconds:.2f} s{slow}", CheckStatus.NOTE if slow else CheckStatus.FINE
+            )
         else:
-            yield Answer(
-                what, f"{_describe(second)}; acquire must return None when another client holds the lock", Mark.WRONG
+            yield CheckResult(
+                what,
+                f"{_describe(second)}; acquire must return None when another client holds the lock",
+                CheckStatus.WRONG,
             )
 
     async def _contend(
@@ -140,34 +148,42 @@ class AdapterChecks:
         await self._release(1, key, second)
         return (None if not done and second.type == "ok" else second), seconds
 
-    async def _other_key(self) -> AsyncIterator[Answer]:
+    async def _other_key(self) -> AsyncIterator[CheckResult]:
         held, free = await self._key("1"), await self._key("10")
         first, _ = await self._acquire(0, held)
         for what, key in (("another lock", free), ("a lock whose name has the same prefix", f"{held}0")):
             second, _ = await self._acquire(1, key)
             if second.type == "ok":
-                yield Answer(what, "can be acquired meanwhile")
+                yield CheckResult(what, "can be acquired meanwhile")
                 await self._release(1, key, second)
             else:
-                yield Answer(what, f"cannot be acquired while {held} is held: {_describe(second)}", Mark.WRONG)
+                yield CheckResult(
+                    what, f"cannot be acquired while {held} is held: {_describe(second)}", CheckStatus.WRONG
+                )
         await self._release(0, held, first)
 
-    async def _waiter_gives_up(self) -> AsyncIterator[Answer]:
+    async def _waiter_gives_up(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a waiter with a 1 s timeout"
         second, seconds = await self._contend(key, wait_s=1)
         if second is None:
-            yield Answer(what, _UNTIMELY)
+            yield CheckResult(what, _UNTIMELY)
         elif second.type == "ok":
-            yield Answer(what, f"got the lock while another client held it: {self._too_many} HOLD IT", Mark.WRONG)
+            yield CheckResult(
+                what, f"got the lock while another client held it: {self._too_many} HOLD IT", CheckStatus.WRONG
+            )
         elif second.error != GAVE_UP:
-            yield Answer(what, f"{_describe(second)}; acquire must return None when it gives up", Mark.WRONG)
+            yield CheckResult(
+                what, f"{_describe(second)}; acquire must return None when it gives up", CheckStatus.WRONG
+            )
         elif seconds < 0.5 and self._timely:
-            yield Answer(what, f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s", Mark.WRONG)
+            yield CheckResult(
+                what, f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s", CheckStatus.WRONG
+            )
         else:
-            mark = Mark.NOTE if seconds > 4 else Mark.FINE
-            yield Answer(what, f"gives up after {seconds:.2f} s", mark)
+            mark = CheckStatus.NOTE if seconds > 4 else CheckStatus.FINE
+            yield CheckResult(what, f"gives up after {seconds:.2f} s", mark)
 
-    async def _waiter_is_served(self) -> AsyncIterator[Answer]:
+    async def _waiter_is_served(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a waiter, when the lock is released"
         first, _ = await self._acquire(0, key)
         waiting = asyncio.create_task(self._acquire(1, key, wait_s=PATIENCE_S))
@@ -176,21 +192,21 @@ class AdapterChecks:
         await self._release(0, key, first)
         second, _ = await waiting
         if second.type == "ok":
-            yield Answer(what, f"acquires it {time.monotonic() - released_at:.2f} s later")
+            yield CheckResult(what, f"acquires it {time.monotonic() - released_at:.2f} s later")
             await self._release(1, key, second)
         elif second.error == GAVE_UP and not self._timely:
-            yield Answer(what, "has already given up; `timely` is not promised")
+            yield CheckResult(what, "has already given up; `timely` is not promised")
         else:
-            yield Answer(what, f"does not get it within {PATIENCE_S:g} s: {_describe(second)}", Mark.WRONG)
+            yield CheckResult(what, f"does not get it within {PATIENCE_S:g} s: {_describe(second)}", CheckStatus.WRONG)
 
-    async def _second_release(self) -> AsyncIterator[Answer]:
+    async def _second_release(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a second release of the same lock"
         first, _ = await self._acquire(0, key)
         await self._release(0, key, first)
         second, _ = await self._acquire(1, key)
         again = await self._release(0, key, first)
         if again.error == UNABLE:
-            yield Answer(what, "is not possible with this API")
+            yield CheckResult(what, "is not possible with this API")
             await self._release(1, key, second)
             return
         asking = asyncio.create_task(self._acquire(2, key))
@@ -199,47 +215,55 @@ class AdapterChecks:
         third, _ = await asking
         await self._release(2, key, third)
         if done and third.type == "ok" and second.type == "ok":
-            yield Answer(what, f"frees the lock of the client that now holds it: {self._too_many} HOLD IT", Mark.WRONG)
+            yield CheckResult(
+                what, f"frees the lock of the client that now holds it: {self._too_many} HOLD IT", CheckStatus.WRONG
+            )
         elif again.type == "ok":
-            yield Answer(what, "reports success and does nothing", _note("answers" not in self._unpromised))
+            yield CheckResult(what, "reports success and does nothing", _note("answers" not in self._unpromised))
         elif again.type == "fail":
-            yield Answer(what, "reports that the lock is no longer held")
+            yield CheckResult(what, "reports that the lock is no longer held")
         else:
             name = (again.error or "").removeprefix("raised ").partition(":")[0]
             advice = f"; if {name} always means that nothing has happened, list it in `certain`"
-            yield Answer(what, f"{_describe(again)}{advice}", Mark.NOTE)
+            yield CheckResult(what, f"{_describe(again)}{advice}", CheckStatus.NOTE)
 
-    async def _renewal(self) -> AsyncIterator[Answer]:
+    async def _renewal(self) -> AsyncIterator[CheckResult]:
         key = await self._key()
         grant, _ = await self._acquire(0, key)
         client = await self._client(0)
         number = (grant.value or {}).get("grant", 0)
         if (renewed := await client.renew(key, number, None)).error != UNABLE:
             fine = renewed.type == "ok"
-            yield Answer("a renewal", "works" if fine else _describe(renewed), Mark.FINE if fine else Mark.WRONG)
+            yield CheckResult(
+                "a renewal", "works" if fine else _describe(renewed), CheckStatus.FINE if fine else CheckStatus.WRONG
+            )
         if (lost := await client.lost(key, number)).error != UNABLE:
             fine = lost.error == HELD
             words = "reports that it is held" if fine else f"wrongly reports that it is lost: {_describe(lost)}"
-            yield Answer("the holder's check of its lock", words, Mark.FINE if fine else Mark.WRONG)
+            yield CheckResult("the holder's check of its lock", words, CheckStatus.FINE if fine else CheckStatus.WRONG)
         await self._release(0, key, grant)
 
-    async def _lease(self) -> AsyncIterator[Answer]:
+    async def _lease(self) -> AsyncIterator[CheckResult]:
         """Check whether an unreleased lock expires and, if not, whether it ends when its client is killed."""
         key, what = await self._key(), f"an unreleased lock (lease {SHORT_LEASE_S:g} s)"
         before = time.monotonic()
         first, _ = await self._acquire(0, key, lease_s=SHORT_LEASE_S)
         free = await self._free_after(before, key, SHORT_LEASE_S + LATE_S)
         if free is not None and free < SHORT_LEASE_S * 0.9:
-            yield Answer(what, f"was granted to another client after {free:.1f} s, before it expired", Mark.WRONG)
+            yield CheckResult(
+                what, f"was granted to another client after {free:.1f} s, before it expired", CheckStatus.WRONG
+            )
             return
         if free is not None:
             self.lease = "ends"
             yield self._promised(what, f"ends after {free:.1f} s")
             lost = await (await self._client(0)).lost(key, (first.value or {}).get("grant", 0))
             if lost.error == HELD:
-                yield Answer("the holder of the expired lock", "is still told that it holds the lock", Mark.NOTE)
+                yield CheckResult(
+                    "the holder of the expired lock", "is still told that it holds the lock", CheckStatus.NOTE
+                )
             elif lost.type == "ok":
-                yield Answer("the holder of the expired lock", "is told that it has lost the lock")
+                yield CheckResult("the holder of the expired lock", "is told that it has lost the lock")
             return
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
@@ -256,11 +280,11 @@ class AdapterChecks:
                 what, f"stays while its client lives, and ends {free:.1f} s after the client is killed"
             )
 
-    def _promised(self, what: str, found: str) -> Answer:
+    def _promised(self, what: str, found: str) -> CheckResult:
         if self.lease == self._promises.lease:
-            return Answer(what, found)
+            return CheckResult(what, found)
         advice = f'the adapter promises "{self._promises.lease}"; set `promises = {{"lease": "{self.lease}"}}`'
-        return Answer(what, f"{found}; {advice}", Mark.WRONG)
+        return CheckResult(what, f"{found}; {advice}", CheckStatus.WRONG)
 
     async def _free_after(self, since: float, key: str, budget_s: float) -> float | None:
         """Return the seconds from `since` until another client acquires the lock, or None on timeout."""
@@ -273,7 +297,7 @@ class AdapterChecks:
             await asyncio.sleep(POLL_S)
         return None
 
-    async def _dead_waiter(self) -> AsyncIterator[Answer]:
+    async def _dead_waiter(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a waiter that is killed"
         first, _ = await self._acquire(0, key)
         waiting = asyncio.create_task(self._acquire(1, key, wait_s=PATIENCE_S))
@@ -286,27 +310,29 @@ class AdapterChecks:
         seconds = time.monotonic() - released_at
         await self._clients.restart([CLIENTS[1]])
         if third.type != "ok":
-            yield Answer(what, f"blocks the others for at least {SESSION_S:g} s", Mark.NOTE)
+            yield CheckResult(what, f"blocks the others for at least {SESSION_S:g} s", CheckStatus.NOTE)
             return
         await self._release(2, key, third)
         blocks = seconds > 1
-        yield Answer(
+        yield CheckResult(
             what, f"blocks the others for {seconds:.1f} s" if blocks else "blocks no other client", _note(blocks)
         )
 
-    def _permits(self) -> Answer:
+    def _permits(self) -> CheckResult:
         """Report whether all of a semaphore's permits can be held at once.
 
         The other checks verify that one more acquire is refused.
         """
         permits = self._promises.permits
         if self._crowd < permits - 1:
-            return Answer(
-                f"its {permits} permits", f"cannot be held at once: only {self._crowd + 1} were granted", Mark.WRONG
+            return CheckResult(
+                f"its {permits} permits",
+                f"cannot be held at once: only {self._crowd + 1} were granted",
+                CheckStatus.WRONG,
             )
-        return Answer(f"its {permits} permits", "can be held at once")
+        return CheckResult(f"its {permits} permits", "can be held at once")
 
-    async def _readers(self) -> AsyncIterator[Answer]:
+    async def _readers(self) -> AsyncIterator[CheckResult]:
         for what, first, second, together in (
             ("a second reader", True, True, True),
             ("a writer, while a reader holds it", True, False, False),
@@ -316,13 +342,13 @@ class AdapterChecks:
             other, _ = await self._contend(key, 0, (first, second))
             granted = other is not None and other.type == "ok"
             found = _UNTIMELY if other is None else "gets the lock as well" if granted else _describe(other)
-            yield Answer(what, found, Mark.FINE if granted is together else Mark.WRONG)
+            yield CheckResult(what, found, CheckStatus.FINE if granted is together else CheckStatus.WRONG)
 
-    def _increase(self) -> Answer:
+    def _increase(self) -> CheckResult:
         what = "fencing tokens"
         if self._tokens == sorted(set(self._tokens)):
-            return Answer(what, f"increase from grant to grant: {self._tokens[0]} to {self._tokens[-1]}")
-        return Answer(what, f"differ by key ({', '.join(map(str, self._tokens[:8]))}, ...)", Mark.NOTE)
+            return CheckResult(what, f"increase from grant to grant: {self._tokens[0]} to {self._tokens[-1]}")
+        return CheckResult(what, f"differ by key ({', '.join(map(str, self._tokens[:8]))}, ...)", CheckStatus.NOTE)
 
     # ---- calls
 
@@ -371,8 +397,8 @@ class AdapterChecks:
         return await (await self._client(number)).release(key, (grant.value or {})["grant"])
 
 
-def _note(noted: bool) -> Mark:
-    return Mark.NOTE if noted else Mark.FINE
+def _note(noted: bool) -> CheckStatus:
+    return CheckStatus.NOTE if noted else CheckStatus.FINE
 
 
 def _describe(outcome: Outcome) -> str:

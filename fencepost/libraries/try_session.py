@@ -21,7 +21,7 @@ READY_BUDGET_S = 60.0
 
 
 @contextlib.asynccontextmanager
-async def opened(
+async def open_session(
     library: Adapter, system_name: str, folder: Path, clients: tuple[str, ...], say: Callable[[str], object]
 ) -> AsyncIterator[LibraryClients]:
     """Start the system's smallest local cluster, yield connected clients, and stop everything afterwards.

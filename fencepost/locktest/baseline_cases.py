@@ -81,7 +81,7 @@ REFUSED = Situation("refused", "trying a held lock", "acquire", contended=True)
 WAIT = Situation("wait", "waiting for the lock", "acquire", contended=True, wait_s=WAIT_S)
 
 
-def of(subject: LockUnderTest) -> Iterator[Situation]:
+def situations_of(subject: LockUnderTest) -> Iterator[Situation]:
     yield ACQUIRE
     yield Situation("release", "releasing", "release")
     yield WAIT

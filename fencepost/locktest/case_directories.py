@@ -40,7 +40,7 @@ def prepare_case(scenario: Scenario, title: str, folder: RunFolder, test: RunFol
 def write_reports(outcome: Outcome) -> None:
     events, results = checker.read(outcome.folder.history).events, outcome.to_dict()
     bug_report.write(outcome.folder, results, events, outcome.scenario.clock_error)
-    analysis.write_report(outcome.folder.report, events, results, analysis.about(outcome))
+    analysis.write_report(outcome.folder.report, events, results, analysis.run_info(outcome))
 
 
 def _link(source: str | Path, target: str | Path) -> None:

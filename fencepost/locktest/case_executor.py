@@ -17,7 +17,7 @@ from checker.history import Event
 from cluster.errors import PlaceError
 from cluster.wire import log
 from fencepost.atomic_files import write_json
-from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, Answer
+from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
 from fencepost.locktest import case_directories, case_subprocess, proxy_false_alarms
 from fencepost.locktest.case_builder import Case
 from fencepost.locktest.lock_under_test import LockUnderTest
@@ -116,7 +116,7 @@ class Executor:
                 return str(problem)
         return None
 
-    async def basics(self) -> list[Answer]:
+    async def basics(self) -> list[CheckResult]:
         """Run the checks of `fencepost try`. Raises PhaseError, PlaceError."""
         base, folder = self._subject.base, self._new_folder("try")
         workload = replace(base.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))

@@ -38,7 +38,7 @@ def _evidence(failure: Failure, folder: Path, directory: Path) -> dict[str, Any]
     if failure.folder is None:
         return None
     run = RunFolder(folder / failure.folder)
-    found = explanation.chosen(document(run.results), failure.claim)
+    found = explanation.first_violation(document(run.results), failure.claim)
     return {
         "diagram": found and request_diagram.diagram(found[1], checker.read(run.history).events, log.read(run.wire)),
         "report": os.path.relpath(run.report, directory),

@@ -7,7 +7,7 @@ from pathlib import Path
 from junitparser import Error, Failure, Skipped, TestCase
 
 from fencepost import command_hints
-from fencepost.junit_file import plain, write_suite
+from fencepost.junit_file import write_suite, xml_safe
 from fencepost.locktest.result import CaseResult, LockTestResult, State
 
 _ELEMENTS: dict[State, type[Failure | Error | Skipped]] = {
@@ -27,10 +27,12 @@ def write(path: Path, result: LockTestResult) -> None:
 
 def _element(case: CaseResult, result: LockTestResult) -> TestCase:
     classname = f"{result.library.replace('.', '-')}.{case.fault}"  # Jenkins reads a dot as a package
-    element = TestCase(plain(case.name), classname=plain(classname), time=case.seconds)
+    element = TestCase(xml_safe(case.name), classname=xml_safe(classname), time=case.seconds)
     if case.state in _ELEMENTS:
-        element.result = [_ELEMENTS[case.state](message=plain(f"{case.title}: {case.reason}"), type_=case.state.value)]
+        element.result = [
+            _ELEMENTS[case.state](message=xml_safe(f"{case.title}: {case.reason}"), type_=case.state.value)
+        ]
     if case.folder is not None:
         again = command_hints.command(["repro", str(Path(result.folder, case.folder, "repro.yaml"))])
-        element.system_out = plain("\n".join([case.title, *case.caveats, again]))
+        element.system_out = xml_safe("\n".join([case.title, *case.caveats, again]))
     return element

@@ -62,7 +62,7 @@ class LockUnderTest:
 
 def subject_of(scenario: Scenario) -> LockUnderTest:
     """Return the lock under test of a validated scenario with a `test` field. Raises UserError."""
-    adapter, test = adapters.of(scenario), scenario.test
+    adapter, test = adapters.for_scenario(scenario), scenario.test
     assert adapter is not None
     assert test is not None
     promises = adapters.promised(adapter)

@@ -62,7 +62,7 @@ def missed_fault(attempt: Attempt) -> bool:
     return bool(attempt.case.scenario.nemesis) and not attempt.outcome.results.coverage.get("faults")
 
 
-def of(attempt: Attempt) -> Cause:
+def cause_of(attempt: Attempt) -> Cause:
     request, case = suspect(attempt), attempt.case
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
     origin, late = (event, None) if request is None else (request.call, request.late)

@@ -17,7 +17,7 @@ from checker.timeline import NANOSECONDS, Timeline
 from cluster.libraries.launcher import shared_launcher
 from cluster.plurals import counted
 from cluster.wire import log
-from fencepost.libraries.adapter_checks import Answer, Mark
+from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
 from fencepost.locktest import (
     baseline_cases,
     baseline_requests,
@@ -54,7 +54,7 @@ class Findings:
     selected: int = 0
     attempts: list[Attempt] = field(default_factory=list)
     protocol: dict[Situation, list[Request]] = field(default_factory=dict)
-    basics: list[Answer] = field(default_factory=list)
+    basics: list[CheckResult] = field(default_factory=list)
     by_cause: defaultdict[Cause, list[Attempt]] = field(default_factory=lambda: defaultdict(list))
     confirmed: dict[Cause, Attempt] = field(default_factory=dict)
     #: Why the cases with faults were not run.
@@ -86,7 +86,7 @@ class Scheduler:
         subject = self._subject
         untraced = [*standard_cases.cases(subject), *server_cases.cases(subject)]
         async with self._group:
-            self._traces = {one.name: self._start(one.traced(subject)) for one in baseline_cases.of(subject)}
+            self._traces = {one.name: self._start(one.traced(subject)) for one in baseline_cases.situations_of(subject)}
             if (reason := await self._unusable()) is not None:
                 self._findings.unusable = f"the lock does not work without faults: {reason}"
                 return
@@ -94,7 +94,7 @@ class Scheduler:
                 self._findings.selected += 1
                 self._spawn(self._basics())
             self._start_all(untraced)
-            for situation in baseline_cases.of(subject):
+            for situation in baseline_cases.situations_of(subject):
                 self._spawn(self._enumerate(situation))
 
     async def _unusable(self) -> str | None:
@@ -145,7 +145,7 @@ class Scheduler:
                 attempt = await self._executor.run(case)
         self._findings.attempts.append(attempt)
         if attempt.violated:
-            cause = root_causes.of(attempt)
+            cause = root_causes.cause_of(attempt)
             faultless = cause._replace(origin=baseline_cases.NO_FAULT, late=None)
             if cause.late is None and faultless in self._findings.by_cause:
                 cause = faultless  # what breaks without a fault breaks with one too
@@ -177,7 +177,7 @@ class Scheduler:
 
     async def _basics(self) -> None:
         answers = await self._executor.basics()
-        if wrong := {one.tried for one in answers if one.mark is Mark.WRONG}:
+        if wrong := {one.tried for one in answers if one.mark is CheckStatus.WRONG}:
             async with shared_launcher(fork=False):
                 again = {one.tried: one for one in await self._executor.basics()}
             answers = [again.get(one.tried, one) if one.tried in wrong else one for one in answers]

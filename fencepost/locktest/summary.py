@@ -11,7 +11,7 @@ from checker import Verdict
 from cluster.libraries.adapter_metadata import SECOND_RELEASE
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
-from fencepost.libraries.adapter_checks import Mark
+from fencepost.libraries.adapter_checks import CheckStatus
 from fencepost.locktest import (
     baseline_cases,
     guarantee_states,
@@ -47,7 +47,7 @@ def summarize(
     cases = sorted((_case(one, findings, folder) for one in findings.attempts), key=lambda case: case.name)
     failures = _merged(_failures(findings, folder))
     for number, answer in enumerate(findings.basics, 1):
-        state = State.BROKEN if answer.mark is Mark.WRONG else State.HELD
+        state = State.BROKEN if answer.mark is CheckStatus.WRONG else State.HELD
         cases.append(CaseResult(f"try.{number}", BASICS, answer.tried, state, answer.found))
         if state is State.BROKEN:
             failures.append(Failure(BASICS, None, answer.tried, answer.found, (cases[-1].name,)))
@@ -66,7 +66,7 @@ def summarize(
         notes=list(_notes(findings)),
         protocol={
             one.title: [request.name for request in findings.protocol[one]]
-            for one in baseline_cases.of(subject)
+            for one in baseline_cases.situations_of(subject)
             if one in findings.protocol
         },
         cases=cases,
@@ -145,6 +145,6 @@ def _gaps(subject: LockUnderTest, findings: Findings, cases: Sequence[CaseResult
 
 
 def _notes(findings: Findings) -> Iterator[str]:
-    yield from (f"{one.tried}: {one.found}" for one in findings.basics if one.mark is Mark.NOTE)
+    yield from (f"{one.tried}: {one.found}" for one in findings.basics if one.mark is CheckStatus.NOTE)
     if count := sum(starved(one) and not one.violated for one in findings.attempts):
         yield f"the machine was too busy during {counted(count, 'case')}, which can hide a violation; lower --jobs"

@@ -80,7 +80,7 @@ def render(events: Sequence[Event], results: Mapping[str, Any], about: RunInfo) 
     points = plot_data.points(calls)
     found_faults = plot_data.faults(events)
     clock_offsets = clocks.offsets(events)
-    violation = story.chosen(results)
+    violation = story.first_violation(results)
     explanation = (
         None if violation is None else story.explain_finding(*violation, events, about.clock_error, about.wire)
     )
@@ -124,7 +124,7 @@ def _plots(
     found_faults: Sequence[plot_data.Fault],
     explanation: story.Explanation | None,
 ) -> dict[str, Any]:
-    processes, nodes, endings = plot_data.Names(), plot_data.Names(), plot_data.Names()
+    processes, nodes, endings = plot_data.InternTable(), plot_data.InternTable(), plot_data.InternTable()
     return {
         "end": end / 1e6,
         # The time range that the page initially shows.

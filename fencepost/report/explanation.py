@@ -145,7 +145,7 @@ def violations(results: Mapping[str, Any], claim: str | None = None) -> list[tup
     return sorted(found, key=lambda violation: rank(violation[0]))
 
 
-def chosen(results: Mapping[str, Any], claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:
+def first_violation(results: Mapping[str, Any], claim: str | None = None) -> tuple[str, Mapping[str, Any]] | None:
     """Return the claim and finding of the violation to explain first, or None if there is none."""
     return next(iter(violations(results, claim)), None)
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from checker.check import exemptions_of
 from checker.history import Event
 from checker.lock import overlaps
-from checker.lock.grant_intervals import Terms, by_time, reentries, uses
+from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant, reentries
 from checker.lock.ordered_exclusion import Hold, Overlap, Undecided
 from checker.lock.sharing_policies import Permits, ReadersAndWriters
 from checker.lock.tokenless_exclusion import in_any_order
@@ -62,9 +62,9 @@ def grants_of(events: Sequence[Event], options: Options) -> list[Grant]:
 
 
 def _grants_of_key(
-    operations: Sequence[Operation], terms: Terms, promises: Promises, timeline: Timeline, end: int
+    operations: Sequence[Operation], terms: LeaseTerms, promises: Promises, timeline: Timeline, end: int
 ) -> Iterator[Grant]:
-    holds, releases = by_time(operations, terms), uses(operations, ("release",))
+    holds, releases = by_time(operations, terms), calls_by_grant(operations, ("release",))
     clashes = _clashes(operations, holds, terms, promises)
     red = {hold.grant for clash in clashes for hold in (clash.first, clash.second, *clash.beside)}
     # A waiter's lease starts late, so a clash can prove a longer hold than its own calls do.
@@ -94,7 +94,9 @@ def _grants_of_key(
         )
 
 
-def _clashes(operations: Sequence[Operation], holds: Sequence[Hold], terms: Terms, promises: Promises) -> list[Overlap]:
+def _clashes(
+    operations: Sequence[Operation], holds: Sequence[Hold], terms: LeaseTerms, promises: Promises
+) -> list[Overlap]:
     if promises.several:
         found = in_any_order(holds, ReadersAndWriters() if promises.shared else Permits(promises.permits))
     else:

@@ -21,7 +21,7 @@ BINS = 160
 _NOT_FAULTS = frozenset({"leader", "phase", "ready", "counters", "clocks", "place"})
 
 
-class Names:
+class InternTable:
     """Assigns a number to each distinct value, so that the report's embedded JSON stores the value only once."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ def points(calls: Sequence[Call]) -> Points:
     """Return a point per completed call: its delta-encoded invocation time and its latency, in µs."""
     completed = [call for call in calls if call.completion is not None]
     kept = completed if len(completed) <= POINTS_MAX else _thinned(completed)
-    names = {name: Names() for name in ("f", "process", "key", "node", "error")}
+    names = {name: InternTable() for name in ("f", "process", "key", "node", "error")}
     columns: dict[str, list[int]] = {name: [] for name in ("time", "index", "latency", "ending", *names)}
     last_time = last_index = 0
     for call in kept:
@@ -184,7 +184,7 @@ def _percentile(ordered: Sequence[float], share: float) -> float:
     return ordered[max(0, math.ceil(share * len(ordered)) - 1)]
 
 
-def lane_columns(lane: Lane, processes: Names, nodes: Names, endings: Names) -> dict[str, Any]:
+def lane_columns(lane: Lane, processes: InternTable, nodes: InternTable, endings: InternTable) -> dict[str, Any]:
     """Encode one key's grants as columns in µs: starts as deltas, other times relative to the grant."""
     columns: dict[str, Any] = {"key": lane.key, "rows": lane.rows, "total": lane.total}
     names = ("start", "end", "believed", "invoked", "token", "process", "node", "index", "row", "red", "released")

@@ -81,7 +81,7 @@ def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
     return (f"the scenario targets {scenario.version}, but this run used {version}",)
 
 
-def about(outcome: Outcome) -> report.RunInfo:
+def run_info(outcome: Outcome) -> report.RunInfo:
     """Collect the run's metadata and notices for the report."""
     scenario = outcome.scenario
     promises = adapters.promises(scenario)

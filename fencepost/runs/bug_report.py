@@ -20,7 +20,7 @@ SCENARIO_LINES_MAX = 40
 
 def write(folder: RunFolder, results: Mapping[str, Any], events: Sequence[Event], clock_error: float) -> None:
     """Write the run's `issue.md` if the results have a violation. Raises OSError."""
-    if (violation := explanation.chosen(results)) is not None:
+    if (violation := explanation.first_violation(results)) is not None:
         write_text(
             folder.issue,
             "\n".join(

@@ -104,6 +104,6 @@ class LibraryProvider(ClientProvider):
 
 def create(scenario: Scenario, system: System, route: Route, folder: Path) -> ClientProvider:
     """Return the client provider for the scenario. Raises PhaseError if its library cannot be installed."""
-    if (adapter := adapters.of(scenario)) is None:
+    if (adapter := adapters.for_scenario(scenario)) is None:
         return ClientProvider(scenario, system, route)
     return LibraryProvider(scenario, system, route, adapter, folder)

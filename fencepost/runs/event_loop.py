@@ -27,7 +27,7 @@ _abandoned: list[asyncio.Task[Any]] = []
 logger = logging.getLogger(__name__)
 
 
-class Threads(ThreadPoolExecutor):
+class DaemonThreadExecutor(ThreadPoolExecutor):
     """Starts a daemon thread per call, so a hung call neither blocks later calls nor delays exit."""
 
     def submit(self, function: Callable[..., T], /, *args: Any, **named: Any) -> Future[T]:
@@ -51,7 +51,7 @@ def run(work: Coroutine[Any, Any, T], new_loop: Callable[[], asyncio.AbstractEve
     """Run a coroutine like `asyncio.run`, on a loop created by `new_loop`."""
     if new_loop is None:
         loop = asyncio.new_event_loop()
-        loop.set_default_executor(Threads())
+        loop.set_default_executor(DaemonThreadExecutor())
     else:
         loop = new_loop()
     asyncio.set_event_loop(loop)

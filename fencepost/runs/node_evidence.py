@@ -78,7 +78,7 @@ def begin(folder: Path, place: object, origin_ns: int) -> None:
         (folder / "nodes" / ORIGIN).write_bytes(_encode(Origin(applied_log.machine_clock(), origin_ns)) + b"\n")
 
 
-def of(place: object, origin_ns: int) -> Evidence | None:
+def from_place(place: object, origin_ns: int) -> Evidence | None:
     """Return the place's evidence, timed from `origin_ns`, or None if it cannot inspect its nodes."""
     if not isinstance(place, SupportsEvidence):
         return None

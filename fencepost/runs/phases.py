@@ -28,7 +28,7 @@ from cluster.errors import PlaceError
 from fencepost.run_folder import RunFolder
 from fencepost.runs import node_evidence
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.recorded_phases import Record, Recording
+from fencepost.runs.recorded_phases import Record, RecordedPhases
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, stop_budget_s
 from fencepost.scenario import Scenario
@@ -97,7 +97,9 @@ class Run:
             closing(HistoryWriter(self._folder.history, clock) if self._keeps else Recorder(clock)) as writer,
             closing(Ledger(self._folder.ledger)) as ledger,
         ):
-            recording = Recording(self._scenario, self.service, self._interrupts, self._recorder(writer), clock, ledger)
+            recording = RecordedPhases(
+                self._scenario, self.service, self._interrupts, self._recorder(writer), clock, ledger
+            )
             try:
                 await recording.run()
             finally:

@@ -11,7 +11,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs import analysis
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.terminal_escaping import escape_controls
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 
 #: A long run has hundreds of planned faults, so only the first are printed.
 FAULTS_SHOWN_MAX = 12
@@ -40,7 +40,7 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
         console.print(Text.assemble((f"{name:<12}", "dim"), escape_controls(change)), soft_wrap=True)
 
 
-def describe_fault(planned: Planned) -> str:
+def describe_fault(planned: PlannedFault) -> str:
     spec = planned.spec
     target = ", ".join(spec.target) if isinstance(spec.target, tuple) else spec.target
     what = " ".join(filter(None, [spec.fault, spec.shape, f"of {target}" if target else None]))

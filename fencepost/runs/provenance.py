@@ -157,7 +157,7 @@ class Provenance:
 
         Unlike the stored copy, that record has the Git commit.
         """
-        earlier = adapters.replayed(self.scenario)
+        earlier = adapters.replayed_directory(self.scenario)
         if earlier is None or component.kind not in ("wheel", "file") or not adapters.uses_stored_code(self.scenario):
             return component
         same = (one for one in earlier.components() if one.release == component.release and one.same_code(component))
@@ -170,7 +170,7 @@ def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
         wanted, _ = release_artefacts.identify(scenario.subject)
         if all(one.sha256 != wanted.sha256 for one in folder.components()):
             yield f"--subject was not tested: the scenario uses nothing that {wanted.name} can replace"
-    earlier = adapters.replayed(scenario)
+    earlier = adapters.replayed_directory(scenario)
     if earlier is None:
         return
     recorded = {(one.kind == "server", one.name): one for one in earlier.components()}

@@ -49,7 +49,7 @@ logger = logging.getLogger(__name__)
 Record = Callable[..., Event]
 
 
-class Recording:
+class RecordedPhases:
     """Coordinates the clients, the nemesis and the monitor through the recorded phases."""
 
     def __init__(

@@ -20,7 +20,7 @@ _CAUSE_RETRIES = {kinds.PAUSE, kinds.LOSE_REPLY}
 _UNCHANGED = {*_CAUSE_RETRIES, kinds.CLIENT_PAUSE, kinds.CLIENT_KILL, kinds.CLIENT_CLOCK}
 
 
-def wanted(scenario: Scenario) -> bool:
+def are_needed(scenario: Scenario) -> bool:
     faults = {fault.fault for fault in fault_plan.faults(scenario)}
     if not faults.isdisjoint(kinds.WIRE_FAULTS):
         return True

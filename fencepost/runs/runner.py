@@ -196,7 +196,9 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         try:
             with _best_effort("issue.md could not be written"):
                 bug_report.write(folder, outcome.to_dict(), history.events, scenario.clock_error)
-            warning = analysis.write_report(folder.report, history.events, outcome.to_dict(), analysis.about(outcome))
+            warning = analysis.write_report(
+                folder.report, history.events, outcome.to_dict(), analysis.run_info(outcome)
+            )
         except KeyboardInterrupt as signal:
             outcome = replace(outcome, late_signal=str(signal) or "SIGINT")
             warning = "there is no report: rendering it was interrupted"
@@ -264,10 +266,10 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
         places.prepare(
             scenario.place,
             say,
-            hosts_file.of(scenario),
+            hosts_file.for_scenario(scenario),
             accept_new_host_keys=accept_new_host_keys,
             system=systems.create(scenario.system, scenario.mutant, scenario.server_version),
-            deployment=deployments.of(scenario),
+            deployment=deployments.for_scenario(scenario),
         )
     except (PlaceError, venvs.InstallError) as problem:
         logger.error("the place could not be prepared: %s", problem)

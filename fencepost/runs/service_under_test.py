@@ -49,9 +49,9 @@ class Service:
             scenario.node_names(),
             folder.path,
             scenario.seed,
-            hosts_file.of(scenario),
+            hosts_file.for_scenario(scenario),
             servers=servers,
-            deployment=deployments.of(scenario),
+            deployment=deployments.for_scenario(scenario),
             network=scenario.network,
             outside=addresses(scenario.outside),
         )
@@ -91,7 +91,7 @@ class Service:
             doors = ClientProxies({node: self.client_address(node) for node in self.place.nodes})
             await doors.open()
             self.doors = doors
-        if recording_proxies.wanted(self._scenario):
+        if recording_proxies.are_needed(self._scenario):
             nodes = {node: self.client_address(node) for node in self.place.nodes}
             await self.wiretap.open(self._scenario.workload.clients, nodes)
         # Clients on their own hosts would bypass the proxies, which are on this host.

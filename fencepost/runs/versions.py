@@ -32,6 +32,6 @@ def versions(
         "platform": platform.platform(),
         "system": dict(system),
         **({} if library is None else {"library": dict(library)}),
-        "libraries": {name: version.of(name) for name in _LIBRARIES},
+        "libraries": {name: version.installed(name) for name in _LIBRARIES},
         "argv": sys.argv,
     }

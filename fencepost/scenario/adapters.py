@@ -71,7 +71,7 @@ def ignores_credentials(found: Adapter) -> bool:
     return found.root == SHIPPED.resolve() and found.file.stem in WITHOUT_CREDENTIALS
 
 
-def of(scenario: Scenario) -> Adapter | None:
+def for_scenario(scenario: Scenario) -> Adapter | None:
     """Return the scenario's adapter, or None if it uses the system's own client. Raises UnknownNameError."""
     found = None if scenario.library is None else find(scenario.library, scenario.path)
     if found is None or found.program is None or scenario.subject is None:
@@ -118,7 +118,7 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
 
     Raises InstallError, UnknownNameError.
     """
-    found, earlier = of(scenario), replayed(scenario)
+    found, earlier = for_scenario(scenario), replayed_directory(scenario)
     assert found is not None
     if found.program is not None:
         if scenario.version not in (None, INSTALLED, version := program_adapter.prepare(found.program, say).version):
@@ -142,7 +142,7 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
     return venvs.build(wanted, say, python=python, pins=pins, substitute=replacement)
 
 
-def replayed(scenario: Scenario) -> RunFolder | None:
+def replayed_directory(scenario: Scenario) -> RunFolder | None:
     """Return the run or finding directory that the scenario was read from, or None for an ordinary scenario file."""
     run = None if scenario.path is None else RunFolder(scenario.path.parent)
     return run if run is not None and run.section(replay_sources.SYSTEM) else None
@@ -154,14 +154,14 @@ def substitute(scenario: Scenario) -> str | None:
         path = Path(scenario.subject)
         project = any((path / name).is_file() for name in ("pyproject.toml", "setup.py"))
         return scenario.subject if project or is_distribution(path) else None
-    earlier = replayed(scenario)
+    earlier = replayed_directory(scenario)
     stored = earlier and earlier.section(replay_sources.LIBRARY).get("substitute")
     return with_absolute_path(stored, earlier.path) if earlier and isinstance(stored, str) else None
 
 
 def uses_stored_code(scenario: Scenario) -> bool:
     """Return whether the library comes from a run directory instead of a working copy. Raises UnknownNameError."""
-    found = of(scenario)
+    found = for_scenario(scenario)
     if found is None or scenario.subject is not None:
         return False
     return substitute(scenario) is not None or replay_sources.run_containing(found.root) is not None
@@ -169,7 +169,7 @@ def uses_stored_code(scenario: Scenario) -> bool:
 
 def packages(scenario: Scenario) -> tuple[str, ...]:
     """Return the requirements to install for the scenario's library. Raises UnknownNameError."""
-    found = of(scenario)
+    found = for_scenario(scenario)
     return () if found is None else adapter_metadata.packages(found, scenario.version)
 
 
@@ -202,7 +202,7 @@ def find(name: str, scenario: Path | None) -> Adapter:
 
 def moved(scenario: Scenario, target: Path) -> Scenario:
     """Return the scenario with its adapter path rewritten, so that it can be saved at `target` and still load."""
-    found, folder = of(scenario), target.resolve().parent
+    found, folder = for_scenario(scenario), target.resolve().parent
     if found is None or found.root == SHIPPED.resolve():
         return scenario
     prefix = "" if found.root == folder else f"{os.path.relpath(found.root, folder)}/"

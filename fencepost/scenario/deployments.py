@@ -98,7 +98,7 @@ def _environment(item: Item) -> tuple[tuple[str, str], ...]:
     return pairs
 
 
-def completed(scenario: Scenario, document: Document) -> Scenario:
+def with_node_services(scenario: Scenario, document: Document) -> Scenario:
     """Return the scenario with its node services, the Compose services that count as nodes, filled in.
 
     Problems in the Compose files are recorded in `document`.
@@ -119,7 +119,7 @@ def completed(scenario: Scenario, document: Document) -> Scenario:
     return replace(scenario, deployment=replace(deployment, services=services))
 
 
-def of(scenario: Scenario) -> Deployment | None:
+def for_scenario(scenario: Scenario) -> Deployment | None:
     """Return the scenario's deployment, if any, with the `--subject` image replacing the images of the same name."""
     if scenario.deployment is None or scenario.subject is None or os.path.isabs(scenario.subject):
         return scenario.deployment
@@ -152,12 +152,12 @@ def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str
         yield "image.command", "the literal password", "$VARIABLE, because scenarios are copied into stored runs"
 
 
-def plain(scenario: Scenario) -> dict[str, Any]:
+def to_dict(scenario: Scenario) -> dict[str, Any]:
     """Return the scenario's `image` or `compose`, `auth`, `tls` and `ready_timeout` fields as plain YAML data."""
     timeout = scenario.ready_timeout_ns and format_duration(scenario.ready_timeout_ns)
     tls = scenario.tls and (_given(**asdict(scenario.tls)) or True)
     fields = _given(auth=_given(**asdict(scenario.auth)), tls=tls, ready_timeout=timeout)
-    if (one := of(scenario)) is None:
+    if (one := for_scenario(scenario)) is None:
         return fields
     common = _given(port=one.port, substitute=one.substitute)
     if one.image is None:

@@ -10,7 +10,7 @@ from cluster.systems.base import MAIN_PORT, Feature, data_files, other_ports
 from cluster.systems.base import roles as system_roles
 from fencepost.scenario.model import Scenario
 from nemesis import kinds, random_faults, schedule
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 
 
@@ -63,7 +63,7 @@ def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
     )
 
 
-def plan(scenario: Scenario) -> tuple[Planned, ...]:
+def plan(scenario: Scenario) -> tuple[PlannedFault, ...]:
     return schedule.plan(faults(scenario), scenario.seed, scenario.time_limit_ns)
 
 

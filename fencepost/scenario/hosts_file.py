@@ -33,7 +33,7 @@ _AN_ADDRESS = "a host name or IP address, such as 10.0.0.1 or lab1.example.org"
 _AN_IP = "the IP address at which the other nodes reach this one"
 
 
-def of(scenario: Scenario) -> Sequence[Host]:
+def for_scenario(scenario: Scenario) -> Sequence[Host]:
     """Return the scenario's hosts, or () if its place needs none. Raises ScenarioError."""
     if scenario.hosts is None or not places.needs_hosts(scenario.place):
         return ()

@@ -12,7 +12,7 @@ from cluster.quantities import normalize_characters
 from cluster.trigger_spec import Trigger
 from fencepost.scenario import value_parsers
 from fencepost.scenario.value_parsers import COUNT_MAX
-from fencepost.scenario.yaml_document import Fields, InvalidValueError, Item, choice, folded, one_of
+from fencepost.scenario.yaml_document import Fields, InvalidValueError, Item, choice, match_name, one_of
 from nemesis.kinds import DROPS, KINDS, RANDOM, Form, TargetType, Value, parameters
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import CLIENT, CLIENT_TARGETS, FOR_NS_MIN, ROLES, SHAPES, TARGETS, FaultSpec
@@ -29,7 +29,7 @@ def read_nemesis(item: Item) -> tuple[FaultSpec, ...]:
         return item.each("faults", _fault)
     if item.is_mapping():
         return item.each("faults", _fault)
-    if folded(item.text("a list of faults, or random"), (RANDOM,)) is None:
+    if match_name(item.text("a list of faults, or random"), (RANDOM,)) is None:
         raise InvalidValueError(item.found(), "a list of faults, or random")
     return (RANDOM_THROUGHOUT,)
 
@@ -97,7 +97,7 @@ def _client_target(item: Item) -> str | tuple[str, ...]:
         return item.each(
             "clients", lambda client: normalize_characters(client.text("a client, such as client-3")).lower()
         )
-    return folded(item.text(remedy), CLIENT_TARGETS) or item.text(remedy)
+    return match_name(item.text(remedy), CLIENT_TARGETS) or item.text(remedy)
 
 
 def _target(item: Item) -> str | tuple[str, ...]:
@@ -105,7 +105,7 @@ def _target(item: Item) -> str | tuple[str, ...]:
     if item.is_list() or _NODE.match(item.text(choices)):
         return item.each("nodes", _node)
     name = item.text(choices)
-    meant = folded(name, (*TARGETS, *ROLES))
+    meant = match_name(name, (*TARGETS, *ROLES))
     if meant is None:
         raise InvalidValueError(item.found(), f"{choice(name, tuple(TARGETS))}, or a list of nodes")
     return meant

@@ -43,7 +43,7 @@ from fencepost.scenario.yaml_document import (
     Problem,
     ScenarioError,
     choice,
-    folded,
+    match_name,
     one_of,
     open_yaml,
 )
@@ -126,7 +126,7 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
         registry.extend_import_path(
             path.parent, Path.cwd(), *replay_sources.source_folders(RunFolder(path.parent), replay_sources.SYSTEM)
         )
-    scenario = _with_node_count(deployments.completed(scenario, document))
+    scenario = _with_node_count(deployments.with_node_services(scenario, document))
     _validate(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_without_links(path))
 
@@ -206,7 +206,7 @@ def override(
         scenario = with_time_limit(scenario, time_limit_ns)
     changed = replace(
         scenario,
-        place=scenario.place if place is None else folded(place, places.names()) or place,
+        place=scenario.place if place is None else match_name(place, places.names()) or place,
         hosts=scenario.hosts if hosts is None else os.path.abspath(hosts),
         network=scenario.network if network is None else network,
         seed=scenario.seed if seed is None else seed,

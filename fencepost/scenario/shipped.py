@@ -48,7 +48,7 @@ def find(path: Path) -> Path:
     raise UserError(f"{path}: neither a file nor a shipped scenario (`fencepost scenarios` lists them){hint}")
 
 
-def about(file: Path) -> str:
+def summary(file: Path) -> str:
     """Return a suite's `description`, or the comment at the top of a scenario file."""
     text = file.read_text(encoding="utf-8")
     if not text.startswith("#"):

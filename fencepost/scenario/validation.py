@@ -156,7 +156,7 @@ def _library(scenario: Scenario) -> Iterator[RuleViolation]:
         return
     try:
         adapters.promises(scenario)
-        found = adapters.of(scenario)
+        found = adapters.for_scenario(scenario)
         if found is not None and found.server is None and scenario.system == "lockd":
             remedy = "the system that the library uses, such as redis, here or as `server` in its adapter"
             yield RuleViolation("system", "nothing", remedy, ("library",))
@@ -192,7 +192,7 @@ def _credentials(scenario: Scenario) -> Iterator[RuleViolation]:
 
 def _usage(scenario: Scenario) -> Iterator[RuleViolation]:
     with contextlib.suppress(UnknownNameError):  # reported by _library
-        for field, found, remedy in step_validation.problems(scenario.workload, adapters.of(scenario)):
+        for field, found, remedy in step_validation.problems(scenario.workload, adapters.for_scenario(scenario)):
             yield RuleViolation(field, found, remedy, ("library",))
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from cluster import quantities
-from fencepost.scenario.yaml_document import InvalidValueError, Item, folded
+from fencepost.scenario.yaml_document import InvalidValueError, Item, match_name
 
 T = TypeVar("T")
 
@@ -29,7 +29,7 @@ def path(folder: Path) -> Callable[[Item], str]:
 def known(names: Iterable[str], remedy: str) -> Callable[[Item], str]:
     """Return a parser that normalizes the spelling of one of `names`, and leaves other text to validation."""
     plain = [str(name) for name in names]  # YAML cannot serialize enum members
-    return lambda item: folded(item.text(remedy), plain) or item.text(remedy)
+    return lambda item: match_name(item.text(remedy), plain) or item.text(remedy)
 
 
 def parsed(item: Item, parse: Callable[[str], T], remedy: str) -> T:

@@ -43,7 +43,7 @@ def dump(scenario: Scenario) -> str:
     plain["place"] = scenario.place
     if scenario.servers:
         plain["servers"] = list(scenario.servers)
-    plain |= deployments.plain(scenario)
+    plain |= deployments.to_dict(scenario)
     if scenario.hosts is not None:
         plain["hosts"] = scenario.hosts
     if scenario.network is not None:

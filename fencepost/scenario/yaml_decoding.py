@@ -31,7 +31,7 @@ def text_of(content: bytes, name: str) -> str:
         text = _tidy(content.decode(errors="replace"))
         if (meaning := _meaning(text)) is not None and _UNREAD not in meaning:  # only comments are undecodable
             return text
-        if (guessed := code_pages.decoded(content, name)) is None:
+        if (guessed := code_pages.decode(content, name)) is None:
             raise
         return _tidy(guessed)
 

@@ -132,7 +132,7 @@ class Item:
             self.document.visit()
             line = key_node.start_mark.line + 1
             name = Item(self.document, "", key_node).name()
-            name = folded(name, allowed) or name
+            name = match_name(name, allowed) or name
             path = f"{self.path}.{name}" if self.path else name
             if name in allowed and value_node.tag == _NULL:
                 self.document.lines[path] = line  # a null field counts as absent
@@ -285,7 +285,7 @@ def choice(name: str, allowed: Collection[str]) -> str:
     return f"{listing} (did you mean {close[0]}?)" if close else listing
 
 
-def folded(name: str, allowed: Iterable[str]) -> str | None:
+def match_name(name: str, allowed: Iterable[str]) -> str | None:
     """Return the allowed name that matches, ignoring case and word separators, or None."""
 
     def plain(text: str) -> str:
@@ -299,7 +299,7 @@ def one_of(allowed: Collection[str]) -> Callable[[Item], str]:
 
     def parse(item: Item) -> str:
         name = item.text(f"one of {', '.join(allowed)}")
-        meant = folded(name, allowed)
+        meant = match_name(name, allowed)
         if meant is None:
             raise InvalidValueError(item.found(), choice(name, allowed))
         return meant

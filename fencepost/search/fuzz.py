@@ -26,7 +26,7 @@ from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario import Scenario
 from fencepost.search.coverage_gaps import Gaps, RunGaps
 from fencepost.search.simulated_run import simulate
-from fencepost.search.variants import changed, variant
+from fencepost.search.variants import mutate, variant
 
 #: One seed in this many is run twice and compared.
 DETERMINISM_CHECK_EVERY = 50
@@ -91,7 +91,7 @@ class JobResult:
 class CoverageGuide:
     """A coverage-guided source of jobs. It first replays the `corpus` unchanged.
 
-    Runs that reach a new edge are kept. After the corpus, every second job mutates one of them (`variants.changed`),
+    Runs that reach a new edge are kept. After the corpus, every second job mutates one of them (`variants.mutate`),
     preferring cheap runs with rare edges. The order of jobs therefore depends on the order of results, so each result
     carries its own scenario.
     """
@@ -114,7 +114,7 @@ class CoverageGuide:
         if self._number % 2 or len(self._kept) < RIVALS:
             return next(self._planned)
         rivals = random.Random(f"{self._number}/guide").sample(self._kept, RIVALS)
-        plan = changed(max(rivals, key=self._worth)[0], self._number)
+        plan = mutate(max(rivals, key=self._worth)[0], self._number)
         return Job(plan, plan.seed, twice=self._number % (2 * DETERMINISM_CHECK_EVERY) == 0, exact=True)
 
     def _worth(self, kept: tuple[Scenario, frozenset[int], int]) -> float:
@@ -232,7 +232,7 @@ def jobs_of(turns: Iterable[tuple[Scenario, int]]) -> Iterator[Job]:
         yield Job(scenario, seed, twice=number % DETERMINISM_CHECK_EVERY == 0)
 
 
-def work(job: Job) -> JobResult:
+def run_job(job: Job) -> JobResult:
     """Run one job. Called in a worker process."""
     scenario = job.variant()
     run = simulate(scenario, edges=job.edges)
@@ -287,7 +287,7 @@ def fuzz(
     tally = Tally()
     started = clock()
     queue = iter(planned)
-    dispatcher = Dispatcher[Job](executor, lambda pool: 2 * workers(pool), lambda pool, job: pool.submit(work, job))
+    dispatcher = Dispatcher[Job](executor, lambda pool: 2 * workers(pool), lambda pool, job: pool.submit(run_job, job))
 
     def late() -> bool:
         return for_s is not None and clock() - started >= for_s

@@ -27,7 +27,7 @@ from fencepost.executors import Engine, abandon
 from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario import Scenario, load
 from fencepost.search import model_checking, scenario_schedule
-from fencepost.search.fuzz import Job, JobResult, work
+from fencepost.search.fuzz import Job, JobResult, run_job
 from fencepost.search.shrink_real_nodes import repeats_for
 from fencepost.search.variants import SHORT_FROM
 
@@ -155,7 +155,7 @@ def first_seed(mutant: str, number: int) -> int:
 
 def simulated(scenario: Scenario, seed: int) -> JobResult:
     """Simulate the seed's variant of the scenario."""
-    return work(Job(replace(scenario, place="sim"), seed, edges=False))
+    return run_job(Job(replace(scenario, place="sim"), seed, edges=False))
 
 
 def search_mutant(

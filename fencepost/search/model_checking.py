@@ -13,7 +13,7 @@ from cluster.explore import Bounds, Event, Explored, InitialStateError, Space, e
 from cluster.mutants import MUTANTS
 from cluster.node.core import Core
 
-__all__ = ["MUTANT_SETTINGS", "PLAIN", "InitialStateError", "Setting", "run", "setting_for"]
+__all__ = ["DEFAULT_SETTING", "MUTANT_SETTINGS", "InitialStateError", "Setting", "run", "setting_for"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,7 @@ class Setting:
 
 
 #: The default setting.
-PLAIN = Setting(Bounds(timeouts=2, crashes=1, requests=2, leases=1, beats=3), led=True)
+DEFAULT_SETTING = Setting(Bounds(timeouts=2, crashes=1, requests=2, leases=1, beats=3), led=True)
 
 #: The settings of the mutants whose bugs show quickly in a small cluster.
 MUTANT_SETTINGS: Mapping[str, Setting] = MappingProxyType(
@@ -80,7 +80,7 @@ MUTANT_SETTINGS: Mapping[str, Setting] = MappingProxyType(
 
 
 def setting_for(mutant: str | None) -> Setting:
-    return PLAIN if mutant is None else MUTANT_SETTINGS.get(mutant, PLAIN)
+    return DEFAULT_SETTING if mutant is None else MUTANT_SETTINGS.get(mutant, DEFAULT_SETTING)
 
 
 def run(

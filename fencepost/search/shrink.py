@@ -29,7 +29,7 @@ from cluster.registry import UnknownNameError
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.validation import rule_violations
 from fencepost.search.shrink_candidates import PASSES
-from fencepost.search.simulated_run import Simulated, simulate
+from fencepost.search.simulated_run import SimulatedRun, simulate
 from nemesis.spec import FaultSpec
 from workloads.spec import Step as WorkloadStep
 
@@ -62,7 +62,7 @@ class Attempt:
     seeds: tuple[int, ...]
 
 
-def attempt(candidate: Attempt) -> tuple[Simulated | None, int]:
+def attempt(candidate: Attempt) -> tuple[SimulatedRun | None, int]:
     """Return the first run that violates the claim, or None, and the number of seeds tried. Runs in a worker."""
     for tried, seed in enumerate(candidate.seeds, 1):
         run = simulate(replace(candidate.scenario, seed=seed))
@@ -71,7 +71,7 @@ def attempt(candidate: Attempt) -> tuple[Simulated | None, int]:
     return None, len(candidate.seeds)
 
 
-class Refused:
+class FailedCandidates:
     """Remembers the shrinking candidates that did not violate the claim.
 
     A candidate with a subset of such a candidate's faults and steps is assumed to pass too. This avoids retrying the
@@ -119,25 +119,25 @@ class Shrinker:
     pool: Executor | None = None
     width: int = 1
     clock: Callable[[], float] = time.monotonic
-    enough: Callable[[Simulated], bool] = lambda _: False
-    try_out: Callable[[Attempt], tuple[Simulated | None, int]] = attempt
+    enough: Callable[[SimulatedRun], bool] = lambda _: False
+    try_out: Callable[[Attempt], tuple[SimulatedRun | None, int]] = attempt
     repeats: int | None = None
     #: If no claim is given, the violated claim with the lowest rank is preserved.
     rank: Callable[[str], int] = lambda _: 0
     #: The original failing run.
-    first: Simulated | None = None
-    best: Simulated | None = None
+    first: SimulatedRun | None = None
+    best: SimulatedRun | None = None
     #: Every accepted run, in order.
-    accepted: list[Simulated] = field(default_factory=list)
+    accepted: list[SimulatedRun] = field(default_factory=list)
     tried: int = 0
     _deadline: float = field(init=False)
     _seeds: int = SEEDS[0]
-    _refused: Refused = field(default_factory=Refused)
+    _refused: FailedCandidates = field(default_factory=FailedCandidates)
 
     def __post_init__(self) -> None:
         self._deadline = self.clock() + self.budget_s
 
-    def shrink(self, scenario: Scenario) -> Simulated:
+    def shrink(self, scenario: Scenario) -> SimulatedRun:
         """Simulate the scenario and return the smallest failing run. Raises NothingToShrinkError."""
         plan = replace(scenario, place="sim", coverage=scenario.waived_coverage())
         # With a pool this process only waits, so that an interrupt stops it rather than the simulated run.
@@ -146,7 +146,7 @@ class Shrinker:
             raise NothingToShrinkError(f"the simulation failed: {first.failure}")
         return self.reduce(first)
 
-    def reduce(self, first: Simulated) -> Simulated:
+    def reduce(self, first: SimulatedRun) -> SimulatedRun:
         """Shrink starting from a finished run. Raises NothingToShrinkError."""
         wanted = [claim for claim in first.violated if self.claim in (None, claim)]
         if not wanted:
@@ -207,7 +207,7 @@ class Shrinker:
         seeds = dict.fromkeys([self.best.scenario.seed, *range(most)])
         return Attempt(candidate, self.claim, tuple(seeds)[: max(1, int(tries))])
 
-    def _expecting(self, run: Simulated) -> Simulated:
+    def _expecting(self, run: SimulatedRun) -> SimulatedRun:
         """Return the run with a scenario that checks the claim and expects its violation."""
         assert self.claim is not None
         checks = tuple(dict.fromkeys([*run.scenario.checks, self.claim]))
@@ -226,11 +226,11 @@ def is_valid(scenario: Scenario) -> bool:
         return False
 
 
-def operations(run: Simulated) -> int:
+def operations(run: SimulatedRun) -> int:
     return sum(event.type == "invoke" for event in run.events)
 
 
-def size(run: Simulated) -> str:
+def size(run: SimulatedRun) -> str:
     """Describe a run's numbers of faults, operations, nodes, clients and keys, and its duration."""
     scenario = run.scenario
     return (
@@ -240,7 +240,7 @@ def size(run: Simulated) -> str:
     )
 
 
-def measures(run: Simulated) -> tuple[int, int, int]:
+def measures(run: SimulatedRun) -> tuple[int, int, int]:
     """Return the run's numbers of faults, operations and nodes."""
     return len(run.scenario.nemesis), operations(run), run.scenario.nodes
 

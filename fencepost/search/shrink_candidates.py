@@ -11,7 +11,7 @@ from typing import TypeVar
 from checker.history import NEMESIS, Event
 from checker.verdict import CitedOperation, Finding, Verdict
 from fencepost.scenario import Scenario
-from fencepost.search.simulated_run import Simulated
+from fencepost.search.simulated_run import SimulatedRun
 from nemesis.spec import FOR_NS_MIN, FaultSpec
 from workloads.scripted_steps import ACTIONS
 from workloads.similar_keys import PLAIN
@@ -35,7 +35,7 @@ THINNED = (32, 8, 2)
 # ---- time
 
 
-def earlier_end(run: Simulated) -> Iterator[Scenario]:
+def earlier_end(run: SimulatedRun) -> Iterator[Scenario]:
     """End the run just after the finding's operations, or at a half or three quarters of its length."""
     scenario = run.scenario
     limits = [scenario.time_limit_ns // 2, scenario.time_limit_ns * 3 // 4]
@@ -67,7 +67,7 @@ def _ending(scenario: Scenario, limit_ns: int) -> Scenario:
     return replace(scenario, time_limit_ns=limit_ns, nemesis=tuple(faults), workload=workload)
 
 
-def earlier_start(run: Simulated) -> Iterator[Scenario]:
+def earlier_start(run: SimulatedRun) -> Iterator[Scenario]:
     """Shift all faults and steps earlier, removing idle time at the start."""
     scenario = run.scenario
     steps = scenario.workload.steps
@@ -88,23 +88,23 @@ def earlier_start(run: Simulated) -> Iterator[Scenario]:
 # ---- faults
 
 
-def fewer_faults(run: Simulated) -> Iterator[Scenario]:
+def fewer_faults(run: SimulatedRun) -> Iterator[Scenario]:
     for faults in _parts(run.scenario.nemesis):
         yield replace(run.scenario, nemesis=tuple(faults))
 
 
-def merged_faults(run: Simulated) -> Iterator[Scenario]:
+def merged_faults(run: SimulatedRun) -> Iterator[Scenario]:
     """Replace two faults of the same kind with one that spans both."""
     return _with_pairs_as_one(run, _spanning)
 
 
-def repeated_faults(run: Simulated) -> Iterator[Scenario]:
+def repeated_faults(run: SimulatedRun) -> Iterator[Scenario]:
     """Replace two faults of the same kind with one that repeats."""
     return _with_pairs_as_one(run, _repeated)
 
 
 def _with_pairs_as_one(
-    run: Simulated, as_one: Callable[[FaultSpec, FaultSpec], FaultSpec | None]
+    run: SimulatedRun, as_one: Callable[[FaultSpec, FaultSpec], FaultSpec | None]
 ) -> Iterator[Scenario]:
     faults = run.scenario.nemesis
     for first, second in combinations(range(len(faults)), 2):
@@ -148,7 +148,7 @@ def _together(first: FaultSpec, second: FaultSpec) -> FaultSpec | None:
     return None
 
 
-def shorter_faults(run: Simulated) -> Iterator[Scenario]:
+def shorter_faults(run: SimulatedRun) -> Iterator[Scenario]:
     faults = run.scenario.nemesis
     for position, fault in enumerate(faults):
         lasts_ns = max(FOR_NS_MIN, fault.for_ns // 2 // (100 * MS) * 100 * MS)
@@ -156,7 +156,7 @@ def shorter_faults(run: Simulated) -> Iterator[Scenario]:
             yield replace(run.scenario, nemesis=_replaced(faults, position, replace(fault, for_ns=lasts_ns)))
 
 
-def named_faults(run: Simulated) -> Iterator[Scenario]:
+def named_faults(run: SimulatedRun) -> Iterator[Scenario]:
     """Retarget faults that hit the current leader at `leader`, so that they still apply if another node leads."""
     faults = []
     for fault in run.scenario.nemesis:
@@ -194,7 +194,7 @@ def _replaced(faults: Sequence[FaultSpec], position: int, fault: FaultSpec) -> t
 # ---- nodes
 
 
-def fewer_nodes(run: Simulated) -> Iterator[Scenario]:
+def fewer_nodes(run: SimulatedRun) -> Iterator[Scenario]:
     """Yield smaller clusters, with and without renumbering the faults' target nodes to fit.
 
     Validation rejects clusters that are too small.
@@ -238,7 +238,7 @@ def _renamed(scenario: Scenario, nodes: int) -> Scenario:
 SNAPSHOT_EVERY = (4, 10, 30)
 
 
-def earlier_snapshots(run: Simulated) -> Iterator[Scenario]:
+def earlier_snapshots(run: SimulatedRun) -> Iterator[Scenario]:
     """Yield shorter snapshot intervals if the workload is random, or the default interval if it is scripted."""
     scenario = run.scenario
     if scenario.workload.steps is not None:
@@ -252,7 +252,7 @@ def earlier_snapshots(run: Simulated) -> Iterator[Scenario]:
 # ---- clients and their operations
 
 
-def made_explicit(run: Simulated) -> Iterator[Scenario]:
+def made_explicit(run: SimulatedRun) -> Iterator[Scenario]:
     """Replace the random workload with the run's operations as scripted steps."""
     scenario = run.scenario
     if scenario.workload.steps is None:
@@ -262,7 +262,7 @@ def made_explicit(run: Simulated) -> Iterator[Scenario]:
             yield replace(scenario, workload=workload)
 
 
-def steps_as_taken(run: Simulated) -> Iterator[Scenario]:
+def steps_as_taken(run: SimulatedRun) -> Iterator[Scenario]:
     """Reschedule scripted steps that ran late to their actual times, so that the cause of the delay can be removed.
 
     This applies only to long delays, since `simpler_steps` would undo short ones.
@@ -310,7 +310,7 @@ def steps_of(events: Sequence[Event], clients: int, grain_ns: int) -> tuple[Step
     return tuple(steps)
 
 
-def far_fewer_steps(run: Simulated) -> Iterator[Scenario]:
+def far_fewer_steps(run: SimulatedRun) -> Iterator[Scenario]:
     """Yield much shorter scripts: only the steps that the violation cites, only those on its key, or a sample."""
     steps = run.scenario.workload.steps
     if steps is None:
@@ -333,7 +333,7 @@ def far_fewer_steps(run: Simulated) -> Iterator[Scenario]:
             yield _with_steps(run.scenario, some)
 
 
-def fewer_steps(run: Simulated) -> Iterator[Scenario]:
+def fewer_steps(run: SimulatedRun) -> Iterator[Scenario]:
     for some in _parts(run.scenario.workload.steps or ()):
         yield _with_steps(run.scenario, some)
 
@@ -351,7 +351,7 @@ def _thinned(steps: Sequence[Step]) -> Iterator[list[Step]]:
                 yield [step for index, step in enumerate(steps) if (step.grant or index) in left]
 
 
-def finding(run: Simulated) -> Finding | None:
+def finding(run: SimulatedRun) -> Finding | None:
     """Return the violation that ended first, or None if the violated claim has no findings."""
     assert run.results is not None
     found = [
@@ -379,7 +379,7 @@ def _with_steps(scenario: Scenario, steps: Sequence[Step]) -> Scenario:
     return replace(scenario, workload=replace(scenario.workload, steps=left))
 
 
-def fewer_clients(run: Simulated) -> Iterator[Scenario]:
+def fewer_clients(run: SimulatedRun) -> Iterator[Scenario]:
     """Remove the clients that have no steps. First the others stay on their nodes; then they may move."""
     scenario = run.scenario
     if scenario.workload.steps is None:
@@ -390,7 +390,7 @@ def fewer_clients(run: Simulated) -> Iterator[Scenario]:
     yield _with_clients(scenario, dict.fromkeys(used, 0), spread=True)
 
 
-def fewer_keys(run: Simulated) -> Iterator[Scenario]:
+def fewer_keys(run: SimulatedRun) -> Iterator[Scenario]:
     """Remove unused keys, then try merging all keys, then each pair."""
     steps = run.scenario.workload.steps
     if steps is None:
@@ -428,7 +428,7 @@ def _with_clients(scenario: Scenario, where: dict[int, int], *, spread: bool = F
     return replace(scenario, workload=replace(scenario.workload, steps=steps, clients=clients))
 
 
-def smaller_workload(run: Simulated) -> Iterator[Scenario]:
+def smaller_workload(run: SimulatedRun) -> Iterator[Scenario]:
     """Reduce the rate, keys, clients and edge cases of a workload that is still random."""
     spec = run.scenario.workload
     if spec.steps is not None:
@@ -447,7 +447,7 @@ def smaller_workload(run: Simulated) -> Iterator[Scenario]:
             yield replace(run.scenario, workload=changed)
 
 
-def simpler_steps(run: Simulated) -> Iterator[Scenario]:
+def simpler_steps(run: SimulatedRun) -> Iterator[Scenario]:
     """Remove the waits of acquires, and round the steps' times."""
     steps = run.scenario.workload.steps
     if not steps:
@@ -485,7 +485,7 @@ def _parts(whole: Sequence[T]) -> Iterator[list[T]]:
         size //= 2
 
 
-Candidates = Callable[[Simulated], Iterator[Scenario]]
+Candidates = Callable[[SimulatedRun], Iterator[Scenario]]
 
 #: Each pass: its name, its candidates and a multiplier for their seeds. With fewer nodes or scripted steps a bug may
 #: need another seed, and these passes enable many others. Nodes are reduced before faults, because with few faults left

@@ -22,7 +22,7 @@ from fencepost import scenario as scenarios
 from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.search.shrink import Attempt, NothingToShrinkError, Shrinker, no_violation_message
-from fencepost.search.simulated_run import Simulated
+from fencepost.search.simulated_run import SimulatedRun
 
 #: The confidence level for rates.
 CONFIDENCE = 0.95
@@ -68,7 +68,7 @@ class Trials:
     until: float = math.inf
     clock: Callable[[], float] = time.monotonic
 
-    def shrink(self, shrinker: Shrinker, scenario: Scenario) -> Simulated:
+    def shrink(self, shrinker: Shrinker, scenario: Scenario) -> SimulatedRun:
         """Measure the failure rate, then shrink. The shrinker's `try_out` must be `attempt`.
 
         Raises NothingToShrinkError, UserError, KeyboardInterrupt.
@@ -88,7 +88,7 @@ class Trials:
         self.say(f"{_describe_rate(runs, claim)}; each candidate runs up to {shrinker.repeats} times")
         return shrinker.reduce(failing[0])
 
-    def confirm(self, accepted: Sequence[Simulated]) -> tuple[Simulated, str]:
+    def confirm(self, accepted: Sequence[SimulatedRun]) -> tuple[SimulatedRun, str]:
         """Return the smallest of a shrinker's results that still reproduces, and its failure rate in words.
 
         `accepted` starts with the original, which was measured at the start. After a result that does not reproduce,
@@ -107,7 +107,7 @@ class Trials:
             position //= 2
         return accepted[0], "as measured at the start; this is the original, as no smaller scenario reproduced"
 
-    def attempt(self, candidate: Attempt) -> tuple[Simulated | None, int]:
+    def attempt(self, candidate: Attempt) -> tuple[SimulatedRun | None, int]:
         """Run a smaller candidate. It must fail twice to count: one failure may be due to a busy machine."""
         run, tried = self._until_failure(candidate)
         if run is None:
@@ -115,7 +115,7 @@ class Trials:
         again, more = self._until_failure(candidate)
         return again, tried + more
 
-    def _until_failure(self, candidate: Attempt) -> tuple[Simulated | None, int]:
+    def _until_failure(self, candidate: Attempt) -> tuple[SimulatedRun | None, int]:
         for tried, seed in enumerate(candidate.seeds):
             if self._over():
                 return None, tried
@@ -125,8 +125,8 @@ class Trials:
                 return replace(run, scenario=scenario), tried + 1
         return None, len(candidate.seeds)
 
-    def _sample(self, scenario: Scenario, *, least: int) -> list[Simulated]:
-        runs: list[Simulated] = []
+    def _sample(self, scenario: Scenario, *, least: int) -> list[SimulatedRun]:
+        runs: list[SimulatedRun] = []
         while len(runs) < least or (len(runs) < SAMPLE and not self._over()):
             runs.append(self._run(scenario, stop_at_first=False))
         return runs
@@ -134,17 +134,17 @@ class Trials:
     def _over(self) -> bool:
         return self.clock() >= self.until
 
-    def _run(self, scenario: Scenario, *, stop_at_first: bool) -> Simulated:
+    def _run(self, scenario: Scenario, *, stop_at_first: bool) -> SimulatedRun:
         outcome = runner.run(scenario, self.store, Console(quiet=True), stop_at_first=stop_at_first)
         if outcome.signal is not None:
             raise KeyboardInterrupt(outcome.signal)
         if outcome.results is None or outcome.failure is not None:
-            return Simulated(scenario, (), None, (), outcome.failure or "nothing was checked")
+            return SimulatedRun(scenario, (), None, (), outcome.failure or "nothing was checked")
         faults = scenarios.load(outcome.folder.repro).nemesis
-        return Simulated(scenario, checker.read(outcome.folder.history).events, outcome.results, faults)
+        return SimulatedRun(scenario, checker.read(outcome.folder.history).events, outcome.results, faults)
 
 
-def _describe_rate(runs: Sequence[Simulated], claim: str) -> str:
+def _describe_rate(runs: Sequence[SimulatedRun], claim: str) -> str:
     failed = sum(claim in run.violated for run in runs)
     least = f": a rate of at least {rate_at_least(failed, len(runs)):.0%}, with {CONFIDENCE:.0%} confidence"
     return f"{claim} is violated in {failed} of {len(runs)} runs" + (least if failed else "")

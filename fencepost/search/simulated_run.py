@@ -31,7 +31,7 @@ RUN_STEPS, EVENT_STEPS = 100, 12
 
 
 @dataclass(frozen=True, slots=True)
-class Simulated:
+class SimulatedRun:
     """The result of a run. After a harness `failure`, `results` is None. `resolved` are the faults that ran."""
 
     scenario: Scenario
@@ -53,13 +53,13 @@ class Simulated:
         return self.events[-1].time / 1e9 if self.events else 0.0
 
 
-def simulate(scenario: Scenario, *, edges: bool = False) -> Simulated:
+def simulate(scenario: Scenario, *, edges: bool = False) -> SimulatedRun:
     """Simulate and check a scenario whose place is `sim`. Errors in the run are returned as `failure`."""
     with paused_collector():
         return _simulate(scenario, edges)
 
 
-def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
+def _simulate(scenario: Scenario, note_edges: bool) -> SimulatedRun:
     events: list[Event] = []
     _remove_stale_directories()
     with tempfile.TemporaryDirectory(prefix=f"{_PREFIX}{os.getpid()}-") as folder:
@@ -70,17 +70,17 @@ def _simulate(scenario: Scenario, note_edges: bool) -> Simulated:
         try:
             event_loop.run_until_interrupted(run.run, places.loop_factory(scenario.place))
         except time_budgets.PhaseError as problem:
-            return Simulated(scenario, events, None, run.resolved, str(problem))
+            return SimulatedRun(scenario, events, None, run.resolved, str(problem))
         except Exception as problem:
-            return Simulated(scenario, events, None, run.resolved, f"{type(problem).__name__}: {problem}")
-        found = node_evidence.of(place, run.origin_ns)
+            return SimulatedRun(scenario, events, None, run.resolved, f"{type(problem).__name__}: {problem}")
+        found = node_evidence.from_place(place, run.origin_ns)
     options = analysis.options(scenario, run.service.system.tokens_span_keys, found)
     results = checker.check(events, analysis.claims(scenario, found), replace(options, prefilter=True))
     if not (note_edges and isinstance(place, SimPlace)):
-        return Simulated(scenario, events, results, run.resolved)
+        return SimulatedRun(scenario, events, results, run.resolved)
     edges = place.edges().union(call_edges(events, scenario))
     effort = RUN_STEPS + place.steps() + EVENT_STEPS * len(events)
-    return Simulated(scenario, events, results, run.resolved, edges=edges, effort=effort)
+    return SimulatedRun(scenario, events, results, run.resolved, edges=edges, effort=effort)
 
 
 @functools.cache

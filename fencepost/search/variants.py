@@ -95,7 +95,7 @@ def _with_bounds_for(own: Sequence[FaultSpec], drawn: Scenario) -> Scenario:
     return replace(drawn, leader_changes_max=None, late_ns=None)
 
 
-def changed(scenario: Scenario, number: int) -> Scenario:
+def mutate(scenario: Scenario, number: int) -> Scenario:
     """Mutate a variant: give it a new seed and usually redraw one aspect. `number` determines the mutation."""
     draws = random.Random(f"{number}/changed/{scenario.name}/{scenario.seed}")
     if is_short(scenario):

@@ -87,7 +87,7 @@ def compare(before: Iterable[Run], after: Iterable[Run]) -> list[Row]:
     return sorted(rows, key=lambda row: (order.index(row.change), row.scenario))
 
 
-def of(runs: Sequence[Run], wanted: str) -> list[Run]:
+def runs_of_version(runs: Sequence[Run], wanted: str) -> list[Run]:
     """Return the runs whose tested version matches `wanted`.
 
     The first rule that matches any run applies: the version, a prefix of it, the commit, or any part of the label.

@@ -18,7 +18,7 @@ from pathlib import Path
 from junitparser import Error, Failure, Skipped, TestCase
 
 from fencepost import command_hints
-from fencepost.junit_file import plain, write_suite
+from fencepost.junit_file import write_suite, xml_safe
 from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
@@ -45,20 +45,20 @@ def _case(suite: str, entry: Entry) -> TestCase:
     name = entry.name if seed is None else f"{entry.name} (seed {seed})"
     # Jenkins treats the text before the last dot as a package.
     classname = f"{_word(suite)}.{_word(entry.file.stem if entry.file.stem != 'repro' else entry.file.parent.name)}"
-    case = TestCase(plain(name), classname=plain(classname), time=round(entry.seconds, 3))
+    case = TestCase(xml_safe(name), classname=xml_safe(classname), time=round(entry.seconds, 3))
     # A known violation is reported the way pytest reports an expected failure.
     element = Skipped if entry.known is not None else _ELEMENTS.get(entry.status)
     if element is not None:
         message = entry.message if entry.known is None else f"known violation {entry.known}: {entry.message}"
-        result = element(message=plain(message), type_=str(entry.status))
-        result.text = plain(_findings(entry) or entry.message)
+        result = element(message=xml_safe(message), type_=str(entry.status))
+        result.text = xml_safe(_findings(entry) or entry.message)
         case.result = [result]
     if entry.folder is not None:
         folder = RunFolder(entry.folder)
         again = command_hints.command(["repro", str(folder.repro)])
-        case.system_out = plain(f"seed {seed}\nreport {folder.report}\nagain {again}")
+        case.system_out = xml_safe(f"seed {seed}\nreport {folder.report}\nagain {again}")
     if entry.caveats:
-        case.system_err = plain("\n".join(f"caveat: {caveat}" for caveat in entry.caveats))
+        case.system_err = xml_safe("\n".join(f"caveat: {caveat}" for caveat in entry.caveats))
     return case
 
 

@@ -25,7 +25,7 @@ def with_newest(entries: Sequence[SuiteEntry], say: Callable[[str], object]) -> 
 def _newest(one: SuiteEntry, known: dict[str, str], say: Callable[[str], object]) -> SuiteEntry:
     try:
         scenario = one.load()
-        library, packages = adapters.of(scenario), adapters.packages(scenario)
+        library, packages = adapters.for_scenario(scenario), adapters.packages(scenario)
     except (ScenarioError, UnknownNameError):
         return one  # its run reports the error
     if library is None or not packages or pip_requirements.is_folder(library.packages[0]):

@@ -255,7 +255,7 @@ class _Headers:
         await self._app(scope, receive, answer)
 
 
-def make(
+def create_app(
     store: Path,
     findings_folder: Path,
     hosts: Sequence[str],

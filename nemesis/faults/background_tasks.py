@@ -8,7 +8,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 
-class Background:
+class BackgroundTasks:
     """The background tasks of active faults, at most one per fault."""
 
     def __init__(self) -> None:

@@ -19,7 +19,7 @@ from nemesis.faults.link_probes import HEAL_BUDGET_S, PASS_TIMEOUT_S, until_heal
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_PARTITION, CLIENT_PAUSE
 from nemesis.partition_shapes import majority, minority
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 #: How long a probe must fail to prove a cut. This time is always spent in full.
@@ -61,7 +61,7 @@ class ClientFaults:
         self._library = library
         self._frozen: dict[str, list[int]] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         target = planned.spec.target
         assert target is not None
         threads = await self._choose(target, planned.draws())
@@ -165,7 +165,7 @@ class ClientPartitions:
         self._nodes = tuple(nodes)
         self._active: dict[str, tuple[str, ...]] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         target = planned.spec.target
         assert target is not None
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None

@@ -19,10 +19,10 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.places.base import Clock, ClockSetting, Place, ProcessState, SupportsClockReadback, SupportsClockSkew
 from cluster.systems.base import Feature, NodeUnreachable, features
-from nemesis.faults.background_tasks import Background, sleep_random
+from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLOCK
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
@@ -122,11 +122,11 @@ class Clocks:
         self._place = place
         self._nodes = tuple(nodes)
         self._bound = bound
-        self._background = Background()
+        self._background = BackgroundTasks()
         self._skewed: dict[tuple[str, Clock], str] = {}
         self._before: dict[str, dict[str, Reading]] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         spec = planned.spec
         clock, target = Clock(str(spec.given()["clock"])), spec.target
         assert target is not None

@@ -19,7 +19,7 @@ from cluster.plurals import counted
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_ERROR, DISK_FULL, DISK_LOSE_UNSYNCED, DISK_SLOW, DISK_STALL
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 
 #: Nodes under load write many times a second. Without a write in this time, the fault has no evidence.
 WRITE_BUDGET_S = 3.0
@@ -53,7 +53,7 @@ class Disks(ProcessFaults):
         self.patient = kind in (DISK_STALL, DISK_SLOW)
         self._broken = broken
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         """Choose the targets and the sync delay. The delay is drawn here so that a replay uses the same one."""
         fault = await super().prepare(planned)
         if self.kind not in (DISK_LOSE_UNSYNCED, DISK_SLOW):

@@ -28,7 +28,7 @@ from cluster.systems.base import NodeUnreachable
 from nemesis.faults.processes import ProcessFaults, ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import DISK_FLIP, DISK_RESTORE, DISK_TRUNCATE, DISK_WIPE
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 
 #: How long a restarted node has to respond or exit. A slower reaction is recorded at healing time.
@@ -151,10 +151,10 @@ class Rollbacks(ProcessFaults):
         self._copies: dict[str, dict[str, Files]] = {}
         self._errors: dict[str, str] = {}
 
-    def lookahead_ns(self, planned: Planned) -> int:
+    def lookahead_ns(self, planned: PlannedFault) -> int:
         return _age_ms(planned) * 1_000_000
 
-    async def look_ahead(self, planned: Planned) -> None:
+    async def look_ahead(self, planned: PlannedFault) -> None:
         """Copy every node's data for a later rollback, because the targets are not chosen yet."""
         try:
             self._copies[planned.id] = {node: await self._copy(node) for node in self._nodes}
@@ -173,7 +173,7 @@ class Rollbacks(ProcessFaults):
         finally:
             await self._place.resume_node(node)
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         if planned.id not in self._copies:
             raise Skipped(f"there is no copy of the nodes' data: {self._errors.get(planned.id, 'none was made')}")
         fault = await super().prepare(planned)
@@ -219,7 +219,7 @@ async def replace_data(place: Place, node: str, files: Files) -> str:
     return f"the data of {node}, {_size_and_digest(now)}, was replaced by {_size_and_digest(files)}"
 
 
-def _age_ms(planned: Planned) -> int:
+def _age_ms(planned: PlannedFault) -> int:
     return random.Random(f"{planned.stream}/age").randint(*planned.spec.span_ms("age"))
 
 

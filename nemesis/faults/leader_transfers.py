@@ -14,10 +14,10 @@ from checker.run_warnings import ALREADY_LEADS
 from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import MovesLeadership
-from nemesis.faults.background_tasks import Background, sleep_random
+from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import TRANSFER
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.targets import Leader, NoTargetError, ask_all, choose, find_leader
 
 #: A transfer takes two round trips. A leader abandons it after an election timeout, and is then asked again.
@@ -33,10 +33,10 @@ class Transfers:
     def __init__(self, place: Place, nodes: Sequence[str]) -> None:
         self._place = place
         self._nodes = tuple(nodes)
-        self._background = Background()
+        self._background = BackgroundTasks()
         self._moves: dict[str, int] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         spec = planned.spec
         assert spec.target is not None
         leader, to = await self._choose(spec.target, planned.draws())

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from cluster.places.base import Link, Place
 from nemesis import partition_shapes
 from nemesis.injector import Skipped
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import PARTITION, SHAPES, FaultSpec
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
@@ -35,7 +35,7 @@ class LinkSelection:
         return f"{kind} {self.shape}" + (f" {','.join(self.around)}" if len(self.around) < len(nodes) else "")
 
 
-async def select_links(place: Place, nodes: Sequence[str], planned: Planned) -> LinkSelection:
+async def select_links(place: Place, nodes: Sequence[str], planned: PlannedFault) -> LinkSelection:
     """Resolve a fault's shape and target to links. Raises Skipped if there is no target."""
     spec = planned.spec
     if spec.cuts is not None:

@@ -20,13 +20,13 @@ from collections.abc import Callable, Collection, Sequence
 from cluster.places.base import Link, LinkCounts, Place, ShapesLinks, Shaping
 from cluster.plurals import counted
 from nemesis import kinds
-from nemesis.faults.background_tasks import Background, sleep_random
+from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
 from nemesis.faults.cut_links import CutLinks
 from nemesis.faults.link_probes import PASS_TIMEOUT_S, Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import RESET
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 
 #: Nodes exchange several messages a second, so a link that is silent for this long is unused.
@@ -110,7 +110,7 @@ class ShapedLinks:
         self._shapings = shapings
         self._probes = Probes(place, nodes, cuts)
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         aim = await select_links(self._place, self._nodes, planned)
         detail = aim.detail() | dict(planned.spec.given())
         summary = aim.describe(self.kind, self._nodes)
@@ -179,10 +179,10 @@ class Resets:
         self._place = place
         self._nodes = tuple(nodes)
         self._probes = Probes(place, nodes, cuts)
-        self._background = Background()
+        self._background = BackgroundTasks()
         self._counts: dict[str, int] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         aim = await select_links(self._place, self._nodes, planned)
         summary = aim.describe(self.kind, self._nodes)
         return Fault(planned.id, self.kind, aim.around, aim.detail(), aim.explicit(planned.spec), summary)

@@ -13,7 +13,7 @@ from cluster.places.base import Place
 from cluster.places.proxies.client_proxies import ClientProxies
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import LOSE_REPLY
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 #: Connected clients send requests constantly, so a longer silence means that the node has none.
@@ -32,7 +32,7 @@ class LostReplies:
         self._proxies = proxies
         self._nodes = tuple(nodes)
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         target = planned.spec.target
         assert target is not None
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None

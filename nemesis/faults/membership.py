@@ -24,7 +24,7 @@ from nemesis.faults.processes import ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import MEMBERSHIP
 from nemesis.partition_shapes import majority
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.targets import LEADER_BUDGET_S, LEADER_POLL_S, NoTargetError, ask_all, choose
 
 #: A change takes milliseconds, plus an election if the leader is lost. Other faults wait meanwhile.
@@ -79,7 +79,7 @@ class MembershipChanges:
         self._out: dict[str, set[str]] = {}
         self._asked: dict[str, int] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         spec = planned.spec
         assert spec.target is not None
         before = await self._known()

@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from cluster.places.base import Link, Place
 from cluster.plurals import counted
 from cluster.systems.base import MAIN_PORT
-from nemesis.faults.background_tasks import Background, sleep_random
+from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
 from nemesis.faults.cut_links import CutLinks
 from nemesis.faults.link_probes import Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import FLAPPING, PARTITION
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 
 #: How long a probe must fail to prove a cut. This time is spent in full, as part of the partition.
@@ -34,7 +34,7 @@ class Partitions:
         self._probes = Probes(place, nodes, cuts)
         self._provable: dict[str, dict[Link, float]] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         aim, port = await select_links(self._place, self._nodes, planned), _port(planned.spec)
         provable = await self._probes.times(await self._probes.open(aim.links, port), port=port)
         if not provable:
@@ -76,7 +76,7 @@ class FlappingPartitions(Partitions):
 
     def __init__(self, place: Place, nodes: Sequence[str], cuts: CutLinks) -> None:
         super().__init__(place, nodes, cuts)
-        self._background = Background()
+        self._background = BackgroundTasks()
 
     async def apply(self, fault: Fault) -> str:
         evidence = await super().apply(fault)

@@ -18,10 +18,10 @@ from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
 from cluster.systems.server import answers_probes
-from nemesis.faults.background_tasks import Background, sleep_random
+from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
 #: How long a node must stay silent to prove a pause. A running node replies in milliseconds.
@@ -66,7 +66,7 @@ class ProcessFaults(ABC):
     @abstractmethod
     async def _heal_node(self, node: str) -> None: ...
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         target = planned.spec.target
         assert target is not None
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None
@@ -173,7 +173,7 @@ class CrashLoops(Kills):
 
     def __init__(self, place: Place, nodes: Sequence[str], holds: ProcessOwners) -> None:
         super().__init__(place, nodes, holds)
-        self._background = Background()
+        self._background = BackgroundTasks()
         self._deaths: dict[str, int] = {}
         self._errors: dict[str, str | None] = {}
 

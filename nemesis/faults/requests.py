@@ -11,7 +11,7 @@ from nemesis.faults.clients import ClientControl, ClientFaults, client_number
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, HOLD_REPLY
 from nemesis.named_events import Signals
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 
 #: A fault without a `step` waits this long for its message, or for its own duration if that is longer.
 MESSAGE_BUDGET_S = 5.0
@@ -26,7 +26,7 @@ class _ProxyFaults(ClientFaults):
         super().__init__(clients)
         self._proxies = proxies
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         fault = await super().prepare(planned)
         if planned.spec.target == "holder":  # choosing a holder freezes it
             self._clients.thaw([client_number(name) for name in fault.targets])
@@ -43,14 +43,14 @@ class MessageFaults(_ProxyFaults):
         self._signals = signals
         self._held: dict[str, HeldMessage] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         fault = await super().prepare(planned)
         held = self._held[fault.id] = await self._catch(planned, fault.targets)
         targets = (held.request.client,)
         detail = {"request": held.request.label, "node": held.request.node}
         return replace(fault, targets=targets, detail=detail, explicit=replace(fault.explicit, target=targets))
 
-    async def _catch(self, planned: Planned, clients: tuple[str, ...]) -> HeldMessage:
+    async def _catch(self, planned: PlannedFault, clients: tuple[str, ...]) -> HeldMessage:
         spec = planned.spec
         label, nth = str(spec.given().get("request", "")), int(spec.number("nth"))
         trap = Trap(label, nth, reply=self._reply)
@@ -105,7 +105,7 @@ class ClientDisconnects(_ProxyFaults):
         super().__init__(clients, proxies)
         self._active: dict[str, Fault] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         fault = await super().prepare(planned)
         if not any(self._proxies[client].used for client in fault.targets):
             raise Skipped(f"{', '.join(fault.targets)} never connected to the server address that the harness provided")

@@ -16,7 +16,7 @@ from cluster.places.base import Limits, Place, ProcessState, SupportsResourceLim
 from nemesis.faults.processes import ProcessOwners
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import STARVE
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FaultSpec
 from nemesis.targets import LEADER_TARGETS, NoTargetError, choose, find_leader, nodes_in_role
 
@@ -39,7 +39,7 @@ class ResourceStarvation:
         self._holds = holds
         self._active: dict[str, tuple[tuple[str, ...], Limits]] = {}
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         target = planned.spec.target
         assert target is not None
         leader = await find_leader(self._place, self._nodes) if target in LEADER_TARGETS else None

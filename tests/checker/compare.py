@@ -37,8 +37,8 @@ from checker.history import Event, History
 from checker.live import safety_monitor
 from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens, precedence
-from checker.lock.grant_intervals import Terms, by_time, reentries
-from checker.lock.lease_constraints import Timed
+from checker.lock.grant_intervals import LeaseTerms, by_time, reentries
+from checker.lock.lease_constraints import TimedOperations
 from checker.lock.ordered_exclusion import Undecided
 from checker.lock.overlaps import find_overlaps, succession
 from checker.lock.sweep import decide
@@ -113,7 +113,7 @@ def waiting_history_of(seed: int, number: int, operations: int = 9) -> tuple[lis
 
 
 def holders_accept(history: History, clock_error: float) -> bool | None:
-    found = [find_overlaps(of_key, Terms(clock_error)) for of_key in history.by_key.values()]
+    found = [find_overlaps(of_key, LeaseTerms(clock_error)) for of_key in history.by_key.values()]
     return None if any(isinstance(one, Undecided) for one in found) else not any(found)
 
 
@@ -132,7 +132,7 @@ def sweep_accepts(history: History) -> bool:
 def together_accepts(history: History) -> bool | None:
     """None where nobody knows."""
     verdict = together.decide(history.by_key)
-    return None if isinstance(verdict, together.Undecided) else isinstance(verdict, together.Fits)
+    return None if isinstance(verdict, together.Undecided) else isinstance(verdict, together.Linearization)
 
 
 def dense_accepts(history: History) -> bool:
@@ -140,8 +140,10 @@ def dense_accepts(history: History) -> bool:
 
 
 def leases_accept(history: History, clock_error: float) -> bool | None:
-    verdicts = [together.decide_timed(key, Timed.of(of_key, clock_error)) for key, of_key in history.by_key.items()]
-    if any(isinstance(verdict, together.Refused) for verdict in verdicts):
+    verdicts = [
+        together.decide_timed(key, TimedOperations.of(of_key, clock_error)) for key, of_key in history.by_key.items()
+    ]
+    if any(isinstance(verdict, together.Violation) for verdict in verdicts):
         return False
     return None if any(isinstance(verdict, together.Undecided) for verdict in verdicts) else True
 
@@ -149,7 +151,7 @@ def leases_accept(history: History, clock_error: float) -> bool | None:
 def columns_accept(events: Sequence[Event]) -> bool:
     columns = columns_of(events)
     locks = (column_sweep.Lock(columns, rows) for rows in columns.by_key.values())
-    return all(isinstance(column_sweep.decide(lock), column_sweep.Fits) for lock in locks)
+    return all(isinstance(column_sweep.decide(lock), column_sweep.Linearization) for lock in locks)
 
 
 def monitor_accepts(events: Sequence[Event]) -> bool:
@@ -224,7 +226,7 @@ def _with_long_lease(event: Event) -> Event:
     return msgspec.structs.replace(event, value={**(event.value or {}), "lease_ms": 1000}) if leased else event
 
 
-def _compare_graph(agreement: Agreement, name: str, history: History, terms: Terms, *, right: bool) -> None:
+def _compare_graph(agreement: Agreement, name: str, history: History, terms: LeaseTerms, *, right: bool) -> None:
     """A cycle must be a violation, and where the graph is exact every violation must be a cycle."""
     (operations,) = history.by_key.values()
     part = succession(operations, terms)
@@ -244,7 +246,7 @@ def _columns_differ(cases: Sequence[_Case]) -> Iterator[str]:
     violations = 0
     for number, case in enumerate(cases):
         locks = [column_sweep.Lock(columns, columns.by_key[f"{number}/{key}"]) for key in case.history.by_key]
-        if case.fits is not all(isinstance(column_sweep.decide(lock), column_sweep.Fits) for lock in locks):
+        if case.fits is not all(isinstance(column_sweep.decide(lock), column_sweep.Linearization) for lock in locks):
             yield f"{case.name} columns"
         joint = Locks(locks)
         # What is neither found to fit nor to be impossible is left to `together`.
@@ -353,10 +355,12 @@ def _compare_waiting(agreement: Agreement, seed: int, number: int, operations: i
     right = one_after_the_other(events, clock_error)
     agreement.waiting += 1
     agreement.two_holders += not right
-    _compare_graph(agreement, f"{seed}/{number}", history, Terms(clock_error), right=right)
+    _compare_graph(agreement, f"{seed}/{number}", history, LeaseTerms(clock_error), right=right)
     # Short leases leave most histories to the sweep. With long ones the graph decides.
     lasting = [_with_long_lease(event) for event in events]
-    _compare_graph(agreement, f"{seed}/{number} long", History.of(lasting), Terms(), right=one_after_the_other(lasting))
+    _compare_graph(
+        agreement, f"{seed}/{number} long", History.of(lasting), LeaseTerms(), right=one_after_the_other(lasting)
+    )
     if holders_accept(history, clock_error) is not right:
         agreement.disagreements.append(f"{seed}/{number} waiting")
     tokens = all(one.token is not None for one in history.operations if one.f != "acquire" or one.outcome == "ok")

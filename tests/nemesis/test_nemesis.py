@@ -14,7 +14,7 @@ from cluster.errors import PlaceError
 from cluster.places.base import Link, ProcessState
 from cluster.places.local import LocalPlace
 from nemesis.injector import Fault
-from nemesis.schedule import Planned
+from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, validate
 from tests.cluster.standin import ask
 from tests.nemesis.arena import LIMIT_NS, MS, Arena, fault, open_arena
@@ -366,7 +366,7 @@ class Waiting:
         self.patient = patient
         self.given = asyncio.Event()
 
-    async def prepare(self, planned: Planned) -> Fault:
+    async def prepare(self, planned: PlannedFault) -> Fault:
         return Fault(planned.id, self.kind, (), {}, planned.spec, "wait")
 
     async def apply(self, fault: Fault) -> str:

@@ -7,7 +7,7 @@ import sys
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nemesis.schedule import Planned, plan
+from nemesis.schedule import PlannedFault, plan
 from nemesis.spec import FaultSpec
 
 SECOND = 1_000_000_000
@@ -28,7 +28,7 @@ specs = st.builds(
 plans = st.lists(specs, max_size=6)
 
 
-def times(planned: tuple[Planned, ...], spec: FaultSpec) -> list[tuple[int, int]]:
+def times(planned: tuple[PlannedFault, ...], spec: FaultSpec) -> list[tuple[int, int]]:
     return [(one.start_ns // SECOND, one.end_ns // SECOND) for one in planned if one.spec == spec]
 
 

@@ -50,16 +50,16 @@ class Grant:
     `lock` is passed to the adapter's methods. `leave` is the pending `__exit__` of a context manager.
     """
 
-    form: Plain
+    form: AcquireReleaseForm
     lock: Any
     leave: Callable[..., Any] | None = None
 
 
-async def resolved(result: Any) -> Any:
+async def maybe_await(result: Any) -> Any:
     return await result if inspect.isawaitable(result) else result
 
 
-class Plain:
+class AcquireReleaseForm:
     """An adapter with `acquire` and `release`."""
 
     def __init__(self, adapter: Any) -> None:
@@ -77,18 +77,18 @@ class Plain:
 
     async def acquire(self, request: Request) -> Grant | None:
         acquire = self.method("acquire_shared" if request.shared else "acquire")
-        lock = await resolved(acquire(request.key, request.lease_s, request.wait_s))
+        lock = await maybe_await(acquire(request.key, request.lease_s, request.wait_s))
         return None if lock is None or lock is False else Grant(self, lock)
 
     async def release(self, grant: Grant, raises: bool) -> bool:
         """Return whether the lock was still held. `raises` makes no difference to a release in a `finally` block."""
-        return await resolved(self.adapter.release(grant.lock)) is not False
+        return await maybe_await(self.adapter.release(grant.lock)) is not False
 
     async def held(self, grant: Grant) -> bool:
-        return bool(await resolved(self.method("held")(grant.lock)))
+        return bool(await maybe_await(self.method("held")(grant.lock)))
 
 
-class Managed(Plain):
+class LockObjectForm(AcquireReleaseForm):
     """An adapter whose `lock` returns a context manager, or an object with `acquire()` and `release()`."""
 
     def __init__(self, adapter: Any, *, prefers_with: bool = True) -> None:
@@ -112,7 +112,7 @@ class Managed(Plain):
         if not hasattr(lock, "acquire"):
             hint = "; decorate the generator with contextlib.contextmanager" if inspect.isgenerator(lock) else ""
             raise TypeError(f"the adapter must return a context manager or a lock, not {type(lock).__name__}{hint}")
-        return None if await resolved(lock.acquire()) is False else Grant(self, lock)
+        return None if await maybe_await(lock.acquire()) is False else Grant(self, lock)
 
     async def _lock_object(self, request: Request) -> Any:
         if request.reuse and (request.key, request.shared) in self._previous:
@@ -122,22 +122,22 @@ class Managed(Plain):
 
     async def _entered(self, manager: Any, value: Any, leave: Callable[..., Any]) -> Grant | None:
         if value is False:  # as in `with lock as acquired: if acquired: ...`
-            await resolved(leave(None, None, None))
+            await maybe_await(leave(None, None, None))
             return None
         return Grant(self, manager if value is None or value is True else value, leave)
 
     async def release(self, grant: Grant, raises: bool) -> bool:
         if grant.leave is None:
-            return await resolved(grant.lock.release()) is not False
+            return await maybe_await(grant.lock.release()) is not False
         leave, grant.leave = grant.leave, _already_left
         if not raises:
-            await resolved(leave(None, None, None))
+            await maybe_await(leave(None, None, None))
             return True
         try:
             raise CriticalSectionError("raised by a step inside the critical section")
         except CriticalSectionError as error:
             with contextlib.suppress(CriticalSectionError):
-                await resolved(leave(type(error), error, error.__traceback__))
+                await maybe_await(leave(type(error), error, error.__traceback__))
         return True
 
 
@@ -146,10 +146,10 @@ def _already_left(*_: object) -> None:
     raise UnsupportedError
 
 
-def from_function(function: Callable[..., Any], server: Any) -> Managed:
+def from_function(function: Callable[..., Any], server: Any) -> LockObjectForm:
     """Wrap `function(server, key, lease_s)`, which may take a fourth parameter named `wait_s`."""
     module = inspect.unwrap(function).__globals__
     adapter = SimpleNamespace(**{name: module[name] for name in ("certain", "refused") if name in module})
     takes_wait = list(inspect.signature(function).parameters)[3:4] == ["wait_s"]
     adapter.lock = partial(function, server) if takes_wait else lambda key, lease_s, _: function(server, key, lease_s)
-    return Managed(adapter, prefers_with=takes_wait)
+    return LockObjectForm(adapter, prefers_with=takes_wait)

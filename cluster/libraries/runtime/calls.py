@@ -11,15 +11,15 @@ from types import SimpleNamespace
 from typing import Any, Callable, Dict
 
 from .adapter_forms import (
+    AcquireReleaseForm,
     Grant,
-    Managed,
+    LockObjectForm,
     NeedsEventLoopError,
-    Plain,
     Request,
     UnknownOutcomeError,
     UnsupportedError,
     from_function,
-    resolved,
+    maybe_await,
 )
 from .election import Election
 
@@ -35,7 +35,7 @@ RELEASED_MAX = 100
 ERROR_CHARACTERS_MAX = 20_000
 
 #: The error for a grant that an earlier process of this client held.
-FORGOTTEN = "its process is gone"
+PROCESS_GONE = "its process is gone"
 #: The error for a call that the adapter does not support.
 UNABLE = "unable"
 
@@ -58,7 +58,7 @@ class Client:
         self._factory = factory
         self._notify = notify
         self._server = SimpleNamespace()
-        self._instances: dict[int, Plain] = {}
+        self._instances: dict[int, AcquireReleaseForm] = {}
         self._grants: dict[int, Grant] = {}
         self._released: OrderedDict[int, Grant] = OrderedDict()
 
@@ -86,21 +86,25 @@ class Client:
         await self._instance(0)
         return {"ok": {}}
 
-    async def _instance(self, number: int) -> Plain:
+    async def _instance(self, number: int) -> AcquireReleaseForm:
         if number not in self._instances:
             form = self._create()
             if hasattr(form.adapter, "open"):
-                await resolved(form.adapter.open())
+                await maybe_await(form.adapter.open())
             self._instances[number] = form
         return self._instances[number]
 
-    def _create(self) -> Plain:
+    def _create(self) -> AcquireReleaseForm:
         if inspect.isfunction(self._factory):
             return from_function(self._factory, self._server)
         adapter = self._factory(self._server)
         # The class decides first, as it does for the harness: an election may well have an attribute named `lock`.
         for owner in (type(adapter), adapter):
-            for methods, form in ((("acquire", "release"), Plain), (("lock",), Managed), (("campaign",), Election)):
+            for methods, form in (
+                (("acquire", "release"), AcquireReleaseForm),
+                (("lock",), LockObjectForm),
+                (("campaign",), Election),
+            ):
                 if all(callable(getattr(owner, name, None)) for name in methods):
                     return form(adapter)
         raise TypeError("an adapter needs the methods acquire and release, or lock, or campaign")
@@ -126,7 +130,7 @@ class Client:
             return {"fail": "refused"}
         self._grants[call["lock"]] = grant
         call["granted"] = True
-        token = await resolved(form.adapter.token(grant.lock)) if hasattr(form.adapter, "token") else None
+        token = await maybe_await(form.adapter.token(grant.lock)) if hasattr(form.adapter, "token") else None
         if token is not None and type(token) is not int:
             raise TypeError(f"token() must return an integer or None; it returned {token!r}")
         return {"ok": {} if token is None else {"token": token}}
@@ -137,7 +141,7 @@ class Client:
         number = call["lock"]
         grant = self._grants.get(number) or self._released.get(number)
         if grant is None:
-            return {"fail": FORGOTTEN}
+            return {"fail": PROCESS_GONE}
         if not await grant.form.release(grant, call.get("raises", False)):
             return {"fail": "not-held"}
         self._grants.pop(number, None)
@@ -149,13 +153,13 @@ class Client:
     async def renew(self, call: Message) -> Message:
         self._instances[0].method("renew")
         if (grant := self._grants.get(call["lock"])) is None:
-            return {"fail": FORGOTTEN}
-        renewed = await resolved(grant.form.adapter.renew(grant.lock))
+            return {"fail": PROCESS_GONE}
+        renewed = await maybe_await(grant.form.adapter.renew(grant.lock))
         return {"fail": "not-held"} if renewed is False else {"ok": {}}
 
     async def held(self, call: Message) -> Message:
         if (grant := self._grants.get(call["lock"])) is None:
-            return {"fail": FORGOTTEN}
+            return {"fail": PROCESS_GONE}
         return {"ok": {"held": await grant.form.held(grant)}}
 
     async def fork(self, call: Message) -> Message:
@@ -163,7 +167,7 @@ class Client:
         if self.in_event_loop:
             raise UnsupportedError
         if (grant := self._grants.get(call["lock"])) is None:
-            return {"fail": FORGOTTEN}
+            return {"fail": PROCESS_GONE}
         if (child := os.fork()) == 0:
             try:
                 await grant.form.release(grant, raises=False)

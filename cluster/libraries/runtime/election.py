@@ -17,7 +17,7 @@ from concurrent.futures import Future, wait
 from functools import partial
 from typing import Any, Callable
 
-from .adapter_forms import Grant, Plain, Request, UnknownOutcomeError, UnsupportedError, resolved
+from .adapter_forms import AcquireReleaseForm, Grant, Request, UnknownOutcomeError, UnsupportedError, maybe_await
 
 #: Elections have no try-lock, so a candidate gets at least this long. Many connect and wait before they lead, and one
 #: that is withdrawn too early makes a free lock look unavailable.
@@ -55,7 +55,7 @@ class Candidate:
         self.stopped()
 
 
-class Election(Plain):
+class Election(AcquireReleaseForm):
     async def acquire(self, request: Request) -> Grant | None:
         if request.shared:
             raise UnsupportedError
@@ -99,9 +99,9 @@ class Election(Plain):
         candidate.withdrawn = True
         try:
             if hasattr(self.adapter, "resign"):
-                await resolved(self.adapter.resign(candidate.key))
+                await maybe_await(self.adapter.resign(candidate.key))
         finally:
-            await resolved(candidate.terminate())
+            await maybe_await(candidate.terminate())
 
 
 def _run(campaign: Callable[..., Any], started: Any, stopped: Any, crashed: Callable[[BaseException], None]) -> None:

@@ -50,13 +50,13 @@ def histories(seed: int, count: int) -> Iterator[list[Event]]:
         yield apart(history_of(seed, number))
 
 
-def refused(events: Sequence[Event]) -> together.Refused | None:
+def refused(events: Sequence[Event]) -> together.Violation | None:
     """Where only all keys together say so."""
     keys = History.of(events).by_key if events else {}
     if any(sweep.decide(operations) is not None for operations in keys.values()):
         return None
     joint = together.decide(keys)
-    return joint if isinstance(joint, together.Refused) else None
+    return joint if isinstance(joint, together.Violation) else None
 
 
 def counted(keys: Mapping[str, Sequence[Operation]]) -> dict[str, list[PositionBounds]]:
@@ -99,7 +99,7 @@ def test_what_is_taken_for_true_of_keys_that_fit_together_is_no_contradiction() 
 
 
 def _all_true(keys: Mapping[str, Sequence[Operation]]) -> nx.DiGraph[Point]:
-    joint = cross_key_cycles.Joint(keys, lambda: counted(keys))
+    joint = cross_key_cycles.EdgeVerifier(keys, lambda: counted(keys))
     operations = [operation for of_key in keys.values() for operation in of_key]
     events: list[Point] = [(what, operation.index) for operation in operations for what in ("invoke", "end")]
     tokens = {o.token for o in operations if o.outcome == "ok" and o.token is not None} | {-5, 1000}

@@ -58,7 +58,9 @@ def test_cycles_are_contradictions() -> None:
             reason = sweep.decide(operations)
             if reason is None:
                 continue
-            cycle = linearizability_cycles.cycle_of(reason, [operation for operation, _ in linearizable.cited(reason)])
+            cycle = linearizability_cycles.cycle_of(
+                reason, [operation for operation, _ in linearizable.cited_operations(reason)]
+            )
             assert cycle
             found += 1
             counted += any(edge.rule == "counted" for edge in cycle)

@@ -18,7 +18,7 @@ from checker.explain.finding_messages import FindingBuilder
 from checker.history import Event, History
 from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens
-from checker.lock.lease_constraints import Timed
+from checker.lock.lease_constraints import TimedOperations
 from checker.operations import OPEN
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Verdict
@@ -65,7 +65,7 @@ def test_many_keys_agree_with_the_exhaustive_search() -> None:
         events = generate.crowded(rng, rng.choice(["ab", "abc", "abcd"]))
         verdict = together.decide(History.of(events).by_key)
         assert not isinstance(verdict, together.Undecided)
-        fits = isinstance(verdict, together.Fits)
+        fits = isinstance(verdict, together.Linearization)
         assert exhaustive.linearizable(events, joint=True) is fits, number
         verdicts[fits] += 1
     assert min(verdicts) > SAMPLE / 15
@@ -77,7 +77,7 @@ def test_ways_to_use_unknown_acquires_are_told_apart() -> None:
     helped = f"8 acquire b\n8 info\n{text}"
     assert exhaustive.linearizable(script.events(helped), joint=True)
     found = together.decide(History.of(script.events(helped)).by_key)
-    assert isinstance(found, together.Fits)
+    assert isinstance(found, together.Linearization)
     assert found.cases == 3
     events = script.events(EITHER_WAY)
     assert checker.check(events, ["linearizable"]).verdict is Verdict.VALID
@@ -108,10 +108,10 @@ def test_it_gives_up_after_so_many_cases(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 _before_all = dense_tokens._Dense._before_all
-_latest_enter = Timed.latest_enter
+_latest_enter = TimedOperations.latest_enter
 
 
-def _longer(timed: Timed) -> Timed:
+def _longer(timed: TimedOperations) -> TimedOperations:
     leases = {
         token: lease._replace(ends=tuple((begins, 4 * length // 3) for begins, length in lease.ends))
         for token, lease in timed.leases.items()
@@ -122,12 +122,12 @@ def _longer(timed: Timed) -> Timed:
 WRONG: dict[str, tuple[Any, str, Any, str]] = {
     "keys don't heed each other": (together._Search, "_lowered", lambda *_: None, "leases"),
     "leases are as long as asked, whatever the clocks": (
-        Timed,
+        TimedOperations,
         "latest_enter",
         lambda self, token, left: _latest_enter(_longer(self), token, left),
         "leases",
     ),
-    "leases last no time": (Timed, "latest_enter", lambda *_: OPEN, "leases"),
+    "leases last no time": (TimedOperations, "latest_enter", lambda *_: OPEN, "leases"),
     "gaps are no grants": (dense_tokens, "_filled", lambda facts: iter(facts.token_evidence), "dense"),
     "nobody was granted anything before the first": (
         dense_tokens._Dense,

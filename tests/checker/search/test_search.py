@@ -14,7 +14,7 @@ from checker import Verdict, search
 from checker.search import wgl
 from checker.search.calls import OPEN, Call
 from checker.search.models import Model, ModelError, create
-from checker.search.register_windows import refuse
+from checker.search.register_windows import refutes
 from tests.checker.all_orders import try_everything
 from tests.patience import PATIENCE_S
 
@@ -91,7 +91,7 @@ def test_the_search_agrees_with_trying_everything(name: str) -> None:
         found = wgl.search(calls, model)
         assert found.fits is expected, (number, [call.describe() for call in calls])
         verdicts[expected] += 1
-        assert not (expected and any(refuse(calls, model, last) for last in range(len(calls))))
+        assert not (expected and any(refutes(calls, model, last) for last in range(len(calls))))
         if found.fits:
             _replay(calls, found.order, model)
     assert min(verdicts) > PER_MODEL / 20, verdicts

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.applied_log import Line, Record, decode, machine_clock
+from cluster.node.applied_log import AppliedLogWriter, Line, decode, machine_clock
 from cluster.node.core import Applied
 from cluster.node.log_commands import Expire, Expired, Grant, Granted, Noop, NothingDone
 from cluster.node.request_handler import Proposed
@@ -18,7 +18,7 @@ def lines(path: Path) -> list[Line]:
 
 def test_a_life_is_written_down_in_its_order(tmp_path: Path) -> None:
     path = tmp_path / "applied.jsonl"
-    record = Record(path)
+    record = AppliedLogWriter(path)
     record.add((), [Applied(1, 1, Noop(), NothingDone())], led=1)
     record.add([Proposed(2, 1, "7")], (), led=1)
     record.add((), [Applied(2, 1, Grant("k\u00e9y", 500), Granted(3)), Applied(3, 1, Expire("a", 3), Expired(True))], 0)
@@ -36,9 +36,9 @@ def test_a_life_is_written_down_in_its_order(tmp_path: Path) -> None:
 
 def test_the_next_life_begins_on_a_new_line(tmp_path: Path) -> None:
     path = tmp_path / "applied.jsonl"
-    Record(path).close()
+    AppliedLogWriter(path).close()
     path.write_bytes(path.read_bytes() + b'{"index":1,"te')
-    Record(path).close()
+    AppliedLogWriter(path).close()
     whole, torn, again = path.read_bytes().splitlines()
     assert decode(whole).began == decode(again).began == machine_clock()
     assert torn == b'{"index":1,"te'
@@ -46,6 +46,6 @@ def test_the_next_life_begins_on_a_new_line(tmp_path: Path) -> None:
 
 def test_where_nothing_can_be_written_the_node_is_told(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="No such file"):
-        Record(tmp_path / "missing" / "applied.jsonl")
+        AppliedLogWriter(tmp_path / "missing" / "applied.jsonl")
     with pytest.raises(OSError, match="No space left"):
-        Record(Path("/dev/full"))
+        AppliedLogWriter(Path("/dev/full"))

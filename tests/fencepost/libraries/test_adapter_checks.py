@@ -68,9 +68,9 @@ def test_the_promise_that_fits_is_advised(
     clients.adapter = SimpleNamespace(unpromised=(), makes_locks=False, form="calls")
     tried = adapter_checks.AdapterChecks(clients, Promises.of({"lease": promised}))
 
-    async def answers() -> list[adapter_checks.Answer]:
+    async def answers() -> list[adapter_checks.CheckResult]:
         return [one async for one in tried.run() if one.tried.startswith("an unreleased lock")]
 
     (answer,) = loop.run_until_complete(answers())
-    assert answer.mark is (adapter_checks.Mark.WRONG if advised else adapter_checks.Mark.FINE)
+    assert answer.mark is (adapter_checks.CheckStatus.WRONG if advised else adapter_checks.CheckStatus.FINE)
     assert answer.found.endswith(f'set `promises = {{"lease": "{advised}"}}`') is bool(advised)

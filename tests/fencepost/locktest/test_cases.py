@@ -28,7 +28,7 @@ OTHER_KINDS = (
 def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     subject = subject_of(for_test(library, LockTestSpec(thorough=True)))
     cases = [*standard_cases.cases(subject), *server_cases.cases(subject)]
-    for situation in baseline_cases.of(subject):
+    for situation in baseline_cases.situations_of(subject):
         cases += [situation.traced(subject), *request_cases.cases(subject, situation, Request("SET", 2, True))]
     for request in (Request("SET", 1, True, woken=True), Request("BLPOP", 1, True, answered_late=True)):
         cases += request_cases.cases(subject, baseline_cases.WAIT, request)

@@ -20,7 +20,7 @@ from tests.fencepost.violations import two_holders
 def told(script: Script, *claims: str) -> explanation.Explanation:
     events = script.events()
     results = checker.check(events, claims or ("linearizable", "mutual-exclusion", "fencing")).to_dict()
-    found = explanation.chosen(results)
+    found = explanation.first_violation(results)
     assert found is not None
     return explanation.explain_finding(*found, events)
 
@@ -56,7 +56,7 @@ def test_a_lock_without_expiry_has_no_lease_and_short_times_are_not_nothing(rele
     script.at(30, 2, "invoke", "inspect", key="k2")
     events = script.events()
     options = checker.Options(promises=Promises(lease="never"))
-    found = explanation.chosen(checker.check(events, ("mutual-exclusion",), options).to_dict())
+    found = explanation.first_violation(checker.check(events, ("mutual-exclusion",), options).to_dict())
     tale = explanation.explain_finding(*found, events)
     assert "lease" not in found[1]["message"]
     assert tale.headline == f"Two clients held lock k1 at once, for {lasts}"
@@ -142,7 +142,7 @@ def test_a_lock_that_nobody_gets_is_told_with_the_acquire_that_was_held_up(takes
 def test_story_and_finding_agree_however_the_first_grant_ends(f, ending, error, last):
     script = two_holders()
     script.call(9_300, 5, 3, f, {"token": 41}, ending, key="k1", error=error)
-    _, finding = explanation.chosen(checker.check(script.events(), ("mutual-exclusion",)).to_dict())
+    _, finding = explanation.first_violation(checker.check(script.events(), ("mutual-exclusion",)).to_dict())
     tale = told(script)
     assert tale.headline.endswith(f"for {finding['data']['early_s']:.3f} s")
     assert tale.steps[-1].what == last

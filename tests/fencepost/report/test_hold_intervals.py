@@ -50,7 +50,7 @@ def test_bars_follow_the_promises(second_s, promises, red):
 def test_the_overlap_of_a_waiter_whose_lease_started_late_is_drawn(tokens):
     text = "0 acquire a\n0 ok {}\n1 acquire a\n@ 2.1\n1 ok {}\n@ 3\n2 acquire a\n2 ok {}\n@ 9\n3 inspect a"
     events = script.events(text.format(*tokens))
-    explanation = story.explain_finding(*story.chosen(checker.check(events).to_dict()), events)
+    explanation = story.explain_finding(*story.first_violation(checker.check(events).to_dict()), events)
     assert explanation.both == (3_001 * MS, 4_000 * MS)
     assert [step.what for step in explanation.steps if "as well" in step.what] == ["Client 2 gets a as well"]
     assert explanation.steps[-1].what == "Client 1's lease expires"

@@ -50,7 +50,7 @@ def test_a_picture_that_fails_is_told_and_changes_no_verdict(tmp_path: Path, mon
 
     monkeypatch.setattr(report, "render", broken)
     end = outcome(results())
-    words = analysis.write_report(tmp_path / "report.html", [], {}, analysis.about(end))
+    words = analysis.write_report(tmp_path / "report.html", [], {}, analysis.run_info(end))
     assert words == "the report could not be written (ZeroDivisionError: no pixels)"
     assert list(tmp_path.iterdir()) == []
     assert end.exit == 0
@@ -63,7 +63,7 @@ def test_the_page_of_a_run_says_that_it_was_interrupted_or_that_the_harness_fail
     ):
         path = tmp_path / "report.html"
         assert end.results is not None
-        assert analysis.write_report(path, chaos(operations=9), end.results.to_dict(), analysis.about(end)) is None
+        assert analysis.write_report(path, chaos(operations=9), end.results.to_dict(), analysis.run_info(end)) is None
         assert words in path.read_text()
 
 
@@ -86,7 +86,7 @@ def test_a_run_whose_harness_failed_is_never_valid(recorded: Verdict, verdict: s
     assert words in printed
     assert "VALID" not in printed
     path = tmp_path / "report.html"
-    assert analysis.write_report(path, chaos(operations=9), document, analysis.about(end)) is None
+    assert analysis.write_report(path, chaos(operations=9), document, analysis.run_info(end)) is None
     assert f"<title>{verdict}" in path.read_text()
 
 

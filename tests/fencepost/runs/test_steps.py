@@ -9,7 +9,7 @@ import pytest
 from checker.history import Event
 from fencepost import scenario as scenarios
 from fencepost.scenario import ScenarioError
-from fencepost.search.simulated_run import Simulated, simulate
+from fencepost.search.simulated_run import SimulatedRun, simulate
 
 STORY = """
 name: story
@@ -39,13 +39,13 @@ def write(folder: Path, *steps: str, faults: str = "") -> Path:
     return path
 
 
-def told(folder: Path, *steps: str, faults: str = "") -> Simulated:
+def told(folder: Path, *steps: str, faults: str = "") -> SimulatedRun:
     run = simulate(scenarios.load(write(folder, *steps, faults=faults)))
     assert (run.failure, run.violated) == (None, ())
     return run
 
 
-def main(run: Simulated) -> list[Event]:
+def main(run: SimulatedRun) -> list[Event]:
     """What clients were told in the main phase, and when the moments came."""
     end = next(event.index for event in run.events if event.f == "phase" and event.value == {"name": "recovery"})
     kinds = ("acquire", "release", "inspect", "moment")

@@ -94,10 +94,10 @@ def test_a_scenario_names_its_hosts_from_its_own_folder(tmp_path: Path) -> None:
     path.write_text(SCENARIO.format(more="hosts: lab/hosts.yaml\nnodes: 2"))
     loaded = scenario.load(path)
     assert loaded.hosts == str(tmp_path / "lab" / "hosts.yaml")
-    assert [host.address for host in hosts_file.of(loaded)] == ["192.0.2.1", "192.0.2.2"]
+    assert [host.address for host in hosts_file.for_scenario(loaded)] == ["192.0.2.1", "192.0.2.2"]
     path.write_text(scenario.dump(loaded))
     assert scenario.load(path) == loaded
-    assert hosts_file.of(scenario.override(loaded, place="local")) == (), "other places don't look at it"
+    assert hosts_file.for_scenario(scenario.override(loaded, place="local")) == (), "other places don't look at it"
 
 
 @pytest.mark.parametrize(

@@ -31,8 +31,8 @@ from fencepost.search import fuzz, shrink
 from fencepost.search import kill_matrix as matrix
 from fencepost.search import shrink_candidates as simpler
 from fencepost.search.fuzz import Job, JobResult, Tally
-from fencepost.search.simulated_run import Simulated, simulate
-from fencepost.search.variants import changed, seeds_of, variant
+from fencepost.search.simulated_run import SimulatedRun, simulate
+from fencepost.search.variants import mutate, seeds_of, variant
 from nemesis.spec import FaultSpec
 from workloads.scripted_steps import ACTIONS
 from workloads.spec import Step
@@ -109,7 +109,7 @@ def test_a_worker_that_dies_costs_nothing_but_time(monkeypatch: pytest.MonkeyPat
         ran.append(job.seed)
         return JobResult("s", job.seed, (), "valid", 1.0, {})
 
-    monkeypatch.setattr(fuzz, "work", work)
+    monkeypatch.setattr(fuzz, "run_job", work)
     calls = itertools.count()
     tally = fuzzed(shipped("mutex-kills"), range(20), executor=Here(lambda: next(calls) in (3, 7)))
     assert tally.runs == 20
@@ -128,7 +128,7 @@ def test_a_worker_that_dies_of_its_seed_again_and_again_is_told() -> None:
 def test_an_interrupt_keeps_what_there_is_and_gives_no_verdict(
     monkeypatch: pytest.MonkeyPatch, calls: int, violated: tuple[str, ...], runs: int, code: Exit
 ) -> None:
-    monkeypatch.setattr(fuzz, "work", lambda job: JobResult("s", job.seed, violated, "valid", 1.0, {}))
+    monkeypatch.setattr(fuzz, "run_job", lambda job: JobResult("s", job.seed, violated, "valid", 1.0, {}))
     tally = fuzzed(shipped("mutex-kills"), range(20), keep_going=True, executor=Here(calls=calls))
     assert (tally.interrupted, tally.runs, tally.exit) == (True, runs, code)
 
@@ -210,8 +210,8 @@ def test_runs_that_reach_something_new_are_kept_and_changed() -> None:
 
 def test_a_change_is_the_same_for_the_same_number() -> None:
     base = variant(shipped("mutex-partitions"), 7)
-    some = [changed(base, number) for number in range(40)]
-    assert some == [changed(base, number) for number in range(40)]
+    some = [mutate(base, number) for number in range(40)]
+    assert some == [mutate(base, number) for number in range(40)]
     assert all(not list(rule_violations(one)) for one in some)
     assert len({(one.workload, one.nemesis) for one in some}) > 10
     assert {one.place for one in some} == {"sim"}
@@ -235,7 +235,7 @@ def test_of_too_many_findings_the_scenarios_are_left(
     watch = fuzz_command._Reporter(Console(width=200), tmp_path)
     plan = shipped("every-node-grants", expect=Expectation(), place="sim", time_limit_ns=4 * 10**9, coverage={})
     for seed in (3, 4):
-        watch.observe(Tally(), fuzz.work(Job(replace(plan, seed=seed), seed, exact=True)))
+        watch.observe(Tally(), fuzz.run_job(Job(replace(plan, seed=seed), seed, exact=True)))
     assert len(watch.folders) == 1
     left = tmp_path / "every-node-grants" / "seed-4.yaml"
     assert f"written     {left}" in capsys.readouterr().out
@@ -244,7 +244,7 @@ def test_of_too_many_findings_the_scenarios_are_left(
 
 def test_a_variant_with_faults_of_its_own_has_no_bounds_that_were_meant_for_others() -> None:
     base = shipped("mixed-leases")
-    for variants in [variant(base, seed) for seed in range(60)], [changed(base, number) for number in range(60)]:
+    for variants in [variant(base, seed) for seed in range(60)], [mutate(base, number) for number in range(60)]:
         own = {one.late_ns for one in variants if set(one.nemesis) <= set(base.nemesis)}
         others = {one.late_ns for one in variants if set(one.nemesis) - set(base.nemesis)}
         assert own == {base.late_ns}
@@ -254,7 +254,7 @@ def test_a_variant_with_faults_of_its_own_has_no_bounds_that_were_meant_for_othe
 def test_a_variant_that_violates_a_part_of_what_its_scenario_expects_is_no_finding() -> None:
     scenario = shipped("every-node-grants")
     expected = replace(scenario.expect, invalid=("linearizable", "recovery"))
-    ran = fuzz.work(Job(replace(scenario, expect=expected), 3))
+    ran = fuzz.run_job(Job(replace(scenario, expect=expected), 3))
     assert "linearizable" in ran.violated
     assert "recovery" not in ran.violated
     assert ran.expected
@@ -286,7 +286,7 @@ def test_a_simulated_scenario_is_its_own_repro() -> None:
     assert scenarios.resolved(plan, ()) == plan
 
 
-def small(run: Simulated) -> bool:
+def small(run: SimulatedRun) -> bool:
     faults, operations, nodes = shrink.measures(run)
     return faults <= 3 and operations <= 12 and nodes <= 3
 
@@ -361,7 +361,7 @@ def test_nodes_that_faults_name_stay_with_them_when_others_go() -> None:
     cut = FaultSpec("partition", None, at_ns=10**9, for_ns=10**9, cuts=(("n5", "n4"), ("n4", "n5")))
     kill = FaultSpec("kill", ("n5",), at_ns=10**9, for_ns=10**9)
     plan = shipped("mutex-kills", nodes=5, nemesis=(kill, cut), coverage={})
-    smaller = list(simpler.fewer_nodes(Simulated(plan, (), None, ())))
+    smaller = list(simpler.fewer_nodes(SimulatedRun(plan, (), None, ())))
     renamed = next(one for one in smaller if one.nodes == 3 and one.nemesis[0].target == ("n1",))
     assert renamed.nemesis[1].cuts == (("n1", "n2"), ("n2", "n1"))
     assert not list(rule_violations(renamed))
@@ -384,7 +384,7 @@ def test_two_faults_of_a_kind_become_one() -> None:
     cut = FaultSpec("partition", None, at_ns=10**9, for_ns=10**9, cuts=(("n1", "n2"),))
     second = FaultSpec("kill", ("n2", "n1"), at_ns=3 * 10**9, for_ns=2 * 10**9)
     plan = shipped("mutex-kills", nemesis=(first, cut, second), coverage={})
-    (merged,) = simpler.merged_faults(Simulated(plan, (), None, ()))
+    (merged,) = simpler.merged_faults(SimulatedRun(plan, (), None, ()))
     assert merged.nemesis == (FaultSpec("kill", ("n1", "n2"), at_ns=10**9, for_ns=4 * 10**9), cut)
 
 
@@ -392,17 +392,17 @@ def test_two_faults_of_a_kind_become_one_that_comes_again() -> None:
     first = FaultSpec("kill", ("n1",), at_ns=10**9, for_ns=10**9)
     second = FaultSpec("kill", ("n2",), at_ns=4 * 10**9, for_ns=2 * 10**9)
     plan = shipped("mutex-kills", nemesis=(first, second), coverage={})
-    (merged,) = simpler.repeated_faults(Simulated(plan, (), None, ()))
+    (merged,) = simpler.repeated_faults(SimulatedRun(plan, (), None, ()))
     both = FaultSpec("kill", ("n1", "n2"), at_ns=10**9, every_ns=3 * 10**9, for_ns=2 * 10**9)
     assert merged.nemesis == (both,)
-    assert not list(simpler.repeated_faults(Simulated(merged, (), None, ())))
+    assert not list(simpler.repeated_faults(SimulatedRun(merged, (), None, ())))
 
 
 def test_steps_about_several_keys_are_tried_with_fewer() -> None:
     steps = tuple(Step(10**9, 0, "inspect", key) for key in ("k2", "k5", "k7"))
     plan = shipped("mutex-kills", coverage={})
     plan = replace(plan, workload=replace(plan.workload, keys=9, steps=steps))
-    fewer = [one.workload for one in simpler.fewer_keys(Simulated(plan, (), None, ()))]
+    fewer = [one.workload for one in simpler.fewer_keys(SimulatedRun(plan, (), None, ()))]
     keys = [(one.keys, *(step.key for step in one.steps or ())) for one in fewer]
     assert keys == [
         (3, "k1", "k2", "k3"),
@@ -416,7 +416,7 @@ def test_steps_about_several_keys_are_tried_with_fewer() -> None:
 def test_what_was_refused_is_not_tried_with_less() -> None:
     kills = tuple(FaultSpec("kill", (node,), at_ns=10**9, for_ns=10**9) for node in ("n1", "n2", "n3"))
     plan = shipped("mutex-kills", coverage={})
-    refused = shrink.Refused()
+    refused = shrink.FailedCandidates()
     refused.add(shrink.Attempt(replace(plan, nemesis=kills[:2]), "agreement", (0, 1)))
 
     def covered(seeds: tuple[int, ...], **changes: Any) -> bool:

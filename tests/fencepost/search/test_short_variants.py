@@ -17,9 +17,9 @@ from fencepost import scenario as scenarios
 from fencepost.scenario.validation import rule_violations
 from fencepost.search import fuzz, scenario_schedule
 from fencepost.search.simulated_run import simulate
-from fencepost.search.variants import SHORT_FROM, changed, is_short, variant
+from fencepost.search.variants import SHORT_FROM, is_short, mutate, variant
 from nemesis.spec import FaultSpec
-from tests.fencepost.search.test_unusual import shipped
+from tests.fencepost.search.test_edge_cases import shipped
 from workloads.behaviours import names
 
 
@@ -28,7 +28,7 @@ def test_short_variants_and_their_changes_are_sound_and_survive_a_file(tmp_path)
     for number, base in enumerate(scenario_schedule.shipped() * 4):
         plan = variant(base, SHORT_FROM + number)
         assert plan == variant(base, SHORT_FROM + number)
-        for one in (plan, changed(plan, number)):
+        for one in (plan, mutate(plan, number)):
             assert is_short(one)
             assert not list(rule_violations(one))
         if number % 10 == 0:

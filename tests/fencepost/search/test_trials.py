@@ -15,7 +15,7 @@ from fencepost.runs import runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.search.shrink import NothingToShrinkError, Shrinker
 from fencepost.search.shrink_real_nodes import SAMPLE, Trials, rate_at_least, repeats_for
-from fencepost.search.simulated_run import Simulated, simulate
+from fencepost.search.simulated_run import SimulatedRun, simulate
 from tests.fencepost.started import finish, start
 from tests.patience import PATIENCE_S
 
@@ -42,7 +42,7 @@ def test_what_fails_seldom_runs_often(failed: int, runs: int, repeats: int) -> N
     assert repeats_for(failed, runs) == repeats
 
 
-def small(run: Simulated) -> bool:
+def small(run: SimulatedRun) -> bool:
     return (
         not run.scenario.nemesis and run.scenario.workload.steps is not None and len(run.scenario.workload.steps) < 20
     )
@@ -81,7 +81,7 @@ def test_no_run_begins_when_the_time_is_up(monkeypatch: pytest.MonkeyPatch, tmp_
     made = simulate(plan if fails else replace(plan, mutant=None))
     begun: list[Scenario] = []
 
-    def run(_: Trials, scenario: Scenario, **__: bool) -> Simulated:
+    def run(_: Trials, scenario: Scenario, **__: bool) -> SimulatedRun:
         begun.append(scenario)
         return made
 

@@ -45,7 +45,7 @@ def test_versions_are_compared_scenario_by_scenario():
     old = [run(day) for day in range(1, 5)]
     new = [run(day, version="lockd 2", verdict="invalid", code=1) for day in range(5, 9)]
     runs = [*old, *new, run(9, verdict="unknown", code=2)]
-    (row,) = comparison.compare(comparison.of(runs, "1"), comparison.of(runs, "lockd 2"))
+    (row,) = comparison.compare(comparison.runs_of_version(runs, "1"), comparison.runs_of_version(runs, "lockd 2"))
     assert (row.before, row.after, row.change) == (Rate(0, 4), Rate(4, 4), Change.WORSE)
 
 
