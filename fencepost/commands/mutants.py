@@ -36,7 +36,7 @@ app.add_typer(mutants_app, name="mutants")
 
 @mutants_app.command("list")
 def mutants_list(as_json: JsonOption = False) -> None:
-    """List the mutants, which are variants of lockd with one deliberate bug each."""
+    """List the mutants and their deliberate bugs."""
     if as_json:
         print_json({name: mutant.description for name, mutant in sorted(MUTANTS.items())})
     else:

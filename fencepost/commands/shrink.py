@@ -70,9 +70,7 @@ def shrink(
     target = out or Path(f"{scenario.stem}.min.yaml")
     pictures = {".mmd": sequence_diagram.mermaid, ".svg": sequence_diagram.svg}
     if target.suffix in pictures:
-        raise UserError(
-            f"--out: found {out}, whose suffix is used for a diagram; expected a YAML file, such as small.yaml"
-        )
+        raise UserError(f"--out: found {out}, which is a diagram's name; expected a YAML file, such as small.yaml")
     expect_writable(target)
     console = make_console(False, quiet=quiet)
     plan = with_mutant(runner.load(scenario, place=place, seed=seed), mutant)
