@@ -28,7 +28,7 @@ UNPROVABLE = "mutual exclusion cannot be proved for histories with nested acquir
 
 
 class Grant(NamedTuple):
-    """One grant, with its times on the scale of `checker.verifier.clock`. `lease` is None if no lease was promised."""
+    """One grant, with its times on the scale of `lease_timing`. `lease` is None if no lease was promised."""
 
     token: int | None
     asked: int

@@ -177,7 +177,7 @@ def _library(scenario: Scenario) -> Iterator[RuleViolation]:
 def _credentials(scenario: Scenario) -> Iterator[RuleViolation]:
     """Reject a password or TLS settings that the clients would not use."""
     try:
-        found = adapters.of(scenario)
+        found = adapters.for_scenario(scenario)
         _, access = credentials.resolve(scenario.servers, scenario.auth, scenario.tls, systems.create(scenario.system))
     except (UnknownNameError, credentials.CredentialError):  # reported elsewhere
         return

@@ -47,7 +47,7 @@ async def started(folder, fields, faults):
     (folder / "s.yaml").write_text("\n".join([fields, "time_limit: 60s", team.WORKLOAD, "nemesis:", *entries]))
     scenario = scenarios.load(folder / "s.yaml")
     system = systems.create(scenario.system, version=scenario.server_version)
-    places.prepare("docker", print, system=system, deployment=deployments.of(scenario))
+    places.prepare("docker", print, system=system, deployment=deployments.for_scenario(scenario))
     service = Service(scenario, RunFolder(folder))
     try:
         await service.start()
