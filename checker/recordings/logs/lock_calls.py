@@ -8,14 +8,17 @@
    If as many releases as grants follow, the grants were nested and the last release counts. Two threads
    under one name look the same, so this is a doubt unless the lock is declared reentrant.
 5. A holder that is refused the lock after another client was granted it has lost it at an unknown time.
+6. A hold without a release ends with its lease, as after a crash. That is an assumption, so it gets a warning. It is a
+   doubt if the holder wrote about the lock after the next grant in a line that no rule matches, as a failed release is.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import msgspec
 
@@ -70,6 +73,18 @@ class Line(msgspec.Struct, gc=False):
         return self.host, self.process, self.key
 
 
+class Mention(NamedTuple):
+    """A line that matches no rule but may be about a lock. `where` is its file and line number."""
+
+    time: int
+    text: str
+    where: str
+
+
+#: By host and process, in order of time.
+Mentions = Mapping[tuple[str, str], Sequence[Mention]]
+
+
 @dataclass(slots=True)
 class _Hold:
     granted: Line
@@ -82,6 +97,8 @@ class _Hold:
     releases: list[Line] = field(default_factory=list)
     #: The first line by which another client was granted the lock during this hold.
     overtaken: Line | None = None
+    #: When its client next logged an event of this lock, after being overtaken.
+    resumed: int | None = None
 
 
 @dataclass(slots=True)
@@ -108,9 +125,13 @@ class _Log:
         self.unproven: Counter[str] = Counter()
         #: Keys with a hold that is long enough to prove an overlap.
         self.measurable: set[str] = set()
+        #: The holds that had no release yet when another client was granted the lock.
+        self.overtaken: list[_Hold] = []
 
     def add(self, client: _Client, line: Line, event: str) -> None:
         hold = client.hold
+        if hold is not None and hold.overtaken is not None and hold.resumed is None:
+            hold.resumed = line.time
         if event == ASKS:
             client.asked = line
         elif event == REFUSED:
@@ -141,6 +162,8 @@ class _Log:
         call.grant = str(len(self.calls))
         if (previous := self._newest.get(line.key)) is not None and previous is not client.hold:
             previous.overtaken = line
+            if previous.release is None:
+                self.overtaken.append(previous)
         self._first.setdefault(line.key, line)
         client.hold = self._newest[line.key] = _Hold(line, call, line.time)
         self._saw(client.hold, line)
@@ -250,7 +273,9 @@ def _with_keys(lines: Sequence[Line], doubts: dict[str, str]) -> Sequence[Line]:
     return [line for line in lines if line.key != NO_KEY]
 
 
-def recording_of(lines: Sequence[Line], meaning: FieldMap, gaps: Sequence[int], *, leases: bool) -> Recording:
+def recording_of(
+    lines: Sequence[Line], meaning: FieldMap, gaps: Sequence[int], mentions: Mentions, *, leases: bool
+) -> Recording:
     """Return the recording of lines that are in order of time. No hold lasts across `gaps`, where lines are missing.
 
     Raises HistoryError.
@@ -281,7 +306,27 @@ def recording_of(lines: Sequence[Line], meaning: FieldMap, gaps: Sequence[int], 
     ]
     if count := log.unproven.total():
         warnings.append(f"apparent overlaps within `late` or the timestamps' resolution were not counted: {count:,}")
-    return Recording(writers, log.calls, clocks, tuple(warnings), doubts=tuple(_warnings(log, list(clients))))
+    if expired := [hold for hold in log.overtaken if hold.release is None and hold.acquire.over is not None]:
+        warnings.append(
+            f"holds without a logged release were assumed to end with their lease: {len(expired):,}, first by"
+            f" {expired[0].granted.process} on key {expired[0].granted.key!r}"
+        )
+    doubts = (*_warnings(log, list(clients)), *_unmatched_releases(expired, mentions))
+    return Recording(writers, log.calls, clocks, tuple(warnings), doubts=doubts)
+
+
+def _unmatched_releases(expired: Sequence[_Hold], mentions: Mentions) -> Iterator[str]:
+    """Yield a doubt for each hold whose client mentioned a lock after the next grant, before its own next event."""
+    for hold in expired:
+        assert hold.overtaken is not None
+        own = mentions.get(hold.granted.client[:2], ())
+        at = bisect_left(own, hold.overtaken.time, key=lambda mention: mention.time)
+        if at < len(own) and (hold.resumed is None or own[at].time < hold.resumed):
+            yield (
+                f"key {hold.granted.key!r}: {hold.granted.process} logged no release, but was still running after"
+                f" {hold.overtaken.process} acquired the lock: {own[at].text!r} ({own[at].where}). If that line ends a"
+                " hold, add it to `released`. If not, add `optional: [released]` to the field map"
+            )
 
 
 def _warnings(log: _Log, clients: Sequence[tuple[str, str, str]]) -> Iterator[str]:

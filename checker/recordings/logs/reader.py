@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, tzinfo
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 
@@ -30,7 +32,7 @@ from checker.recordings.logs.field_map import (
     Source,
     Wildcard,
 )
-from checker.recordings.logs.lock_calls import NO_KEY, Line, Rule, recording_of
+from checker.recordings.logs.lock_calls import NO_KEY, Line, Mention, Mentions, Rule, recording_of
 from checker.timeline import NANOSECONDS
 
 #: Unmatched lines that a message quotes.
@@ -44,6 +46,8 @@ _ROTATED = re.compile(
 )
 _DURATION = re.compile(r"(\d{1,12}(?:\.\d+)?)\s*(ms|s|m|h)?")
 _UNITS_S = {"ms": 0.001, None: 1, "s": 1, "m": 60, "h": 3600}
+#: Matches "lock", "unlock", "lease" and "release".
+_ABOUT_LOCKS = re.compile(r"(?:\b|_|un)lock|(?-i:Lock)|leas[ei]", re.IGNORECASE)
 _MINUTE_NS = 60 * NANOSECONDS
 
 _Stamped = list[tuple[timestamps.Timestamp, Line]]
@@ -71,7 +75,7 @@ def read(paths: Sequence[Path], meaning: FieldMap) -> Recording:
         warnings.append("timestamps without a time zone were taken as UTC")
     files.clear()
     # A lease would turn each grant whose release was not matched into a long hold.
-    found = recording_of(lines, meaning, gaps, leases=not doubts)
+    found = recording_of(lines, meaning, gaps, matcher.mentions(), leases=not doubts)
     matched = {rule.name: rule.matched for rule in matcher.rules}
     return replace(found, warnings=(*warnings, *found.warnings), doubts=(*doubts, *found.doubts), matched=matched)
 
@@ -88,6 +92,16 @@ class _Matcher:
         self._last: Fields = {}
         #: Where parts of other entries matched a rule, as source code in a stack trace does.
         self._fragments: list[str] = []
+        #: Only a lease turns a missing release into an expiry, and only if releases are expected does that hide one.
+        releases = {RELEASES, RELEASED}
+        self._keeps_mentions = (
+            meaning.lease is not None
+            and not releases.isdisjoint(meaning.events)
+            and releases.isdisjoint(meaning.optional)
+        )
+        #: The line of each process's last grant.
+        self._granted: dict[tuple[str, str], Line] = {}
+        self._mentions: list[tuple[tuple[str, str], timestamps.Timestamp, str, str]] = []
 
     def read(self, path: Path) -> _Stamped:
         meaning, name, number = self._meaning, _ROTATED.sub("", str(path)), None
@@ -101,6 +115,8 @@ class _Matcher:
                     fields[FILE_NAME] = name
                     fields.setdefault(FILE, name)
                     if (rule := self._match(fields)) is None:
+                        if self._keeps_mentions:
+                            self._mention(fields, f"{path}, line {number}")
                         continue
                     if isinstance(fields, Fragment) and lookup(fields, meaning.time) is None:
                         self._fragments.append(f"{path}, line {number}")
@@ -131,20 +147,50 @@ class _Matcher:
 
     def _line(self, fields: Fields, rule: Rule, file: str) -> tuple[timestamps.Timestamp, Line]:
         def value(source: Source) -> str:
-            found = source.value if isinstance(source, Constant) else lookup(fields, source)
-            if found is None:
+            if (found := _value(fields, source)) is None:
                 names = ", ".join(name for name in fields if name != TEXT)
                 raise HistoryError(f"the line matches {rule.event!r} but has no field {source!r}; its fields: {names}")
-            return str(int(found) if isinstance(found, float) and found.is_integer() else found).strip()
+            return found
 
         meaning = self._meaning
         stamp = timestamps.parse(value(meaning.time), meaning.time_format)
-        process = sys.intern(" ".join(f"{_label(source)}{value(source)}" for source in meaning.process))
-        host = process if meaning.host is None else sys.intern(value(meaning.host))
+        host, process = self._writer(value)
         lease_s = None if meaning.lease is None or rule.event not in (ASKS, GRANTED) else _lease_s(value(meaning.lease))
         unnamed = rule.event in (HOLDS, RELEASES, RELEASED) and isinstance(meaning.key, str)
         key = NO_KEY if unnamed and lookup(fields, str(meaning.key)) is None else sys.intern(value(meaning.key))
-        return stamp, Line(0, stamp.resolution_ns, rule, key, process, host, file, lease_s)
+        line = Line(0, stamp.resolution_ns, rule, key, process, host, file, lease_s)
+        if self._keeps_mentions and rule.event in (GRANTED, HOLDS):
+            self._granted[host, process] = line
+        return stamp, line
+
+    def _writer(self, value: Callable[[Source], str | None]) -> tuple[str, str]:
+        """Return the host and the process of a line."""
+        meaning = self._meaning
+        process = sys.intern(" ".join(f"{_label(source)}{value(source)}" for source in meaning.process))
+        return process if meaning.host is None else sys.intern(str(value(meaning.host))), process
+
+    def _mention(self, fields: Fields, where: str) -> None:
+        """Keep an unmatched line that speaks of locks, or names the one that its process acquired last."""
+        meaning, value = self._meaning, partial(_value, fields)
+        writer, text = self._writer(value), value(meaning.event) or ""
+        granted = self._granted.get(writer)
+        named = granted is not None and (
+            granted.key in re.split(r"[\s'\"=,]+", text)
+            or (isinstance(meaning.key, str) and value(meaning.key) == granted.key)
+        )
+        if (named or _ABOUT_LOCKS.search(text)) and (time := value(meaning.time)) is not None:
+            with contextlib.suppress(HistoryError):
+                self._mentions.append((writer, timestamps.parse(time, meaning.time_format), text[:120], where))
+
+    def mentions(self) -> Mentions:
+        """Return the unmatched lines about locks of processes that held one. Call it after the times are set."""
+        zone = self._meaning.timezone or UTC
+        found: dict[tuple[str, str], list[Mention]] = {}
+        for writer, stamp, text, where in self._mentions:
+            if (granted := self._granted.get(writer)) is not None:
+                whole = stamp.near(datetime.fromtimestamp(granted.time / NANOSECONDS, zone)) if stamp.missing else stamp
+                found.setdefault(writer, []).append(Mention(whole.nanoseconds(zone), text, where))
+        return {writer: sorted(own) for writer, own in found.items()}
 
     def warnings(self) -> Iterator[str]:
         if self._fragments:
@@ -174,6 +220,13 @@ class _Matcher:
                     f"the rule {rule.name} matched no line. Correct it, or add `optional: [{rule.event}]` to the"
                     f" field map{self.examples()}"
                 )
+
+
+def _value(fields: Fields, source: Source) -> str | None:
+    found = source.value if isinstance(source, Constant) else lookup(fields, source)
+    if found is None:
+        return None
+    return str(int(found) if isinstance(found, float) and found.is_integer() else found).strip()
 
 
 def _label(source: Source) -> str:

@@ -132,6 +132,27 @@ def test_holds(judge, script, code):
 def test_a_lease_ends_a_hold_without_a_release(judge):
     crash = text([(0, "got it", 1), *TURNS[2:]])
     assert [judge(crash, lease=lease)[0] for lease in ({"is": "5s"}, {"is": "20s"}, "5s", 20)] == [0, 2, 0, 2]
+    assert "assumed to end with their lease: 1, first by pid 1" in judge(crash, lease="5s")[1]
+
+
+@pytest.mark.parametrize(
+    ("more", "code"),
+    [
+        pytest.param([(20, "cannot release: not the owner", 1)], 2, id="failed release"),
+        pytest.param([(20, "LockNotOwnedError", 1)], 2, id="exception"),
+        pytest.param([(20, "job is no longer ours", 1)], 2, id="names the lock"),
+        pytest.param([(20, "started, the clock is in sync", 1)], 0, id="restart"),
+        pytest.param([(2, "lock extended", 1)], 0, id="before the next grant"),
+        pytest.param([(20, "lock extended", 2)], 0, id="another process"),
+        pytest.param([(40, "got it", 1), (41, "lock extended", 1), (42, "freed it", 1)], 0, id="its next hold"),
+    ],
+)
+@pytest.mark.parametrize("date", ["2026-06-11", "Jun 11"])
+def test_an_unmatched_release_is_not_taken_for_an_expiry(judge, more, code, date):
+    log = text(sorted([(0, "got it", 1), *TURNS[2:], *more])).replace("2026-06-11", date)
+    found, output = judge(log, lease="5s")
+    assert (found, "add it to `released`" in output) == (code, code == 2), output
+    assert judge(log, lease="5s", optional=["released"])[0] == 0
 
 
 def test_a_holder_that_is_refused_after_another_grant_has_lost_the_lock(judge):
