@@ -61,7 +61,7 @@ class Server:
     ports: Sequence[str] = ()
     #: For a sharded system: each initial primary and its replica, with the default number of nodes.
     shards: Sequence[tuple[str, str]] = ()
-    #: The arguments that make `program` print its version.
+    #: The arguments that make `program` print its version; empty if it cannot.
     version_arguments: Sequence[str] = ("--version",)
     #: Whether nodes exchange their addresses, which must then be the same for all peers.
     tells_addresses = False
@@ -166,9 +166,20 @@ class Server:
         found = self.installed()
         if found is None:
             return f"{self.name}, not installed here"
-        done = subprocess.run(
-            [found, *self.version_arguments], capture_output=True, text=True, check=False, timeout=VERSION_BUDGET_S
-        )
+        if not self.version_arguments:
+            return self.name
+        try:
+            done = subprocess.run(
+                [found, *self.version_arguments],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                errors="replace",
+                check=True,
+                timeout=VERSION_BUDGET_S,
+            )
+        except (OSError, subprocess.SubprocessError):  # a user's own server need not know `--version`
+            return self.name
         said = (done.stdout or done.stderr).strip().splitlines()
         return said[0] if said else self.name
 

@@ -10,7 +10,7 @@ from cluster import systems
 from cluster.errors import PlaceError
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
-from cluster.systems import versions
+from cluster.systems import server, versions
 from cluster.systems.redis import info
 from cluster.systems.server import is_of, program_here
 from fencepost.scenario import ScenarioError, load
@@ -121,3 +121,15 @@ def test_a_scenario_names_the_versions_of_library_and_server_and_repeats_them(tm
     assert (found.version, found.server_version) == ("8.2.1", "6.2.5")
     file.write_text(scenario.dump(found))
     assert load(file) == found
+
+
+@pytest.mark.parametrize(
+    ("script", "version"),
+    [("echo mine 1.2", "mine 1.2"), ("echo Traceback >&2; exit 1", "mine"), ("exec sleep 9", "mine")],
+)
+def test_a_program_need_not_know_its_version(tmp_path, monkeypatch, script, version):
+    monkeypatch.setattr(server, "VERSION_BUDGET_S", 0.1 if "sleep" in script else PATIENCE_S)
+    program = tmp_path / "mine"
+    program.write_text(f"#!/bin/sh\n{script}\n")
+    program.chmod(0o755)
+    assert type("Mine", (server.Server,), {"name": "mine", "program": str(program)})().version() == version
