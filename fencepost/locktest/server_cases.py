@@ -45,9 +45,11 @@ def cases(subject: LockUnderTest) -> Iterator[Case]:
         title = "the server's clock jumps forward by an hour"
         yield script.case("server-clock", CLOCK_JUMP, title, nodes=base.nodes, promised=False)
 
-    most = node_counts(systems.create(base.system)).most
+    default, _, most = node_counts(systems.create(base.system))
+    # Copies of a server that usually runs alone may not form a cluster, and would each grant the lock.
+    clustered = default > 1 and (most is None or most >= CLUSTER_NODES)
     cluster = with_nodes(base, max(base.nodes, CLUSTER_NODES))
-    if (most is None or most >= CLUSTER_NODES) and not (needs_namespaces(cluster) and privileges.unsupported()):
+    if clustered and not (needs_namespaces(cluster) and privileges.unsupported()):
         yield from _failovers(subject, cluster.nodes)
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from fencepost.libraries import starter_files
 from fencepost.locktest import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.baseline_requests import Request
 from fencepost.locktest.lock_under_test import subject_of
@@ -41,6 +42,15 @@ def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
     for case in cases if library in OTHER_KINDS else {case.row: case for case in cases}.values():
         (tmp_path / "repro.yaml").write_text(dump(case.scenario))
         assert load(tmp_path / "repro.yaml") == case.scenario
+
+
+@pytest.mark.parametrize(("counts", "failover"), [("1", False), ("3, least=3", True)])
+def test_only_a_replicated_service_fails_over(tmp_path, counts, failover):
+    name = f"failover_{failover}".lower()
+    module = starter_files.system(name, tmp_path).files[0]
+    module.write_text(module.read_text().replace("NodeCounts(1)", f"NodeCounts({counts})"))
+    cases = server_cases.cases(subject_of(for_test(str(tmp_path / f"{name}_client"), LockTestSpec())))
+    assert any(case.row == server_cases.FAILOVER for case in cases) is failover
 
 
 @pytest.mark.parametrize(("library", "promised"), [("redis-py", True), ("rslock", False)])
