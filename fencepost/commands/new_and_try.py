@@ -79,6 +79,7 @@ def try_adapter(
     """
     console = make_console(False)
     extend_import_path(Path.cwd())
+    adapters.add_system_folder(library, None)
     try:
         found = adapters.find(library, None)
         promises = adapters.promised(found)

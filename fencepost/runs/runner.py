@@ -110,6 +110,7 @@ def run(
     """
     if scenario.test is not None:
         raise UserError(f"{scenario.name} describes a whole `fencepost test`; use the repro.yaml of one of its cases")
+    adapters.add_system_folder(scenario.library, scenario.path)  # another process may have loaded the scenario
     work = partial(_run_here, scenario, store_folder, console, stop_at_first, accept_new_host_keys)
     outcome = userns_fork.run(work) if userns_fork.is_needed(scenario) else work()
     if (retry := loopback_fallback.retry_of(outcome)) is not None:

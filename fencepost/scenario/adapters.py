@@ -27,7 +27,7 @@ from cluster import systems, venvs
 from cluster.libraries import adapter_metadata, program_adapter
 from cluster.libraries.adapter_metadata import Adapter
 from cluster.pip_requirements import INSTALLED, is_folder, with_absolute_path
-from cluster.registry import UnknownNameError
+from cluster.registry import UnknownNameError, extend_import_path, is_own
 from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
 from cluster.venvs.wheels import is_distribution
@@ -198,6 +198,13 @@ def find(name: str, scenario: Path | None) -> Adapter:
             raise
         wanted = f"{merged.partition(':')[0]}:{class_name}" if class_name else merged
         return replace(program_adapter_file.find(wanted, [SHIPPED]), name=name)
+
+
+def add_system_folder(name: str | None, scenario: Path | None) -> None:
+    """Let Python import a system module that the adapter names as its `server` from the adapter's directory."""
+    with contextlib.suppress(UnknownNameError):  # validation reports it
+        if name is not None and is_own((found := find(name, scenario)).server or ""):
+            extend_import_path(found.root)
 
 
 def moved(scenario: Scenario, target: Path) -> Scenario:

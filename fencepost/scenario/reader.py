@@ -118,14 +118,15 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     """Read and validate a scenario file. Raises ScenarioError listing every problem.
 
     Pass `with_hosts=False` to skip checking the hosts, if the place, nodes or hosts will be overridden. Custom systems
-    and places are looked for in the file's directory, in the current directory and, for a file in a run directory,
-    where that run found them.
+    and places are looked for in the file's directory, in the current directory, beside the adapter and, for a file in
+    a run directory, where that run found them.
     """
     scenario, document = _read(path)
     if registry.is_own(scenario.system) or registry.is_own(scenario.place):
         registry.extend_import_path(
             path.parent, Path.cwd(), *replay_sources.source_folders(RunFolder(path.parent), replay_sources.SYSTEM)
         )
+        adapters.add_system_folder(scenario.library, path)
     scenario = _with_node_count(deployments.with_node_services(scenario, document))
     _validate(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_without_links(path))
@@ -135,6 +136,7 @@ def for_test(library: str, test: LockTestSpec, path: Path | None = None, *, syst
     """Return the scenario for `fencepost test` on an adapter, looked up beside `path`. Raises ScenarioError."""
     beside = path or Path(Path(library).name)
     registry.extend_import_path(beside.parent, Path.cwd())
+    adapters.add_system_folder(library, beside)
     defaults = adapters.defaults(library, beside)
     workload = replace(LIBRARY_PLACEHOLDER, asks=defaults.asks)
     name = f"test-{Path(library).name}"[:NAME_CHARACTERS_MAX]
