@@ -151,6 +151,14 @@ def test_the_first_files_of_a_service_work_as_they_are(tmp_path: Path) -> None:
     assert tried.returncode == 0, tried.stdout + tried.stderr
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("kind", "adapter"), [("library", "chaos/first"), ("system", "chaos/first_client")])
+def test_the_first_files_pass_the_test_that_they_recommend(tmp_path: Path, kind: str, adapter: str) -> None:
+    assert f"fencepost test {adapter}\n" in fencepost("new", kind, "first", "--folder", "chaos", cwd=tmp_path).stdout
+    tested = fencepost("test", adapter, cwd=tmp_path)
+    assert tested.returncode == 0, tested.stdout + tested.stderr
+
+
 def test_links_of_clients_are_named_where_clients_have_some(tmp_path: Path) -> None:
     fault = "\nnemesis: [{fault: stall, cuts: [[n1, client-0]], at: 1s, for: 1s}]"
     assert load(written(tmp_path, f"mine:Mine{fault}")).nemesis[0].cuts == (("n1", "client-0"),)
