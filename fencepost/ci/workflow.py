@@ -19,6 +19,8 @@ from fencepost import command_hints
 from fencepost.ci import install_source
 from fencepost.exits import UserError
 from fencepost.scenario import Scenario, ScenarioError, adapters, load, suite_file
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
 from fencepost.scenario.yaml_document import open_yaml
 
 SUITE = Path("ci/fencepost.yaml")
@@ -78,7 +80,10 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
         if not found:
             raise UserError(f"new ci: there are no scenarios in {folder}; `fencepost new library NAME` writes one")
         scenarios = [load(file) for file in found]
-        listed = {"suite": "nightly", "scenarios": [os.path.relpath(file, SUITE.parent) for file in found]}
+        tests = _missing_tests(scenarios)
+        scenarios += tests.values()
+        entries = [*(os.path.relpath(file, SUITE.parent) for file in found), *({"test": one} for one in tests)]
+        listed = {"suite": "nightly", "scenarios": entries}
         files[SUITE] = yaml.safe_dump(listed, sort_keys=False, allow_unicode=True).encode()
     if (source := install_source.url()) is None:
         name, content = install_source.wheel()
@@ -86,6 +91,24 @@ def _files(provider: str, folder: Path) -> tuple[dict[Path, bytes], list[str]]:
         source = f"./{SUITE.parent / name}"
     files[target] = _render(provider, scenarios, source).encode()
     return files, notes
+
+
+def _missing_tests(scenarios: Sequence[Scenario]) -> dict[str, Scenario]:
+    """Return a `fencepost test` for each of the project's own adapters that has none, by its name in the suite file.
+
+    Without them, the suite of a new project would inject no faults.
+    """
+    tests, tested = {}, set()
+    for scenario in scenarios:
+        adapter = adapters.of(scenario)
+        if adapter is None or adapter.root == adapters.SHIPPED.resolve():
+            continue
+        name = os.path.relpath(adapter.root / adapter.name.rpartition("/")[2], SUITE.parent)
+        if scenario.test is not None:
+            tested.add(name)
+        elif scenario.place == "local" and scenario.system == adapter.server:
+            tests[name] = for_test(adapter.name, LockTestSpec(), scenario.path)
+    return {name: test for name, test in tests.items() if name not in tested}
 
 
 def _scenario_files(folder: Path) -> Iterator[Path]:

@@ -55,6 +55,7 @@ def audit_run(
     console.print(tables.summary_table(audit.summary), soft_wrap=True)
     lines = [
         *(("open bug", name) for name in audit.result.open_bugs),
+        *([("not tested", ", ".join(audit.untested))] if audit.untested else []),
         ("result", audit.result.value),
         ("what ran", audit.facts["what ran"]),
         ("audit", f"{audit.headline}: {out / evidence.PAGE}"),

@@ -55,7 +55,10 @@ def test_it_installs_the_server_and_this_fencepost_and_overwrites_nothing(tmp_pa
     (tmp_path / ".gitignore").write_text("*.whl\n")
     done = fencepost("new", "ci", cwd=tmp_path / "chaos")
     assert (done.returncode, "Git ignores ci/fencepost-" in done.stdout) == (0, True)
-    assert yaml.safe_load((tmp_path / SUITE).read_text())["scenarios"] == ["../chaos/load.yaml"]
+    assert yaml.safe_load((tmp_path / SUITE).read_text())["scenarios"] == [
+        "../chaos/load.yaml",
+        {"test": "../chaos/adapter"},
+    ]
     (server, install, _), _ = job(tmp_path, "github")
     assert "redis-server" in server
     assert "apparmor_restrict_unprivileged_userns" in server
@@ -64,6 +67,15 @@ def test_it_installs_the_server_and_this_fencepost_and_overwrites_nothing(tmp_pa
     (tmp_path / ".gitlab-ci.yml").write_text("stages: [test]\n")
     assert "include: ci/fencepost.gitlab-ci.yml" in fencepost("new", "ci", cwd=tmp_path).stdout
     assert (tmp_path / ".gitlab-ci.yml").read_text() == "stages: [test]\n"
+
+
+@pytest.mark.parametrize(("kind", "adapter"), [("library", "new_library"), ("system", "new_system_client")])
+def test_the_suite_of_a_new_project_injects_faults(tmp_path, kind, adapter):
+    assert fencepost("new", kind, f"new_{kind}", "--folder", "chaos", cwd=tmp_path).returncode == 0
+    assert fencepost("new", "ci", cwd=tmp_path).returncode == 0
+    assert {"test": f"../chaos/{adapter}"} in yaml.safe_load((tmp_path / SUITE).read_text())["scenarios"]
+    done = fencepost("validate", str(SUITE), cwd=tmp_path)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.mark.slow
@@ -84,6 +96,8 @@ def test_the_github_workflow_passes_actionlint(tmp_path):
 def test_the_shell_steps_run_in_a_fresh_container(tmp_path, provider, user):
     """The image has only what a runner provides. The steps install the rest from this machine's package sources."""
     repository = make(tmp_path / "latch", "1.1")
+    (repository / SUITE).parent.mkdir()
+    (repository / SUITE).write_text("scenarios: [../chaos/load.yaml]\n")  # what fits into the shortened night
     assert fencepost("new", "ci", provider, cwd=repository).returncode == 0
     git(repository, "add", "-A")
     git(repository, "commit", "-qm", "Add the nightly job")

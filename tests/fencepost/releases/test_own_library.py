@@ -124,9 +124,9 @@ def test_the_index_and_the_report_name_the_library(broken):
 def test_an_open_bug_in_a_folder_is_not_a_plain_pass(broken, tmp_path):
     expecting = SCENARIO.replace("checks: [mutual-exclusion]", "expect: {invalid: [mutual-exclusion]}")
     (broken / "chaos/open.yaml").write_text(expecting)
-    assert "latch 1.1 showed 1 known open bug" in run(
-        0, "audit", "chaos/open.yaml", "--subject", ".", "--out", tmp_path, cwd=broken
-    )
+    output = run(0, "audit", "chaos/open.yaml", "--subject", ".", "--out", tmp_path, cwd=broken)
+    assert "latch 1.1 showed 1 known open bug" in output
+    assert "server kills" in output.partition("not tested")[2]
     predicate = json.loads((tmp_path / "statement.json").read_text())["predicate"]
     assert (predicate["result"], predicate["openBugs"], predicate["passedTests"]) == ("WARNED", ["open"], [])
     assert "server kills" in predicate["untested"]
