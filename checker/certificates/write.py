@@ -111,7 +111,7 @@ def _proof(case: _Case, claim: str, result: ClaimResult) -> Proof:
     if result.verdict is Verdict.NOT_JUDGED:
         raise NoProofError("the history does not exercise this claim")
     if claim == mutual_exclusion.CLAIM and not _has_tokens(case):
-        raise NoProofError("this claim can be proved only for locks with tokens and expiring leases")
+        raise NoProofError("a proof needs tokens, expiring leases and the promise to survive every server fault")
     if claim == mutual_exclusion.CLAIM and not holders.provable(case.judged):
         raise NoProofError(holders.UNPROVABLE)
     if claim == "fencing" and result.verdict is Verdict.VALID and any(map(reentries, case.recorded.by_key.values())):

@@ -31,12 +31,17 @@ from fencepost.runs.repetition import Repetition
 from fencepost.scenario import adapters, release_artefacts
 from fencepost.store import index
 from fencepost.terminal_escaping import escape_controls
+from nemesis import kinds
 
 app = typer.Typer()
 
 
 #: The exit code that tells `git bisect run` to skip a commit.
 BISECT_SKIP = 125
+_OTHER_REQUESTS = (
+    "This scenario targets a specific request. To judge code that sends other requests, run `fencepost test`;"
+    " to bisect, use the repro.yaml at the top of that test's directory."
+)
 
 
 @app.command(epilog=EPILOG)
@@ -153,6 +158,8 @@ def repro(
         print(result.describe())
         for warning in provenance.differences(plan, outcomes[0].folder):
             print(escape_controls(f"warning: {warning}"), file=sys.stderr)
+    if result.exit is Exit.COVERAGE and any(spec.fault in kinds.MESSAGE_FAULTS for spec in plan.nemesis):
+        print(_OTHER_REQUESTS, file=sys.stderr)
     if bisect and result.exit not in (Exit.VALID, Exit.VIOLATED):
         raise Finished(BISECT_SKIP)
     raise Finished(result.exit)

@@ -45,6 +45,7 @@ def request(
     path = RunFolder.context_of(path).path
     recorded = RunFolder(path).history
     if path.is_dir() and not recorded.exists():
+        _refuse_lock_test(path)
         raise UserError(f"{path}: found a directory without {recorded.name}; expected a history or a run directory")
     if jobs < 0:
         raise UserError(f"--jobs: found {jobs}; expected a number of processes, or 0 to choose automatically")
@@ -66,6 +67,15 @@ def request(
     from fencepost.histories import options_from_run
 
     return options_from_run.with_run_options(found, claims, own_error=clock_error is not None, settle=settle)
+
+
+def _refuse_lock_test(path: Path) -> None:
+    """Raise UserError, naming a run to check instead, if `path` is the directory of a `fencepost test`."""
+    from fencepost.locktest import result
+
+    if (test := result.read(path)) is not None:
+        case = next((failure.folder for failure in test.failures if failure.folder), "cases/CASE")
+        raise UserError(f"{path}: found a `fencepost test`, which has many runs; expected one, such as {path / case}")
 
 
 def of_recording(recorded: recordings.RecordingCheck, claims: Sequence[str] | None) -> Request:

@@ -46,8 +46,19 @@ def test_a_race_is_named_reported_explained_and_reproduced(tmp_path):
         *((one / "report.html").read_text() for one in (run, run.parents[1])),
     ):
         assert "DEL arrives late" in text
+    assert f"such as store/latest/{failure['folder']}" in call(tmp_path, "check", "store/latest").stderr
     (tmp_path / "mine.py").unlink()
     assert call(run, "repro", "repro.yaml").returncode == 1
+
+
+@pytest.mark.slow
+def test_a_fix_that_changes_the_requests_is_judged_by_the_whole_test(tmp_path):
+    (tmp_path / "mine.py").write_text(PLANTED)
+    result = result_of(tmp_path, "mine:GetThenDelete", "-k", "release.")
+    (tmp_path / "mine.py").write_text(f"{PLANTED}\n\nclass GetThenDelete(Correct):\n    pass\n")
+    case = call(tmp_path, "repro", f"{result['folder']}/cases/{LATE_DELETE}/repro.yaml", "--bisect")
+    assert (case.returncode, "run `fencepost test`" in case.stderr) == (125, True)
+    assert call(tmp_path, "repro", f"{result['folder']}/repro.yaml", "--bisect").returncode == 0
 
 
 def test_a_correct_release_survives_every_fault(tmp_path):
