@@ -100,7 +100,7 @@ def _missing_tests(scenarios: Sequence[Scenario]) -> dict[str, Scenario]:
     """
     tests, tested = {}, set()
     for scenario in scenarios:
-        adapter = adapters.of(scenario)
+        adapter = adapters.for_scenario(scenario)
         if adapter is None or adapter.root == adapters.SHIPPED.resolve():
             continue
         name = os.path.relpath(adapter.root / adapter.name.rpartition("/")[2], SUITE.parent)
