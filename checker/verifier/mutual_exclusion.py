@@ -177,7 +177,7 @@ def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Grant]) -> dic
 
 
 def _grants(operations: Sequence[Operation], clock: Clock, clock_error: float) -> Iterator[tuple[Operation, Grant]]:
-    """Yield each operation that proves a grant, with the `Held` record that follows from it.
+    """Yield each operation that proves a grant, with the `Grant` record that follows from it.
 
     The positions of `operations` must be on the scale of `Clock`.
     """
