@@ -440,7 +440,7 @@ async def test_hosts_that_do_not_reach_each_other_are_named_before_anything_runs
     hosts = [replace(host, node_port=OTHER_PORT) for host in lab.hosts[:2]]
     lab.run(1, f"iptables -A INPUT -p tcp --dport {OTHER_PORT} -s {hosts[0].address} -j DROP")
     try:
-        told = rf"port {OTHER_PORT} of {hosts[1].address} \(n2\) can't be reached from n1: a firewall"
+        told = rf"port {OTHER_PORT} of {hosts[1].address} \(n2\) can't be reached from n1: check for a firewall"
         with pytest.raises(PlaceError, match=told):
             await open_place(tmp_path, hosts)
     finally:
