@@ -107,7 +107,11 @@ def _problems(facts: Facts) -> Iterator[str]:
         f"the scenario {name} is in several entries" for name, count in Counter(facts.scenarios).items() if count > 1
     )
     for adapter, library in facts.libraries.items():
-        yield from (f"{adapter}: `see` names no entry: {name}" for name in library.see if name not in facts.findings)
+        yield from (
+            f"{adapter}: there is no entry {name}, which `see` names"
+            for name in library.see
+            if name not in facts.findings
+        )
     for name, entry in facts.findings.items():
         yield from (f"{name}: {field} is missing" for field in _NEEDED[entry.kind] if not getattr(entry, field))
         for scenario in entry.scenarios:
