@@ -52,8 +52,10 @@ ROLES = ("primary", "replica", "sentinel")
 
 @dataclass(frozen=True, slots=True)
 class ShapeRule:
-    """A shape's minimum cluster size with the reason, and its allowed named targets. The first target is the default;
-    if there are none, the shape takes no target."""
+    """The requirements of a partition shape: its minimum cluster size, with the reason, and its allowed targets.
+
+    The first target is the default; if there are none, the shape takes no target.
+    """
 
     nodes_min: int
     reason: str
@@ -322,7 +324,7 @@ def _untargeted_problems(spec: FaultSpec, nodes: Sequence[str], clients: int | N
         return _unexpected_shape_problems(spec)
     return [
         *_unexpected_shape_problems(spec),
-        Problem("target", f"a target for the fault {spec.fault}", "none: it draws its own"),
+        Problem("target", f"a target for the fault {spec.fault}", "no target: it chooses its own"),
     ]
 
 
@@ -348,11 +350,11 @@ def _why_unsupported(field: str, fault: str, needs: Capability, lacking: Mapping
     """Explain whether the place, the system or the clients lack support for a fault."""
     if needs is Capability.HAVE_CLIENT_PROCESSES:
         return Problem(
-            field, f"{fault}, which needs clients that are processes", "`library:`, a client library to test"
+            field, f"{fault}, which needs clients with their own OS processes", "`library:`, a client library to test"
         )
     if needs in lacking:
         found = f"{fault}, which needs a system with the feature {lacking[needs]}"
-        remedy = "a fault that needs nothing of this system, or the feature (`fencepost docs systems`)"
+        remedy = "another fault, or a system with that feature (`fencepost docs systems`)"
         return Problem(field, found, remedy)
     return Problem(field, f"{fault}, which needs a place that can {needs}", "another place")
 
@@ -364,7 +366,7 @@ def _option_problems(
     for name in given:
         if name not in kind.parameters:
             remedy = f"only {_listing(kind.parameters)}" if kind.parameters else "no options"
-            yield Problem(name, f"it for the fault {spec.fault}", remedy)
+            yield Problem(name, f"{name} on the fault {spec.fault}", remedy)
     for name, parameter in kind.parameters.items():
         if name in given:
             yield from _value_problems(name, parameter, given[name])
@@ -410,16 +412,18 @@ def _trigger_problems(spec: FaultSpec) -> list[Problem]:
     if moment is None:
         return []
     if spec.fault == RANDOM:
-        return [Problem("when", "it for the fault random", "no `when`: it chooses its own times")]
+        return [Problem("when", "`when` on the fault random", "no `when`: it chooses its own times")]
     wrong = moment.wrong()
     return [] if wrong is None else [Problem("when", *wrong)]
 
 
 def _signal_problems(spec: FaultSpec) -> Iterator[Problem]:
     if spec.step is not None and spec.fault not in kinds.MESSAGE_FAULTS:
-        yield Problem("step", f"it for the fault {spec.fault}", f"`after`, or one of {_listing(kinds.MESSAGE_FAULTS)}")
+        yield Problem(
+            "step", f"`step` on the fault {spec.fault}", f"`after`, or one of {_listing(kinds.MESSAGE_FAULTS)}"
+        )
     if spec.until and spec.fault in kinds.DROPS:
-        yield Problem("until", f"it for the fault {spec.fault}", "no `until`: a drop has no duration")
+        yield Problem("until", f"`until` on the fault {spec.fault}", "no `until`: a drop has no duration")
     if spec.uses_signals and (spec.every_ns is not None or spec.fault == RANDOM):
         yield Problem("fault", "id, after, until or step on a repeated or random fault", "a fault that happens once")
 
@@ -452,7 +456,7 @@ def _cut_problems(cuts: Sequence[tuple[str, str]], nodes: Sequence[str]) -> list
 def _time_problems(spec: FaultSpec, time_limit_ns: int) -> list[Problem]:
     problems = []
     if spec.for_ns < FOR_NS_MIN:
-        remedy = f"at least {_seconds(FOR_NS_MIN)}, so that it can be seen to have taken effect"
+        remedy = f"at least {_seconds(FOR_NS_MIN)}, so that its effect can be verified"
         problems.append(Problem("for", _seconds(spec.for_ns), remedy))
     if spec.at_ns is None and spec.every_ns is None and not spec.waits_for:
         problems.append(Problem("at", "neither at nor every", "at: a time of the run, every: a period, or both"))

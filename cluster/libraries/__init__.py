@@ -1,1 +1,1 @@
-"""Client libraries under test: each client a process of its own, in an environment made from its packages."""
+"""Runs client libraries under test: one process per client, in a Python environment with the library's packages."""

@@ -33,7 +33,7 @@ OPTIONAL_CLAIMS = ("answers", "timely", SECOND_RELEASE)
 
 
 class NoSuchAdapterError(UnknownNameError):
-    """No Python file has that name."""
+    """No Python file was found for the adapter's name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,15 +80,17 @@ class Adapter:
 
 
 def find(name: str, folders: Sequence[Path]) -> Adapter:
-    """Return the adapter `module:Name`, `module` (its first adapter class) or `path/file.py` from the first folder
-    that has it. Dashes in a module name stand for underscores. Raises UnknownNameError."""
+    """Find and parse the adapter named `module:Name`, `module` (its first adapter class) or `path/file.py`.
+
+    The first folder that has it is used. Dashes in a module name stand for underscores. Raises UnknownNameError.
+    """
     module, _, class_name = name.partition(":")
     if "/" in module or module.endswith(".py"):
         path = Path(module)
         folders, module = [folder / path.parent for folder in folders], path.name.removesuffix(".py")
     module = module.replace("-", "_")
     if not all(part.isidentifier() for part in [*module.split("."), *([class_name] if class_name else [])]):
-        raise UnknownNameError(f"{name!r} names no library: module:Class does, or a shipped adapter's name")
+        raise UnknownNameError(f"{name!r} is not a valid adapter name; expected module:Class or a shipped adapter")
     relative = Path(*module.split("."))
     for folder in folders:
         for file in (folder / relative.with_suffix(".py"), folder / relative / "__init__.py"):
@@ -99,8 +101,11 @@ def find(name: str, folders: Sequence[Path]) -> Adapter:
 
 
 def packages(adapter: Adapter, version: str | None) -> tuple[str, ...]:
-    """Return the adapter's requirements with a scenario's `version` applied. That is a version of the first package,
-    such as 8.1.0, or whole requirements that replace those of the same names."""
+    """Return the adapter's pip requirements with a scenario's `version` applied.
+
+    `version` is either a version of the first package, such as 8.1.0, or whole requirements that replace those of the
+    same names.
+    """
     if version == INSTALLED:
         return (INSTALLED,)
     if version is None or not adapter.packages:
@@ -176,12 +181,12 @@ def _class(name: str, tree: ast.Module, file: Path) -> Sequence[ast.ClassDef]:
     """Return the named class, or the first adapter class, followed by its bases. Raises UnknownNameError."""
     classes = {node.name: node for node in tree.body if isinstance(node, ast.ClassDef)}
     if name and name not in classes:
-        raise UnknownNameError(f"{file} has no class {name}; there are {', '.join(classes) or 'none'}")
+        raise UnknownNameError(f"{file} has no class {name}; its classes are {', '.join(classes) or 'none'}")
     lineages = [list(_lineage(classes[one], classes)) for one in ([name] if name else classes)]
     lineage = next((one for one in lineages if name or _form(one) == "calls"), None)
     lineage = lineage or next(filter(_form, lineages), None)
     if lineage is None:
-        raise UnknownNameError(f"{file} has no class with acquire and release, with lock, or with campaign")
+        raise UnknownNameError(f"{file} has no adapter class: one needs `acquire` and `release`, `lock`, or `campaign`")
     if _whole(lineage) and _form(lineage) is None:  # otherwise the driver checks the inherited methods
         missing = [call for call in NEEDED_CALLS if call not in _calls(lineage)]
         raise UnknownNameError(f"{lineage[0].name} in {file} has no {' and no '.join(missing)}")
@@ -230,21 +235,21 @@ def _literal(value: ast.expr, constants: Mapping[str, ast.expr], what: str) -> A
         return ast.literal_eval(value)
     except (ValueError, TypeError):
         raise UnknownNameError(
-            f"{what} is {ast.unparse(value)}: it has to be written out, as the file isn't run"
+            f"{what} is {ast.unparse(value)}: expected a literal, because the file is parsed but not executed"
         ) from None
 
 
 def _server(said: Any, file: Path) -> str | None:
     if said is not None and (not isinstance(said, str) or not said):
-        raise UnknownNameError(f"server in {file} is {said!r}: the name of a system is needed, such as 'redis'")
+        raise UnknownNameError(f"server in {file} is {said!r}: expected the name of a system, such as 'redis'")
     return said
 
 
 def _packages(said: Any, file: Path) -> tuple[str, ...]:
     if not isinstance(said, list | tuple) or not all(isinstance(package, str) and package.strip() for package in said):
-        raise UnknownNameError(f"packages in {file} is {said!r}: a list such as ['redis==8.2.1'] is needed")
+        raise UnknownNameError(f"packages in {file} is {said!r}: expected a list such as ['redis==8.2.1']")
     if options := [package for package in said if package.strip().startswith("-")]:
-        raise UnknownNameError(f"packages in {file} has {options[0]!r}: packages are needed, not options")
+        raise UnknownNameError(f"packages in {file} has {options[0]!r}: expected a requirement, not a pip option")
     return tuple(with_absolute_path(package.strip(), file.parent) for package in said)
 
 
@@ -256,12 +261,12 @@ def _python(said: Any, file: Path) -> str | None:
 
 def _promises(said: Any, file: Path) -> dict[str, Any]:
     if not isinstance(said, dict) or not all(isinstance(name, str) for name in said):
-        raise UnknownNameError(f"promises in {file} is {said!r}: a dictionary such as {{'lease': 'renewed'}} is needed")
+        raise UnknownNameError(f"promises in {file} is {said!r}: expected a dictionary such as {{'lease': 'renewed'}}")
     return said
 
 
 def _choices(attributes: Mapping[str, Any], name: str, known: Sequence[str], file: Path) -> tuple[str, ...]:
     said = attributes.get(name, [])
     if not isinstance(said, list | tuple) or not all(one in known for one in said):
-        raise UnknownNameError(f"{name} in {file} is {said!r}: a list of some of {list(known)} is needed")
+        raise UnknownNameError(f"{name} in {file} is {said!r}: expected a list of values from {list(known)}")
     return tuple(said)

@@ -300,7 +300,7 @@ class ClientProcess:
     async def shift_clock(self, setting: ClockSetting) -> int:
         """Shift the tree's wall clock and return the offset in ns, read back from its memory. Raises PlaceError."""
         if self._process is None:
-            raise PlaceError(f"{self.name} has no process")
+            raise PlaceError(f"the process of {self.name} is not running")
         await self._process.skew_wall_clock(setting)
         offset = await self._process.wall_clock_offset()
         assert offset is not None

@@ -52,8 +52,10 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """Where one client finds the service: its own node, and all of them. `lease_s` is for libraries that take one
-    lease for all locks of a client."""
+    """The server addresses given to one client: its own node's, and those of all nodes.
+
+    `lease_s` is for libraries that take one lease for all locks of a client.
+    """
 
     node: str
     nodes: Mapping[str, Address]
@@ -127,7 +129,7 @@ class LibraryClients:
         if name not in self._starting and name not in self._down:
             task = self._starting[name] = asyncio.create_task(self._start(name), name=f"start of {name}")
             task.add_done_callback(lambda done: self._started(name, done))
-        raise NodeUnreachable(f"{name} has no process")
+        raise NodeUnreachable(f"the process of {name} is not running")
 
     def _started(self, name: str, task: asyncio.Task[None]) -> None:
         self._starting.pop(name, None)
@@ -202,7 +204,9 @@ class LibraryClients:
         try:
             self._reaper.watch(process)
         except OSError as problem:
-            raise PlaceError(f"the reaper is gone: a client could outlive the harness ({problem})") from problem
+            raise PlaceError(
+                f"the clean-up process has exited, so a client could outlive the harness ({problem})"
+            ) from problem
 
     def process(self, name: str) -> ClientProcess | None:
         return self._processes.get(name)
@@ -249,12 +253,15 @@ class LibraryClients:
 
 
 class LibraryClient:
-    """The `LockClient` of one thread of a process. The harness numbers the grants."""
+    """A `LockClient` that forwards calls to one thread of a client process. The harness numbers the grants."""
 
     def __init__(
         self, process: ClientProcess, numbers: itertools.count[int], timeout: float, released: set[int] | None = None
     ) -> None:
-        """`released` collects the grants whose release was called, if the library lets its users call it only once."""
+        """Create the client.
+
+        If the library allows only one release per grant, `released` collects the grants that were already released.
+        """
         self._released = released
         self._process = process
         self._numbers = numbers

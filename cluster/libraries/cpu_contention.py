@@ -23,7 +23,7 @@ TESTBED = 0
 
 
 class RunQueueSamples:
-    """Recent samples of each thread's total run-queue time."""
+    """Recent samples of how long each thread has waited for a CPU in total."""
 
     def __init__(self) -> None:
         self._looks: deque[tuple[float, Mapping[int, float]]] = deque()

@@ -35,7 +35,7 @@ class ClientProtocol(Protocol):
     uses_stdio: bool
 
     def encode(self, call: Message) -> bytes | Message:
-        """Return the bytes to send, or the answer if the process need not be asked."""
+        """Return the bytes to send for a call, or its answer if that is known without asking the process."""
 
     def decode(self, data: bytes, log: Callable[[bytes], object]) -> Iterator[Message]:
         """Yield the messages that `data` completes, and pass all other output to `log`."""
@@ -55,7 +55,7 @@ class JsonProtocol:
     def decode(self, data: bytes, log: Callable[[bytes], object]) -> Iterator[Message]:
         *lines, self._buffer = (self._buffer + data).split(b"\n")
         if len(self._buffer) > ANSWER_BYTES_MAX:
-            raise ValueError("an endless line")
+            raise ValueError("an answer exceeds the maximum line length")
         return (_masked(json.loads(line)) for line in lines)
 
 
@@ -127,7 +127,7 @@ class LineProtocol:
             return _masked({"id": call["id"], "raised": "error", "says": rest, "certain": False})
         if call["call"] == "start":
             if answer != "ready":
-                raise ProtocolError(f"began with {shown}; expected ready")
+                raise ProtocolError(f"answered {shown} at start-up; expected ready")
             return {"id": 0, "ok": {}}
         if answer not in ("yes", "no") and not (word == "yes" and _INTEGER.fullmatch(rest)):
             raise ProtocolError(
@@ -153,5 +153,5 @@ class LineProtocol:
 
 
 def _masked(answer: Message) -> Message:
-    """Mask secrets in an error's text before shortening it, which could leave part of one."""
+    """Mask secrets in an error's text, and then shorten it. Shortening first could leave part of a secret unmasked."""
     return {**answer, "says": redact(answer["says"])[:ERROR_CHARACTERS_KEPT]} if "says" in answer else answer

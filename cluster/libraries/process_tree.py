@@ -1,4 +1,4 @@
-"""A client's process and all its descendants. Clients adopt their orphans, so daemons are included."""
+"""Finds and signals a client's process tree. Clients adopt their orphaned descendants, so daemons are included."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A lock client that is a program: its description, its build and its environment."""
+"""Lock clients that are external programs: their YAML description, their build and their environment."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _VERSION = re.compile(r"\d+(?:\.\d+)+(?:[-+][\w.]+)?")
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """The contents of the YAML `file`. Commands are for `sh`, and run in that file's directory."""
+    """A program adapter, as described by the YAML `file`. Its commands run with `sh` in that file's directory."""
 
     file: Path
     library: str

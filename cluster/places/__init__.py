@@ -1,4 +1,4 @@
-"""The places where a cluster can run, by name."""
+"""The registry of places: the environments in which a cluster can run, such as `local`, `docker` and `ssh`."""
 
 from __future__ import annotations
 

@@ -18,7 +18,7 @@ LOOPBACK = "127.0.0.1"
 
 
 class Link(NamedTuple):
-    """The direction of traffic from one node to another."""
+    """A one-way network link from one node to another."""
 
     source: str
     target: str
@@ -71,7 +71,7 @@ SHAPING = frozenset(
 
 
 class Clock(StrEnum):
-    """A node's monotonic lease clock or its wall clock."""
+    """Identifies one of a node's clocks: its monotonic lease clock or its wall clock."""
 
     LEASE = "lease"
     WALL = "wall"
@@ -177,7 +177,7 @@ class Shaping:
     loss: float = 0.0
 
     def __or__(self, other: Shaping) -> Shaping:
-        """Combine two shapings."""
+        """Combine the impairments of two faults on the same link."""
         return Shaping(
             (self.delay_ms[0] + other.delay_ms[0], self.delay_ms[1] + other.delay_ms[1]),
             _least(self.rate, other.rate),

@@ -48,18 +48,18 @@ def unsupported(*, hosts: bool = False) -> str | None:
     """Return why FUSE mounts are unavailable, with a remedy, or None if they work. With `hosts`, mounts inside
     namespaced hosts are sufficient."""
     if not installed():
-        return f"the library for FUSE is missing: {install_command('mfusepy')}"
+        return f"the Python bindings for FUSE are missing: {install_command('mfusepy')}"
     if not (ctypes.util.find_library("fuse3") or ctypes.util.find_library("fuse")):
         return "libfuse is missing: apt-get install fuse3"
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):
-        return "/dev/fuse can't be opened: modprobe fuse, and access to /dev/fuse"
+        return "/dev/fuse can't be opened: run modprobe fuse, and give this user access to it"
     rights = _privileges()
     if rights["CapEff"] & SYS_ADMIN:
         return None
     if hosts and namespaces.unsupported() is None:
         return None
     if (helper := shutil.which("fusermount3")) is None:
-        return "there is no fusermount3: apt-get install fuse3"
+        return "fusermount3 is missing: apt-get install fuse3"
     if not os.stat(helper).st_mode & stat.S_ISUID or rights["NoNewPrivs"] or not rights["CapBnd"] & SYS_ADMIN:
         return f"this user may not mount: {helper} must be setuid root (chmod u+s), and a container needs SYS_ADMIN"
     return None
@@ -125,10 +125,10 @@ class Mount:
                 self._process.writer.write(b"lose\n")
                 await self._process.writer.drain()
             except OSError as problem:
-                raise PlaceError(f"the file system at {self._data} has ended: {problem}") from problem
+                raise PlaceError(f"the FUSE process for {self._data} has exited: {problem}") from problem
             word, _, count = (await self._line(STEP_BUDGET_S)).partition(" ")
             if word != "lost":
-                raise PlaceError(f"the file system at {self._data} gave no answer")
+                raise PlaceError(f"the FUSE process for {self._data} did not respond")
             return int(count)
 
     async def _line(self, budget_s: float) -> str:
@@ -169,7 +169,7 @@ def restore(data: Path) -> None:
     except FileNotFoundError:
         return  # already restored
     except OSError as problem:
-        raise PlaceError(f"the files of {data} are in {behind}: they could not be put back ({problem})") from problem
+        raise PlaceError(f"the files of {data} could not be moved back from {behind}: {problem}") from problem
 
 
 def unmount(point: Path) -> None:

@@ -61,7 +61,7 @@ def root(may_sudo: bool) -> tuple[bool, str]:
     if os.getuid() == 0:
         return False, ""
     if not may_sudo:
-        return False, "the user is not root, and sudo is not to be used"
+        return False, "the user is not root, and sudo is disabled for this host"
     try:
         done = subprocess.run(["sudo", "-n", "true"], capture_output=True, timeout=TOOL_BUDGET_S, check=False)
     except (OSError, subprocess.TimeoutExpired) as problem:
@@ -101,7 +101,7 @@ def memory(sudo: bool) -> str:
         probe = [*begin, sys.executable, "-c", REWRITE, str(child.pid)]
         done = subprocess.run(probe, capture_output=True, timeout=TOOL_BUDGET_S, check=False)
         stderr_lines = done.stderr.decode(errors="replace").strip().splitlines()
-        return "" if done.returncode == 0 else (stderr_lines[-1] if stderr_lines else "it can't be written")
+        return "" if done.returncode == 0 else (stderr_lines[-1] if stderr_lines else "process memory can't be written")
     except (OSError, subprocess.TimeoutExpired) as problem:
         return str(problem)
     finally:
@@ -110,7 +110,7 @@ def memory(sudo: bool) -> str:
 
 
 def systemd(sudo: bool, root: bool) -> str:
-    """Return the manager whose units outlive a login: "system", "user" (with lingering), or "" for none."""
+    """Return which systemd manager can run units that outlive a login: "system", "user" (with lingering) or ""."""
     if not os.path.isdir("/run/systemd/system"):
         return ""
     if root:
@@ -225,7 +225,7 @@ def end(run: str) -> list[str]:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         if time.monotonic() > deadline:
-            problems.append("did not end after SIGKILL: process " + ", ".join(map(str, alive)))
+            problems.append("these processes survived SIGKILL: " + ", ".join(map(str, alive)))
             break
         time.sleep(0.02)
     return problems + end_unit(run) + unmount(run) + remove_rules(run)
@@ -239,7 +239,7 @@ def end_unit(run: str) -> list[str]:
     deadline = time.monotonic() + KILL_BUDGET_S
     while call("systemctl", whose, "is-active", unit(run)):
         if time.monotonic() > deadline:
-            return ["the unit " + unit(run) + " did not end after SIGKILL"]
+            return ["the unit " + unit(run) + " did not stop after SIGKILL"]
         call("systemctl", whose, "kill", "--signal=KILL", unit(run))
     return []
 
@@ -280,7 +280,7 @@ def remove_rules(run: str) -> list[str]:
     if find("nft") and call("nft", "list", "table", "inet", table):
         call("nft", "delete", "table", "inet", table)
         if call("nft", "list", "table", "inet", table):
-            return ["the table " + table + " of nft could not be removed"]
+            return ["the nft table " + table + " could not be removed"]
     chain = ("fencepost-" + run).upper()
     problems = []
     for tool in ("iptables", "ip6tables", "iptables-legacy", "ip6tables-legacy"):

@@ -105,7 +105,7 @@ def _kill(processes: list[psutil.Process]) -> list[str]:
     while alive := [process for process in processes if _lives(process)]:
         if time.monotonic() > deadline:
             numbers = ", ".join(str(process.pid) for process in alive)
-            raise PlaceError(f"did not end within {KILL_BUDGET_S:g} s after SIGKILL: process {numbers}")
+            raise PlaceError(f"these processes were still alive {KILL_BUDGET_S:g} s after SIGKILL: {numbers}")
         time.sleep(0.02)
     return []
 
@@ -131,7 +131,7 @@ def _containers() -> list[Leftover]:
     try:
         from cluster.places.docker import engine as docker_engine
     except ImportError as problem:
-        raise PlaceError(f"the library to talk to Docker is missing: {problem}") from problem
+        raise PlaceError(f"the Docker SDK for Python is missing: {problem}") from problem
     client = docker_engine.connect()
 
     def removal(left: docker_engine.RunResources) -> Callable[[], list[str]]:

@@ -126,7 +126,7 @@ class LocalPlace(LinkDelegation):
     @property
     def network(self) -> Network:
         if self._network is None:
-            raise PlaceError("the place is not open: it has no links yet")
+            raise PlaceError("the local place has not been started, so it has no network yet")
         return self._network
 
     @property
@@ -152,8 +152,8 @@ class LocalPlace(LinkDelegation):
         logger.info("network: %s", choice.describe())
         if choice.name == PROXIES and len(self.nodes) > 1 and getattr(self.system, "tells_addresses", False):
             raise PlaceError(
-                f"nodes of {self.system.name} need addresses of their own, and here {choice.describe()}; place: docker"
-                " has them"
+                f"nodes of {self.system.name} need addresses of their own, but this machine uses {choice.describe()};"
+                " use `place: docker`"
             )
         self._network = network = choice.make(ports, self._equipment, self._outside)
         homes = {node: self._folder / "nodes" / node for node in self.nodes}
@@ -270,7 +270,7 @@ class LocalPlace(LinkDelegation):
     async def replace_data(self, node: str, files: Mapping[str, bytes]) -> None:
         entry = self._node(node)
         if entry.process.state() is not ProcessState.DEAD:
-            raise PlaceError(f"{node} runs: its data can't be replaced")
+            raise PlaceError(f"cannot replace the data of {node} while it is running")
         await self.network.do(node, data_folder.replace, entry.view.data, files)
 
     async def wipe_node(self, node: str) -> None:

@@ -73,7 +73,7 @@ class Consul(Server):
             raft = agent["Stats"].get("raft", {})
             return agent["Config"]["Version"], int(raft.get("term", 0)), raft.get("state", "")
         except (ValueError, KeyError) as problem:
-            raise NodeUnreachable(f"{address} gave no status: {reply[:200]!r}") from problem
+            raise NodeUnreachable(f"{address} returned an invalid status: {reply[:200]!r}") from problem
 
     async def probe_port(self, port: str, address: Address, timeout: float) -> bool:
         return await hangs_up(address, timeout, b"\x7f")  # an unknown message type on both ports

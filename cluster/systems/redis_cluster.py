@@ -12,7 +12,7 @@ START = '[ -e "$1" ] || { printf %s "$2" >"$1.new"; mv "$1.new" "$1"; }; shift 2
 
 
 class RedisCluster(Redis):
-    """n1 to n3 start as primaries. Further nodes are their replicas, in turn."""
+    """A Redis Cluster in which n1 to n3 start as primaries. Further nodes become their replicas, round-robin."""
 
     name = "redis-cluster"
     node_counts = NodeCounts(6, 3)

@@ -1,1 +1,1 @@
-"""A proxy per client that records requests and replies, and can stop a single one of them."""
+"""A proxy for each client that records its requests and replies, and can drop or delay a single one."""

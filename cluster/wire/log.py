@@ -16,7 +16,7 @@ Kind = Literal["request", "reply", "held", "delivered", "dropped", "truncated"]
 
 
 class Record(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A message that reached the proxy, or what a fault did to one.
+    """One line of the wire log: a message that reached the proxy, or a fault's action on a message.
 
     `of` is the `index` of the request that a reply answers, or of the message that was held, delivered or dropped.
     `abandoned` marks a delivery after the client had closed the connection.

@@ -1,4 +1,4 @@
-"""What a protocol decoder produces.
+"""The interface of the protocol decoders, and the labelled messages that they produce.
 
 A label names a command or a status and never contains an argument, a header or a payload. Labels are the only content
 that is stored, which is how credentials stay out of the run directory.

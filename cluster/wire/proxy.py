@@ -1,4 +1,4 @@
-"""One client's proxy: records its messages, and holds the one that a trap is set for.
+"""One client's proxy, which records its messages and can intercept a chosen request or reply.
 
 A held message blocks its direction of its connection, as a lost TCP segment does. What follows it waits too, including
 the end of the stream, so a held request can reach the server after its client has closed the connection.
@@ -60,7 +60,10 @@ class HeldMessage:
 
 
 class Trap:
-    """Catches the `nth` request whose label is `label` or starts with its words, or the reply to that request."""
+    """A rule for intercepting the `nth` matching request, or the reply to it.
+
+    A request matches if its label is `label` or starts with the same words.
+    """
 
     def __init__(self, label: str | None, nth: int, *, reply: bool) -> None:
         self._words = (label or "").casefold().split()

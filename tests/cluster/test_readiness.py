@@ -22,7 +22,7 @@ async def test_all_nodes_are_waited_for_at_once(tmp_path: Path) -> None:
         assert readiness.seconds >= 1.5
         assert set(readiness.missing) == {"n1", "n2"}
         assert "is paused" in readiness.missing["n1"]
-        assert "was ended by SIGKILL" in readiness.describe()
+        assert "was terminated by SIGKILL" in readiness.describe()
         assert "n2 listens" in readiness.describe(), "the end of the log"
 
         async def resume_later() -> None:

@@ -179,7 +179,7 @@ def test_only_dead_nodes_can_be_given_other_data(tmp_path: Path) -> None:
         place = SimPlace(Lockd(), ("n1", "n2"), tmp_path, seed=1)
         await place.start()
         assert (await await_ready(place, place.nodes, 30.0)).complete
-        with pytest.raises(PlaceError, match="n1 runs"):
+        with pytest.raises(PlaceError, match="n1 while it is running"):
             await place.wipe_node("n1")
         await place.kill_node("n1")
         assert await place.state("n1") is ProcessState.DEAD

@@ -81,7 +81,10 @@ class AcquireReleaseForm:
         return None if lock is None or lock is False else Grant(self, lock)
 
     async def release(self, grant: Grant, raises: bool) -> bool:
-        """Return whether the lock was still held. `raises` makes no difference to a release in a `finally` block."""
+        """Release the lock, and return whether it was still held.
+
+        `raises` is ignored: a program would release in a `finally` block, with or without an exception.
+        """
         return await maybe_await(self.adapter.release(grant.lock)) is not False
 
     async def held(self, grant: Grant) -> bool:
@@ -142,7 +145,7 @@ class LockObjectForm(AcquireReleaseForm):
 
 
 def _already_left(*_: object) -> None:
-    """Refuse a second release: a program cannot leave one `with` block twice, so the library is not asked to."""
+    """Reject a second release without calling the library, because a program cannot exit a `with` block twice."""
     raise UnsupportedError
 
 

@@ -28,8 +28,11 @@ def send(channel: socket.socket, message: Message) -> None:
 
 
 class Inbox:
-    """One thread's calls. Some libraries report a lost lock by interrupting the main thread. That exception is raised
-    just as a wait ends, so the wait must not be what removes the call from the queue."""
+    """The queue of calls for one thread.
+
+    Some libraries report a lost lock by interrupting the main thread. That exception is raised just as a wait ends, so
+    waiting and removing a call from the queue are separate steps.
+    """
 
     def __init__(self) -> None:
         self._calls: deque[Message | None] = deque()
@@ -131,7 +134,7 @@ class Scheduler:
             self._send({"id": call["id"], **end.value})
 
     def _fork(self, first: Message) -> None:
-        """Start a child that makes this call and all later ones with its number."""
+        """Fork a child process that makes this call and all later calls addressed to the same child number."""
         self._children[first["child"]], theirs = socket.socketpair()
         if os.fork() != 0:
             theirs.close()

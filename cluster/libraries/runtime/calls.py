@@ -51,7 +51,7 @@ def raised(error: BaseException, *, certain: bool = False) -> Message:
 
 
 class Client:
-    """The instances of one adapter and their grants, by the numbers that the harness assigned."""
+    """The state of one client process: its adapter instances and grants, keyed by numbers that the harness assigns."""
 
     def __init__(self, factory: Any, notify: Callable[[Message], None]) -> None:
         self.in_event_loop = False
@@ -63,7 +63,10 @@ class Client:
         self._released: OrderedDict[int, Grant] = OrderedDict()
 
     async def answer(self, call: Message) -> Message:
-        """Return `ok`, `fail`, `unknown` or `raised`, with details. Raises only NeedsEventLoopError."""
+        """Execute a call and return its answer: `ok`, `fail`, `unknown` or `raised`, with details.
+
+        The only exception that escapes is NeedsEventLoopError.
+        """
         try:
             answer: Message = await getattr(self, call["call"])(call)
             return answer

@@ -25,7 +25,10 @@ WAIT_S_MIN = 3.0
 
 
 class Candidate:
-    """One run for leadership, until its first term ends. Callbacks may come from any thread, with any arguments."""
+    """One campaign for leadership, which lasts until the leadership is first lost.
+
+    Its callbacks may be called from any thread, with any arguments.
+    """
 
     def __init__(self, request: Request) -> None:
         self.key = request.key
@@ -48,7 +51,7 @@ class Candidate:
     def crashed(self, error: BaseException) -> None:
         """Fail the pending acquire with `error`, or report the leadership as lost.
 
-        An exception out of the election would end the user's program, and with it the leader's work.
+        An exception from the election would end the user's program, and with it the leader's work.
         """
         if not self.elected.done():
             self.elected.set_exception(error)

@@ -14,7 +14,10 @@ REQUEST_BYTES_MAX = 1024 * 1024
 
 
 def serve(control: socket.socket, preload: Callable[[], object]) -> socket.socket:
-    """Return only in a forked client, with its channel. Exit if forking is unsafe or the harness is gone."""
+    """Fork a client for each request. Return only in the forked child, with its channel to the harness.
+
+    Exit if forking is unsafe or the harness has gone.
+    """
     before = _threads_and_files()
     preload()
     if _threads_and_files() != before:  # threads do not survive a fork, and connections would be shared

@@ -168,7 +168,7 @@ class Agent:
 
     async def _block(self, blocked: Blocked, seconds: float) -> None:
         if self._filter is None:
-            raise AgentError("no packet filter may be used here")
+            raise AgentError("cannot cut links: the agent was started without a packet filter")
         if blocked.thinned:
             self._loss_filter()
         async with self._changing:
@@ -188,14 +188,17 @@ class Agent:
         return self._filter
 
     def _expire(self) -> None:
-        """Remove the packet filter's blocks, which were not renewed. With nft they have already timed out."""
-        print("removing the blocks, which were not renewed", file=sys.stderr, flush=True)
+        """Remove the packet filter rules after the harness failed to renew them.
+
+        With nft they have already timed out.
+        """
+        print("removing the packet filter rules, because the harness did not renew them", file=sys.stderr, flush=True)
         self._expiring = asyncio.get_running_loop().create_task(self._block(Blocked(), 0))
 
     @property
     def _shaped(self) -> PortLinks:
         if self._links is None:
-            raise AgentError("links are not proxied here")
+            raise AgentError("cannot shape links: this agent has no link proxies")
         return self._links
 
     async def _open_links(self, request: dict[str, Any]) -> dict[str, dict[str, int]]:

@@ -36,7 +36,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(slots=True, eq=False)
 class _Agent:
-    """One agent's `control` address, and its node's `ports` by name, including MAIN_PORT."""
+    """One agent's `control` address, and the addresses of its node's `ports` by name, including MAIN_PORT."""
 
     control: Address
     ports: Mapping[str, Address]
@@ -179,7 +179,7 @@ class Agents:
         self._cuts.check([link])
         target = self._agents[link.target].ports.get(port)
         if target is None:
-            raise PlaceError(f"there is no port {port} at {link.target}")
+            raise PlaceError(f"{link.target} has no port named {port}")
         return relay(partial(self._dial, link, port, target))
 
     def route_from_inside(self, name: str) -> AbstractAsyncContextManager[Address]:
@@ -228,7 +228,7 @@ class Agents:
 def _answer(line: bytes) -> Any:
     """Decode a reply. Raises PlaceError for an error reply and OSError for an empty one."""
     if not line:
-        raise ConnectionError("it closed the connection")
+        raise ConnectionError("the agent closed the connection")
     answer = json.loads(line)
     if "error" in answer:
         raise PlaceError(str(answer["error"]))

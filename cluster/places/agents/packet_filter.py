@@ -90,7 +90,7 @@ def _unlisted(who: str | Sequence[Any]) -> Any:
 
 
 class Step(NamedTuple):
-    """A command and what it reads from stdin. One that is `optional` may fail."""
+    """A packet filter command and its standard input. If it is `optional`, its failure is ignored."""
 
     argv: Sequence[str]
     text: str = ""
@@ -116,7 +116,7 @@ class Filter(Protocol):
 
 @runtime_checkable
 class SupportsPacketLoss(Protocol):
-    """A filter that supports `Blocked.thinned`."""
+    """A packet filter that can drop a random fraction of packets (`Blocked.thinned`)."""
 
     def count_lost(self) -> Step:
         """Return the command whose output `lost` parses."""
@@ -156,8 +156,10 @@ class Nft:
         return [Step(("nft", "-f", "-"), "\n".join(lines) + "\n")]
 
     def _loss_rules(self, thinned: Iterable[tuple[str, int]]) -> Iterator[str]:
-        """Yield the rules for the loss rates. The sets select the addresses and hold the timeouts. Named counters
-        survive when the chain is flushed."""
+        """Yield the nft rules that drop packets at random.
+
+        The sets select the addresses and hold the timeouts. Named counters survive when the chain is flushed.
+        """
         chain = f"inet {self._table} thin"
         yield f"flush chain {chain}"
         yield f"add rule {chain} tcp sport {self._probes} return"

@@ -1,4 +1,4 @@
-"""Translates cuts between hosts into the blocks for each host's packet filter."""
+"""Translates cuts between hosts into the addresses that each host's packet filter must block."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class Cuts:
         self.check(cut.link for cut in wanted)
         for cut in wanted:
             if cut.port not in self._ports[cut.link.target]:
-                raise PlaceError(f"there is no port {cut.port} at {cut.link.target}")
+                raise PlaceError(f"{cut.link.target} has no port named {cut.port}")
         self._port_cuts = wanted
 
     def set_clients(self, clients: Mapping[str, Collection[str]]) -> None:

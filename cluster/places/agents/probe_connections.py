@@ -58,7 +58,7 @@ class ProbePorts:
                 sock.close()
                 raise
             return sock
-        raise OSError("every port for probes is in use")
+        raise OSError("all source ports reserved for probes are in use")
 
 
 @contextlib.asynccontextmanager
@@ -90,7 +90,7 @@ async def relay(dial: Callable[[], Awaitable[Streams]]) -> AsyncIterator[Address
 
 
 async def pipe(here: Streams, there: Streams) -> None:
-    """Relay in both directions until either ends, then reset `there`."""
+    """Relay data in both directions until either side closes, then reset the outgoing connection `there`."""
     ways = [asyncio.create_task(_copy(*way)) for way in ((here[0], there[1]), (there[0], here[1]))]
     try:
         await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)

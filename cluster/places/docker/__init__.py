@@ -1,1 +1,1 @@
-"""Nodes in containers."""
+"""Runs nodes in Docker containers."""

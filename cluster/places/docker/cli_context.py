@@ -1,4 +1,4 @@
-"""The selected Docker context, which names the engine unless DOCKER_HOST does.
+"""Reads the selected Docker context, which gives the engine's address unless DOCKER_HOST is set.
 
 The SDK reads contexts as well, but finds none without a `config.json`, which need not exist beside them.
 """

@@ -73,7 +73,7 @@ class ClientLinks:
         return await self._owner(link).link_counts(link)
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
-        """Return the links of clients that are connected directly to any node: they may do the same with the others."""
+        """Return the links of the clients that bypass their proxies. A client that bypasses one may bypass them all."""
         wanted = list(links)
         hosts = {address.host for address in self._nodes.values() if not is_loopback(address.host)}
         direct = set()

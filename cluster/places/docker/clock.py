@@ -1,4 +1,4 @@
-"""The wall clock of the processes in a container.
+"""Skews the wall clock of the processes in a container.
 
 Root on the engine's machine patches them directly. Other users cannot write another user's memory, so a helper
 container joins the node's PID namespace, where it sees no other process, and runs the same code there.

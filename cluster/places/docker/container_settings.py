@@ -53,7 +53,7 @@ class Containers:
         return {RUN_LABEL: self.run, HARNESS_LABEL: str(Harness.this()), FOLDER_LABEL: str(self._folder)}
 
     def common(self, node: str, role: str) -> dict[str, Any]:
-        """Return the creation options that all roles share."""
+        """Return the Docker creation options shared by node and agent containers."""
         return {
             "image": self.node_image if role == NODE_ROLE else self.image,
             "name": self.name(f"{node}-{role}"),
@@ -77,7 +77,7 @@ class Containers:
 
 
 def limits(wanted: Limits) -> dict[str, Any]:
-    """Return the options that apply these limits."""
+    """Return the Docker options that apply these CPU and memory limits."""
     # The swap limit equals the memory limit, so that swap adds nothing.
     memory = NODE_MEMORY_BYTES if wanted.memory is None else wanted.memory
     quota_us = round((NODE_CPUS if wanted.cpu is None else min(wanted.cpu, NODE_CPUS)) * CPU_PERIOD_US)
@@ -111,7 +111,7 @@ def describe_state(state: Mapping[str, Any], memory_bytes: int = NODE_MEMORY_BYT
         return "is running"
     code = state["ExitCode"]
     if state["OOMKilled"]:
-        return f"was ended for want of memory (its limit was {memory_bytes // 1024} KiB)"
+        return f"was killed for lack of memory (its limit was {memory_bytes // 1024} KiB)"
     if code > SIGNAL_BASE and code - SIGNAL_BASE in set(signal.Signals):
-        return f"was ended by {signal.Signals(code - SIGNAL_BASE).name}"
+        return f"was terminated by {signal.Signals(code - SIGNAL_BASE).name}"
     return f"exited with code {code}" + (f" ({state['Error']})" if state["Error"] else "")

@@ -90,7 +90,10 @@ class Engine:
         self._running: set[Future[Any]] = set()
 
     async def call(self, what: str, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Do `work` in a thread. Raises PlaceError: `what` could not be done."""
+        """Run a blocking Docker call in a thread.
+
+        On failure, raise PlaceError with a message that starts with `what`.
+        """
         future = self._threads.submit(functools.partial(work, *args, **kwargs))
         self._running.add(future)
         future.add_done_callback(self._running.discard)
@@ -98,7 +101,7 @@ class Engine:
             return await asyncio.wrap_future(future)
 
     async def settle(self, budget_s: float) -> None:
-        """Wait for calls whose callers were cancelled."""
+        """Wait for the Docker calls that are still running in threads after their callers were cancelled."""
         if running := tuple(self._running):
             await asyncio.to_thread(wait, running, budget_s)
 
@@ -168,7 +171,7 @@ def collect_logs(left: RunResources, folder: Path) -> list[str]:
         node, role = labels.get(NODE_LABEL), labels.get(ROLE_LABEL)
         if node is not None and role == AGENT_ROLE:
             try:
-                with explained(f"the log of {node}'s {role}"):
+                with explained(f"the log of {node}'s {role} could not be saved"):
                     collect_log(container, folder / "nodes" / node / "agent.log")
             except (PlaceError, OSError) as problem:
                 problems.append(str(problem))

@@ -62,7 +62,7 @@ def ensure(client: docker.DockerClient, say: Notify) -> str:
     if not has_image(client, image):
         with _one_builder(image):
             if not has_image(client, image):
-                say(f"the image {image} is missing: it is built now, once")
+                say(f"the image {image} is missing; building it (first use only)")
                 return build(client, say)
     return image
 
@@ -77,12 +77,14 @@ def _one_builder(image: str) -> Iterator[None]:
 
 
 def build(client: docker.DockerClient, say: Notify, *, from_packages: bool = False) -> str:
-    """Build the image, on a base from Debian packages if requested or if no other is available.
-    Returns its name. Raises PlaceError."""
+    """Build the image and return its name. Raises PlaceError.
+
+    The base image is made from Debian packages if that is requested or no other base is available.
+    """
     parts = content.read()
     image = f"{REPOSITORY}:{parts.digest()}"
     base, python = _base(client, say, from_packages)
-    with explained("the engine did not report its architecture"):
+    with explained("the Docker engine did not report its architecture"):
         machine = content.machine_name(str(client.info()["Architecture"]))
     say(f"building {image} on {base}")
     with tempfile.TemporaryDirectory(prefix="fencepost-image-") as folder:
@@ -130,7 +132,7 @@ def _base(client: docker.DockerClient, say: Notify, from_packages: bool) -> tupl
         try:
             client.images.pull(official)
         except (DockerException, requests.RequestException) as problem:
-            say(f"{official} can't be pulled ({error_text(problem)}): the base is made from Debian packages instead")
+            say(f"{official} can't be pulled ({error_text(problem)}): building the base from Debian packages instead")
         else:
             return official, here
     return from_packages_only(client, say, PACKAGES), DEBIAN_PYTHON
@@ -160,15 +162,15 @@ def _import_packages(
 ) -> None:
     if shutil.which("mmdebstrap") is None:
         raise PlaceError(
-            "the image's base can be made from Debian packages only with mmdebstrap, which is not here:"
-            " apt-get install mmdebstrap, or let the engine reach a registry (a proxy, a mirror)"
+            "building the base image from Debian packages needs mmdebstrap, which is not installed:"
+            " apt-get install mmdebstrap, or give Docker access to a registry or mirror"
         )
-    say(f"making {base} from the packages {', '.join(packages)} of Debian {release}: about a minute")
+    say(f"building {base} from the Debian {release} packages {', '.join(packages)}; this takes about a minute")
     repository, _, tag = base.partition(":")
     with tempfile.TemporaryDirectory(prefix="fencepost-base-") as folder:
         archive = Path(folder) / "base.tar"
         _mmdebstrap("--variant=minbase", f"--include={','.join(packages)}", release, str(archive))
-        with explained("the base could not be imported"):
+        with explained("the base image could not be imported"):
             told = json.dumps(_installed(archive, packages))
             changes = [f"LABEL {VERSIONS_LABEL}={shlex.quote(told)}"]
             client.api.import_image_from_file(str(archive), repository=repository, tag=tag, changes=changes)
@@ -191,7 +193,7 @@ def _mmdebstrap(*arguments: str) -> None:
         try:
             code = process.wait(MMDEBSTRAP_BUDGET_S)
         except subprocess.TimeoutExpired as problem:
-            raise PlaceError(f"mmdebstrap was not done within {MMDEBSTRAP_BUDGET_S:.0f} s") from problem
+            raise PlaceError(f"mmdebstrap did not finish within {MMDEBSTRAP_BUDGET_S:.0f} s") from problem
         finally:
             if process.poll() is None:
                 os.killpg(process.pid, signal.SIGTERM)

@@ -164,7 +164,7 @@ async def _await_agent(containers: Containers, agents: Agents, node: str, contai
         except PlaceError as problem:
             state = await containers.inspect(container)
             if not state["Running"] or time.monotonic() > deadline:
-                log = await containers.engine.call("the log of an agent", container.logs, tail=LOG_TAIL_LINES)
+                log = await containers.engine.call("cannot read an agent's log", container.logs, tail=LOG_TAIL_LINES)
                 raise PlaceError(f"the agent of {node} {describe_state(state)}: {problem}; {log.decode()}") from problem
             await asyncio.sleep(AGENT_POLL_S)
         else:

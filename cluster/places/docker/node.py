@@ -76,7 +76,7 @@ class DockerNode(ContainerNode):
         )
 
     async def join_next(self) -> None:
-        """Make a dead node wait, from its next start on, to be added to the cluster."""
+        """Make a stopped node start as a joining node from now on, waiting to be added to the cluster."""
         async with self._lock:
             self._view = replace(self._view, join=True)
             if self._container is not None:
@@ -85,14 +85,14 @@ class DockerNode(ContainerNode):
                 self._container = None
 
     async def starve(self, wanted: Limits) -> None:
-        """Replace the limits. A dead node restarts with them."""
+        """Replace the container's CPU and memory limits. A stopped node gets them when it restarts."""
         async with self._lock:
             before, self._limits = self._limits, wanted
             if self._container is None or wanted == before:
                 return
             try:
                 await self._containers.engine.call(
-                    f"{self._name} could not be given other limits", lambda: self._update(limits(wanted))
+                    f"{self._name} could not have its resource limits changed", lambda: self._update(limits(wanted))
                 )
             except PlaceError as problem:
                 if isinstance(problem.__cause__, APIError):  # refused, so there is nothing to undo
@@ -105,7 +105,7 @@ class DockerNode(ContainerNode):
 
     async def usage(self) -> Usage:
         if await self.state() is ProcessState.DEAD or self._container is None:
-            raise PlaceError(f"{self._name} is dead, and uses nothing")
+            raise PlaceError(f"cannot read the resource usage of {self._name}: it is not running")
         stats = await self._containers.engine.call(
             f"the usage of {self._name} could not be read",
             partial(self._container.stats, stream=False, one_shot=True),
@@ -113,6 +113,6 @@ class DockerNode(ContainerNode):
         assert isinstance(stats, dict)
         used_ns = int(stats["cpu_stats"]["cpu_usage"]["total_usage"])
         if used_ns == 0:  # impossible for a live process
-            raise PlaceError(f"the engine has no figures of what {self._name} uses; its own log says why")
+            raise PlaceError(f"Docker reports no CPU usage for {self._name}; see the Docker daemon's log")
         config = await self._containers.inspect(self._container, "HostConfig")
         return Usage(used_ns, granted(config, stats["memory_stats"].get("limit")))

@@ -90,7 +90,7 @@ class ContainerNode:
             if await self.state() is ProcessState.RUNNING:
                 await self._change("paused", lambda container: container.pause())
             if await self.state() is ProcessState.DEAD:
-                raise PlaceError(f"a dead node can't be paused: {await self.account()}")
+                raise PlaceError(f"cannot pause a node that is not running: {await self.account()}")
 
     async def resume(self) -> None:
         async with self._lock:
@@ -140,7 +140,7 @@ class ContainerNode:
 
     async def _clock(self) -> TreeClock | HelperClock:
         if self._container is None or not (pid := (await self._containers.inspect(self._container))["Pid"]):
-            raise PlaceError(f"{self._name} is dead, and has no clock")
+            raise PlaceError(f"cannot access the clock of {self._name}: it is not running")
         if self._wall is None:
             self._wall = await patching(partial(open_clock, self._containers, self._name, self._container, pid))
         return self._wall

@@ -54,7 +54,9 @@ def pull_if_missing(client: docker.DockerClient, reference: str, say: Callable[[
     try:
         client.images.pull(reference)
     except (DockerException, requests.RequestException) as problem:
-        raise PlaceError(f"the image {reference} is not here and can't be pulled: {error_text(problem)}") from problem
+        raise PlaceError(
+            f"the image {reference} is not available locally and can't be pulled: {error_text(problem)}"
+        ) from problem
 
 
 def subject(reference: str, found: Image) -> Subject:

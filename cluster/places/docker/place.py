@@ -1,4 +1,4 @@
-"""The place `docker` for systems that say how their nodes are launched."""
+"""The place `docker`, for systems that define their own launch command instead of a user's image or Compose project."""
 
 from __future__ import annotations
 
@@ -103,9 +103,9 @@ class DockerPlace(ContainerPlace[DockerNode]):
     async def _launch(self, containers: Containers) -> None:
         engine = containers.engine
         containers.node_image = await engine.call(
-            "the nodes' image", node_image.ensure, engine.client, self.system, logger.info
+            "the nodes' image could not be prepared", node_image.ensure, engine.client, self.system, logger.info
         )
-        user = await engine.call("the engine's kind", _node_user, engine)
+        user = await engine.call("cannot query the Docker engine", _node_user, engine)
         endpoints = {node: docker_networks.Endpoint(NODE_PORT, [node], None, {"hostname": node}) for node in self.nodes}
         ports = {port: NODE_PORT + position for position, port in enumerate(other_ports(self.system), start=1)}
         self._networks = await docker_networks.lay_out(
@@ -180,7 +180,7 @@ class DockerPlace(ContainerPlace[DockerNode]):
 
     async def replace_data(self, node: str, files: Mapping[str, bytes]) -> None:
         if await self._node(node).state() is not ProcessState.DEAD:
-            raise PlaceError(f"{node} runs: its data can't be replaced")
+            raise PlaceError(f"cannot replace the data of {node} while it is running")
         await asyncio.to_thread(data_folder.replace, self._home(node) / "data", files)
 
     async def wipe_node(self, node: str) -> None:

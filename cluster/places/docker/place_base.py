@@ -171,7 +171,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         if not self._networks.direct or Capability.CUT_CLIENTS not in self._equipment:
-            raise PlaceError("clients share the harness's route: this machine does not reach containers directly")
+            raise PlaceError("cannot partition clients: this machine does not reach containers directly")
         await self._agents.cut_clients(dict.fromkeys(nodes, self._networks.gateway))
 
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
@@ -184,16 +184,16 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         await self._node(node).reset_wall_clock()
 
     async def lost(self) -> str | None:
-        """Report agents that have exited, which no fault causes."""
+        """Describe the agent containers that have exited, or return None. No fault ever stops an agent."""
         engine = self._engine
         if engine is None:
             return None
-        what, role = "the engine no longer answers", docker_engine.AGENT_ROLE
+        what, role = "the Docker engine no longer responds", docker_engine.AGENT_ROLE
         alive = await engine.call(what, docker_engine.alive, engine.client, self.run, role)
         ended = [node for node in self.nodes if node not in alive]
         if not ended:
             return None
-        return f"the engine was stopped, or its containers were: those of {', '.join(ended)} are no longer up"
+        return f"the engine was stopped, or the containers of {', '.join(ended)} were stopped from outside the run"
 
     async def close(self) -> None:
         if self._client_links is not None:

@@ -36,11 +36,13 @@ class Network(Protocol):
         """Start a process on the host; `options` are those of `subprocess.Popen`."""
 
     async def mounter(self, host: str, *argv: str, **options: Any) -> PipedProcess:
-        """Start a process that mounts a file system on the host. When its stdin closes, it restores the files and
-        exits."""
+        """Start a process that mounts a file system on the host.
+
+        When its stdin closes, it restores the files and exits.
+        """
 
     async def do(self, host: str, work: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:
-        """Call `work` with the host's view of the file system."""
+        """Call `work` in the host's mount namespace, so that it sees the file system as the node does."""
 
     @property
     def links(self) -> Links: ...

@@ -131,7 +131,7 @@ class HostLinks:
         self._cuts.check([link])
         target = self._ports[link.target].get(port)
         if target is None:
-            raise PlaceError(f"there is no port {port} at {link.target}")
+            raise PlaceError(f"{link.target} has no port named {port}")
         return self._way(link.source, target)
 
     def close(self) -> None:

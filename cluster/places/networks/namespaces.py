@@ -35,7 +35,7 @@ _SYS_PIDFD_OPEN = 434
 
 
 def leave(kinds: Kind) -> None:
-    """Give this thread new namespaces. Raises OSError."""
+    """Move this thread into new namespaces, with unshare(2). Raises OSError."""
     _call("unshare", kinds.value)
 
 

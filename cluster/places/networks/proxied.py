@@ -36,10 +36,11 @@ FILES_BASE = 1_000
 
 
 class ProxiedNetwork:
-    """See `cluster.places.networks.base.Network`. `ports` names the system's additional ports.
+    """A `cluster.places.networks.base.Network` of loopback ports, with a TCP proxy for each link.
 
-    A node's ports stay bound, without listening, for the whole run, so that no outgoing connection takes one while the
-    node is down. The node can still bind them, because servers set SO_REUSEADDR.
+    `ports` names the system's additional ports. A node's ports stay bound, without listening, for the whole run, so
+    that no outgoing connection takes one while the node is down. The node can still bind them, because servers set
+    SO_REUSEADDR.
     """
 
     def __init__(self, ports: Sequence[str], equipment: Collection[Capability]) -> None:
@@ -54,7 +55,7 @@ class ProxiedNetwork:
     @property
     def proxies(self) -> PortLinks:
         if self._proxies is None:
-            raise PlaceError("the place is not open: it has no links yet")
+            raise PlaceError("the network has not been opened, so it has no links yet")
         return self._proxies
 
     @property
@@ -119,7 +120,9 @@ class ProxiedNetwork:
             try:
                 self._reaper.watch(process)
             except OSError as problem:
-                raise PlaceError(f"the reaper is gone: {host} could outlive the harness ({problem})") from problem
+                raise PlaceError(
+                    f"the clean-up process has exited, so {host} could outlive the harness ({problem})"
+                ) from problem
 
     async def ways_around(self, links: Iterable[Link]) -> Collection[Link]:
         """Return the links whose nodes are connected directly instead of through a proxy."""

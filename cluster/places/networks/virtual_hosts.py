@@ -90,8 +90,10 @@ class Host:
         return HostProcess(await self.do(self._popen, argv, **options))
 
     async def start_piped(self, *argv: str, mounts: bool = False, **options: Any) -> PipedProcess:
-        """Start a process with its stdin and stdout connected to us. With `mounts`, it may mount file systems. Raises
-        OSError."""
+        """Start a process on the host, with streams to its stdin and stdout. Raises OSError.
+
+        With `mounts`, it may mount file systems.
+        """
         start = self._popen_privileged if mounts else self._popen
         return await PipedProcess.start(partial(self.do, start, argv), **options)
 
@@ -185,7 +187,9 @@ class Hosts(Mapping[str, Host]):
         new = []
         for name in homes:
             if name in self._hosts or len(self._hosts) >= HOSTS_MAX:
-                raise HostError(f"host {name} already exists" if name in self._hosts else "too many hosts")
+                raise HostError(
+                    f"host {name} already exists" if name in self._hosts else f"more than {HOSTS_MAX} hosts"
+                )
             self._hosts[name] = host = Host(name, len(self._hosts))
             new.append(host)
         known = {**self._others, "localhost": "127.0.0.1", **{name: host.address for name, host in self._hosts.items()}}

@@ -140,11 +140,14 @@ class NodeProcess:
             self.signal(signal.SIGSTOP)
             await self._until(lambda: self.state() is not ProcessState.RUNNING, "did not stop on SIGSTOP")
             if self.state() is ProcessState.DEAD:
-                raise PlaceError(f"a dead node can't be paused: {await self.account()}")
+                raise PlaceError(f"cannot pause a node that is not running: {await self.account()}")
             self._pause_detached()
 
     def _pause_detached(self) -> None:
-        """Stop descendants outside the group: each PostgreSQL backend has its own session, and would keep serving."""
+        """Pause the descendants outside the node's process group.
+
+        Each PostgreSQL backend, for example, has its own session and would keep serving.
+        """
         assert self._process is not None
         for pid in descendants(self._process.pid):
             with contextlib.suppress(ProcessLookupError, psutil.Error):
@@ -163,7 +166,7 @@ class NodeProcess:
         """Prevent the node from starting while its data is modified. Raises PlaceError if it is running."""
         async with self._lock:
             if self.state() is not ProcessState.DEAD:
-                raise PlaceError(f"{self._node} runs: its data can't be replaced")
+                raise PlaceError(f"cannot replace the data of {self._node} while it is running")
             yield
 
     def state(self) -> ProcessState:
@@ -210,7 +213,7 @@ class NodeProcess:
     async def skew_wall_clock(self, setting: ClockSetting) -> None:
         async with self._lock:
             if self._process is None or self.state() is ProcessState.DEAD:
-                raise PlaceError(f"{self._node} is dead, and has no clock")
+                raise PlaceError(f"cannot access the clock of {self._node}: it is not running")
             if self._faketime is not None:
                 self._faketime.shift(setting.step_ns, setting.rate)
                 return
@@ -221,7 +224,7 @@ class NodeProcess:
         """Read the offset back from the process tree. Return None with libfaketime, which a program may bypass."""
         async with self._lock:
             if self._process is None or self.state() is ProcessState.DEAD:
-                raise PlaceError(f"{self._node} is dead, and has no clock")
+                raise PlaceError(f"cannot access the clock of {self._node}: it is not running")
             return None if self._faketime is not None else await patching(TreeClock(self._process.pid).offset)
 
     async def restore_wall_clock(self) -> None:
@@ -252,7 +255,7 @@ class NodeProcess:
 
     def usage(self) -> Usage:
         if self._process is None or self.state() is ProcessState.DEAD:
-            raise PlaceError(f"{self._node} is dead, and uses nothing")
+            raise PlaceError(f"cannot read the resource usage of {self._node}: it is not running")
         try:
             used = cpu_time_ns(self._process.pid)
             before = self._address_space
@@ -266,7 +269,7 @@ class NodeProcess:
             return
         if self.state() is ProcessState.DEAD:
             if memory is not None:
-                raise PlaceError(f"{self._node} is dead, and has no memory")
+                raise PlaceError(f"cannot limit the memory of {self._node}: it is not running")
             return
         process = psutil.Process(self._process.pid)
         try:
@@ -304,7 +307,7 @@ class NodeProcess:
         self._paused = self._halted = False
         self.signal(signal.SIGKILL)
         if not await self.ended(SIGNAL_BUDGET_S):
-            raise PlaceError(f"{self._node} did not end {SIGNAL_BUDGET_S:g}s after SIGKILL")
+            raise PlaceError(f"{self._node} did not exit within {SIGNAL_BUDGET_S:g}s of SIGKILL")
 
     async def _until(self, condition: Callable[[], bool], complaint: str) -> None:
         deadline = time.monotonic() + SIGNAL_BUDGET_S
@@ -320,5 +323,5 @@ class NodeProcess:
         if code is None:
             return f"is {self.state()} (pid {self._process.pid})"
         if code < 0:
-            return f"was ended by {signal.Signals(-code).name} (pid {self._process.pid})"
+            return f"was terminated by {signal.Signals(-code).name} (pid {self._process.pid})"
         return f"exited with code {code} (pid {self._process.pid})"

@@ -1,4 +1,4 @@
-"""The wall clock of a process and all its descendants.
+"""Skews the wall clock of a process and all its descendants.
 
 A server is often several processes: PostgreSQL has one per connection, and an entrypoint script may run the server as
 its child. A fork inherits its parent's patched vDSO, so it is shifted from birth and must be healed too. `exec` maps a

@@ -44,7 +44,7 @@ class Reaper:
     """Starts the reaper process and registers processes with it."""
 
     def __init__(self, module: str = "cluster.places.processes.reaper", *arguments: str) -> None:
-        """`module` is the reaper program. Its arguments are `mark`, this reaper's random ID, and then `arguments`."""
+        """Prepare to run the reaper program `module`, with the arguments `mark` (a random ID) and then `arguments`."""
         self.mark = uuid.uuid4().hex
         self._command = [module, self.mark, *arguments]
         self._process: subprocess.Popen[bytes] | None = None
@@ -69,7 +69,7 @@ class Reaper:
             line = b""
         if line.strip() != b"ready":
             self._process.kill()
-            raise OSError(f"{' '.join(argv)} did not come up within {START_BUDGET_S:g}s")
+            raise OSError(f"{' '.join(argv)} did not start within {START_BUDGET_S:g}s")
 
     def watch(self, process: psutil.Process) -> None:
         """Have `process` killed if the harness dies."""
@@ -128,7 +128,7 @@ def _kill(process: psutil.Process) -> None:
 
 
 def reap(mark: str) -> bool:
-    """Wait for the harness to end, then kill its processes. Return whether the harness had shut down in order."""
+    """Wait for the harness to exit, then kill its processes. Return whether the harness had shut down cleanly."""
     # Survive signals sent to the harness's process group, terminal or user.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)

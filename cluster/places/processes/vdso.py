@@ -138,8 +138,10 @@ class Skew:
 
 
 class VdsoClock:
-    """The wall clock of process `pid`. With `adopt`, an existing patch is taken over, and `skew` is read from it.
-    Raises VdsoError."""
+    """Skews the wall clock of process `pid` by patching its vDSO. Raises VdsoError.
+
+    With `adopt`, an existing patch is taken over, and `skew` is read from it.
+    """
 
     def __init__(self, pid: int, *, adopt: bool = False) -> None:
         if not supported():
@@ -276,7 +278,7 @@ def _memory(pid: int) -> Iterator[int]:
     try:
         memory = os.open(f"/proc/{pid}/mem", os.O_RDWR | os.O_CLOEXEC)
     except OSError as problem:
-        remedy = "this needs its owner or root (and kernel.yama.ptrace_scope may forbid it)"
+        remedy = "run as the process's owner or as root, and check kernel.yama.ptrace_scope"
         raise VdsoError(f"the memory of process {pid} can't be opened: {problem.strerror}; {remedy}") from problem
     try:
         yield memory
@@ -294,12 +296,12 @@ def _image(pid: int) -> tuple[int, bytes]:
     except OSError as problem:
         raise VdsoError(f"cannot read the memory map of process {pid}: {problem.strerror}") from problem
     if line is None:
-        raise VdsoError(f"process {pid} has no vDSO (a kernel thread, or one that has ended?)")
+        raise VdsoError(f"process {pid} has no vDSO (a kernel thread, or one that has exited?)")
     start, end = (int(part, 16) for part in line.split()[0].split("-"))
     with _memory(pid) as memory:
         image = os.pread(memory, end - start, start)
     if not image:
-        raise VdsoError(f"process {pid} has ended")
+        raise VdsoError(f"process {pid} has exited")
     return start, image
 
 
@@ -321,7 +323,7 @@ def _room(image: bytes) -> int:
     )
     here = image[at:]
     if at < sections_at + section_size * section_count or (any(here) and not here.startswith(_PAYLOAD)):
-        raise VdsoError("the vDSO of this kernel has no room for a payload")
+        raise VdsoError("the vDSO of this kernel has no room for the clock patch")
     return at
 
 
@@ -354,7 +356,7 @@ def _states(pid: int) -> set[str]:
         with contextlib.suppress(OSError), open(f"/proc/{pid}/task/{thread}/stat") as stat:
             states.add(stat.read().rpartition(")")[2].split()[0])
     if not states:
-        raise VdsoError(f"process {pid} has ended")
+        raise VdsoError(f"process {pid} has exited")
     return states
 
 

@@ -1,4 +1,4 @@
-"""Proxies between clients and nodes, which can drop a single reply where a packet filter sees only packets."""
+"""Proxies between clients and nodes. Unlike a packet filter, they can drop exactly one reply."""
 
 from __future__ import annotations
 

@@ -62,8 +62,8 @@ class Frames:
     def feed(self, data: bytes, *, whole: bool) -> list[tuple[bytes, bool]]:
         """Split data at frame boundaries, and return (chunk, flag) pairs.
 
-        The flag is true for a complete frame that is not the stream's first. With `whole`, a partial frame is held back
-        until it is complete.
+        The flag is true for a complete frame other than the stream's first, which may be duplicated or reordered. With
+        `whole`, a partial frame is held back until it is complete.
         """
         if self._lost:
             return [(data, False)]

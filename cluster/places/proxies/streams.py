@@ -67,10 +67,10 @@ _now = time.monotonic
 
 
 class Observer(Protocol):
-    """Sees every chunk of one connection before it is forwarded."""
+    """A callback that sees every chunk of data on one proxied connection before it is forwarded."""
 
     def __call__(self, chunk: bytes, *, from_client: bool) -> int:
-        """Return how many of the chunk's bytes may be forwarded: those before a message that this call put on hold."""
+        """Return how many of the chunk's bytes to forward now: all of them, or those before a message to hold back."""
 
 
 @dataclass(slots=True, eq=False)
@@ -91,7 +91,7 @@ class Gate:
     waiting: dict[Connection, None] = field(default_factory=dict)
 
     def held_bytes(self) -> int:
-        """Return the number of bytes waiting at this gate, excluding those still in the sender's buffer."""
+        """Return the bytes that are waiting in this direction of the link, excluding the sender's own buffer."""
         ends = self.readers | {connection.front for connection in self.waiting}
         return sum(end.queued_bytes() + (end.unread_bytes() if end.halted else 0) for end in ends)
 
@@ -365,7 +365,7 @@ class Connection:
         self.front.join(self.back)
 
     def end_lost(self, end: _End, abrupt: bool) -> None:
-        """Close the opposite socket, now that no cut or queued data hides from it that `end` has closed."""
+        """Propagate the close of the socket `end` to the opposite one, once no cut or queued data delays it."""
         other = self.back if end is self.front else self.front
         if end is self.front and self._dialling is not None and not self._dialling.done():
             self._dialling.cancel()

@@ -47,7 +47,7 @@ def state(core: Core) -> State:
 
 
 class Coverage:
-    """The coverage of all nodes in a run, across restarts."""
+    """The fuzzing coverage that a run's nodes have reached, across restarts."""
 
     __slots__ = ("_restored", "_states", "_transitions")
 
@@ -58,7 +58,7 @@ class Coverage:
         self._restored: dict[str, tuple[object, int]] = {}
 
     def note(self, core: Core, message: Any, before: State) -> None:
-        """Record the transition that `message` has just caused."""
+        """Record, as fuzzing coverage, the change of Raft state that `message` has just caused."""
         kind, raft = type(message), core.raft
         role, term, commit, last = before
         form = _FORMS.get(kind)

@@ -139,7 +139,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
 
     def run_forever(self) -> None:
         if self._running or self._closed:
-            raise RuntimeError("this loop is running already, or closed")
+            raise RuntimeError("the event loop is already running, or is closed")
         self._running, self._stopping = True, False
         asyncio._set_running_loop(self)
         ready, events = self._ready, self._events
@@ -155,7 +155,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
                 if self._failure is not None:
                     raise self._failure
                 if not events:
-                    raise DeadlockError("a task is still waiting, but no events remain")
+                    raise DeadlockError("the simulation is deadlocked: a task is still waiting, but no events remain")
                 when, _, callback, args = heappop(events)
                 if when > self.now:
                     self.now, at_once = when, 0

@@ -62,7 +62,7 @@ _HEADER = 4
 
 @dataclass(frozen=True, slots=True)
 class Latency:
-    """A latency that is uniform between `low` and `high` ns, except for a fraction `slow_share` that reaches `slow`."""
+    """A latency distribution: uniform from `low` to `high` ns, but a fraction `slow_share` is up to `slow`."""
 
     low: int
     high: int
@@ -78,7 +78,7 @@ class Latency:
 
 @dataclass(frozen=True, slots=True)
 class Duplication:
-    """Duplicates a fraction `share` of the messages, excluding heartbeats, for late delivery (rule 5 above)."""
+    """Duplicates a fraction `share` of the messages, excluding heartbeats, and delivers the copies late."""
 
     share: float
     draws: random.Random
@@ -103,7 +103,7 @@ class Receiver(Protocol):
 
 
 class SimLink:
-    """A one-way, TCP-like link between two nodes, which can be cut and shaped (rules 1 to 3 above)."""
+    """A one-way, TCP-like link between two nodes, which can be cut and shaped."""
 
     def __init__(
         self,
@@ -284,7 +284,10 @@ class _NoSocket:
 
 
 class Connection(asyncio.Transport):
-    """A client connection (rule 4): the client's transport and the node's reply channel. The node assigns `number`."""
+    """A simulated client connection: the client's transport and the node's reply channel.
+
+    The node assigns `number`.
+    """
 
     def __init__(
         self,

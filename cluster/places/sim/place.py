@@ -109,7 +109,7 @@ class SimPlace:
 
     @staticmethod
     def unfit(system: System) -> str | None:
-        return None if hasattr(system, "core_type") else "it simulates lockd and its mutants, and nothing else"
+        return None if hasattr(system, "core_type") else "it simulates only lockd and its mutants"
 
     # ---- processes
 
@@ -161,7 +161,7 @@ class SimPlace:
 
     async def usage(self, node: str) -> Usage:
         if self._node(node).state is ProcessState.DEAD:
-            raise PlaceError(f"{node} is dead, and uses nothing")
+            raise PlaceError(f"cannot read the resource usage of {node}: it is not running")
         return self._node(node).usage()
 
     async def kill_node(self, node: str) -> None:
@@ -248,7 +248,7 @@ class SimPlace:
 
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
         if self._node(node).state is ProcessState.DEAD:
-            raise PlaceError(f"{node} isn't running: it has no clock to turn")
+            raise PlaceError(f"cannot skew the clock of {node}: it is not running")
         self._node(node).skew_clock(clock, setting)
 
     async def reset_clock(self, node: str, clock: Clock) -> None:
@@ -271,7 +271,7 @@ class SimPlace:
 
     def _dead(self, node: str) -> SimNode:
         if self._node(node).state is not ProcessState.DEAD:
-            raise PlaceError(f"{node} runs: its data can't be replaced")
+            raise PlaceError(f"cannot replace the data of {node} while it is running")
         return self._node(node)
 
     # ---- inspection

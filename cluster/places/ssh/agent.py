@@ -263,7 +263,7 @@ def main() -> None:
         os._exit(0)
     os.close(ready_fd)
     with os.fdopen(answer) as lines:
-        print(lines.readline().strip() or json.dumps({"error": "it exited immediately"}))
+        print(lines.readline().strip() or json.dumps({"error": "the agent exited immediately"}))
 
 
 if __name__ == "__main__":

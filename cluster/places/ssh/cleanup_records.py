@@ -113,7 +113,7 @@ def remove(left: RunResources) -> list[str]:
     stays = [problem for _, problems in outcomes for problem in problems]
     if stays:
         done = [node for node, (_, problems) in zip(left.hosts, outcomes, strict=True) if not problems]
-        undone = f"; nothing is left of {', '.join(done)}" if done else ""
+        undone = f"; cleaned up: {', '.join(done)}" if done else ""
         records = " and ".join(map(str, _files(left)))
         raise PlaceError(
             f"{'; '.join(stays)}{undone}. Retry when the host can be reached; if it is gone for good, remove {records}"

@@ -58,7 +58,7 @@ class RemoteHost:
         if done.code == _NOT_FOUND:
             raise PlaceError(f"{host} has no {host.python}: {remedy}")
         if "SyntaxError" in done.complaint:
-            raise PlaceError(f"{host} has too old a Python as {host.python}: {remedy}")
+            raise PlaceError(f"{host}: {host.python} is too old: {remedy}")
         try:
             reply = json.loads(done.output)
         except ValueError:
@@ -71,7 +71,7 @@ class RemoteHost:
         lists: dict[str, Any] = {name: tuple(value) for name, value in reply.items() if isinstance(value, list)}
         found = HostInfo(**reply | lists)
         if found.python < PYTHON_MIN:
-            raise PlaceError(f"{host} has Python {'.'.join(map(str, found.python))} as {host.python}: {remedy}")
+            raise PlaceError(f"{host}: {host.python} is Python {'.'.join(map(str, found.python))}, too old: {remedy}")
         self._sudo = found.sudo
         self._systemd = found.systemd
         return found
@@ -163,7 +163,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
         for member in members:
             path = (root / member.name).resolve()
             if not path.is_relative_to(root):
-                raise PlaceError(f"a host sent a file for {member.name!r}, which is outside of its folder")
+                raise PlaceError(f"a host's archive contains {member.name!r}, which is outside of its folder")
             if member.isdir():
                 path.mkdir(parents=True, exist_ok=True)
             elif member.isfile() and (content := members.extractfile(member)) is not None:

@@ -115,7 +115,7 @@ class SshPlace(LinkDelegation):
         packet_filter: str | None = None,
     ) -> None:
         if len(hosts) < len(nodes):
-            raise PlaceError(f"{len(nodes)} nodes need as many hosts, and there are {len(hosts)}")
+            raise PlaceError(f"each of the {len(nodes)} nodes needs its own host; hosts listed: {len(hosts)}")
         self.system = system
         self.nodes: Sequence[str] = tuple(nodes)
         #: Identifies the run's directory, processes and filter rules on its hosts.
@@ -151,7 +151,7 @@ class SshPlace(LinkDelegation):
 
     def system_version(self) -> str | None:
         """Return a placeholder, because the hosts' servers are not checked until they start."""
-        return f"{self.system.name}, as the hosts have it" if packages(self.system) else None
+        return f"{self.system.name}, as installed on the hosts" if packages(self.system) else None
 
     async def start(self) -> None:
         try:
@@ -386,7 +386,7 @@ class SshPlace(LinkDelegation):
         return data_folder.decode({"": piece})[""], int(end)
 
     async def lost(self) -> str | None:
-        """Describe the agents that have gone, or return None. They should live until the run ends."""
+        """Describe the host agents that no longer respond, or return None. They should live until the run ends."""
         outcomes = await asyncio.gather(*map(self._agents.check, self._nodes), return_exceptions=True)
         gone = [
             f"{node} on {self._hosts[node]} ({outcome})"

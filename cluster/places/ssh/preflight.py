@@ -43,7 +43,7 @@ def unmet_requirements(host: Host, found: HostInfo, *, root: bool = False) -> li
         )
     if root and found.rights:
         remedy = "log in as root, or let the user use sudo without a password (NOPASSWD in /etc/sudoers.d)"
-        problems.append(f"{host}: cuts and wall clocks need root: {found.rights}; {remedy}")
+        problems.append(f"{host}: partitions and wall-clock faults need root: {found.rights}; {remedy}")
     elif root and not found.filters:
         problems.append(f"{host}: no packet filter is installed: apt-get install nftables (or iptables)")
     return problems

@@ -106,11 +106,11 @@ def test_a_base_that_can_be_had_nowhere_is_told_of(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(image_build, "_official", lambda: "localhost:1/python:none")
     monkeypatch.setattr(image_build, "_from_packages", lambda *_: "fencepost/base:none")
     monkeypatch.setattr(image_build.shutil, "which", lambda _: None)
-    with pytest.raises(PlaceError, match="apt-get install mmdebstrap, or let the engine reach a registry"):
+    with pytest.raises(PlaceError, match="apt-get install mmdebstrap, or give Docker access to a registry"):
         image_build.build(engine(), said.append)
     assert said[0] == "pulling localhost:1/python:none"
     assert "can't be pulled" in said[1]
-    assert "made from Debian packages instead" in said[1]
+    assert "from Debian packages instead" in said[1]
 
 
 def test_an_image_of_packages_says_which_versions_it_has(tmp_path: Path) -> None:

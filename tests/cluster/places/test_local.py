@@ -106,7 +106,7 @@ async def test_kill_and_start_again_at_the_same_address(place: LocalPlace, tmp_p
     assert await place.state("n1") is ProcessState.DEAD
     assert gone(old)
     assert not await place.system.ready(address, 1.0)
-    assert "was ended by SIGKILL" in await place.account("n1")
+    assert "was terminated by SIGKILL" in await place.account("n1")
     assert not await relays(place, "n2", "n1")
     await place.start_node("n1")
     assert place.address("n1") == address
@@ -145,13 +145,13 @@ async def test_a_paused_node_can_be_killed_and_stopped(place: LocalPlace, monkey
     await place.pause_node("n1")
     await place.pause_node("n2")
     await asyncio.gather(place.kill_node("n1"), place.stop_node("n2"))
-    assert "n2 was ended by SIGTERM" in await place.account("n2"), "it was not given up on"
+    assert "n2 was terminated by SIGTERM" in await place.account("n2"), "it was not given up on"
     assert [await place.state(node) for node in ("n1", "n2")] == [ProcessState.DEAD] * 2
 
 
 async def test_pausing_a_dead_node_is_refused(place: LocalPlace) -> None:
     await place.kill_node("n1")
-    with pytest.raises(PlaceError, match="dead node"):
+    with pytest.raises(PlaceError, match="not running"):
         await place.pause_node("n1")
     await place.resume_node("n1")
     assert await place.state("n1") is ProcessState.DEAD
@@ -162,7 +162,7 @@ async def test_a_node_that_dies_by_itself_is_noticed(place: LocalPlace) -> None:
     async with asyncio.timeout(PATIENCE_S):
         while await place.state("n3") is not ProcessState.DEAD:
             await asyncio.sleep(0.005)
-    assert "was ended by SIGSEGV" in await place.account("n3")
+    assert "was terminated by SIGSEGV" in await place.account("n3")
 
 
 async def test_cut_links_stop_real_traffic_in_one_direction(place: LocalPlace) -> None:
@@ -334,4 +334,4 @@ async def test_a_client_is_a_process_whose_links_can_be_cut(place: LocalPlace, t
     await place.set_cuts([])
     assert await place.probe_link(link, PATIENCE_S)
     await client.kill()
-    assert "was ended by SIGKILL" in await client.account()
+    assert "was terminated by SIGKILL" in await client.account()

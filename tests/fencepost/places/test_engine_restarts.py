@@ -104,7 +104,7 @@ def test_a_run_whose_engine_restarts_ends_and_says_so(own: OwnEngine, tmp_path: 
     code, stdout, stderr = finish(process, 120)
     document = json.loads(stdout)
     assert (code, document["verdict"]) == (255, "unknown"), stderr
-    assert "the engine was stopped, or somebody ended its containers" in document["run"]["failure"]
+    assert "the engine was stopped, or the containers of" in document["run"]["failure"]
     folder = tmp_path / document["run"]["folder"]
     assert (folder / "history.jsonl").exists()
     assert document["operations"]["ok"] > 0, "what was recorded until then is kept, and looked at"
@@ -119,7 +119,7 @@ def test_a_run_whose_engine_stays_away_ends_and_says_so(own: OwnEngine, tmp_path
         document = json.loads(stdout)
         assert (code, document["verdict"]) == (255, "unknown"), stderr
         # Whether it is seen while it ends its containers, or when it is gone.
-        said = ("the engine was stopped, or somebody ended its containers", "the engine no longer answers")
+        said = ("the engine was stopped, or the containers of", "the Docker engine no longer responds")
         assert document["run"]["failure"].startswith(said)
     finally:
         own.start()

@@ -142,7 +142,7 @@ def test_heal_undoes_what_a_killed_harness_left_and_says_where_it_could_not(
         addresses = ", ".join(f"n{number} on {host.address}" for number, host in enumerate(lab.hosts[:3], 1))
         assert failed.startswith(f"a cluster on 3 hosts ({addresses}) of {lasting.folder}: n2: root@")
         assert "can't be reached: " in failed
-        assert "nothing is left of n1, n3" in failed
+        assert "cleaned up: n1, n3" in failed
         assert document["healed"] == []
         assert lab.left(0) == lab.left(2) == []
     finally:

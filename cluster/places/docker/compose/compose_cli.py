@@ -1,4 +1,4 @@
-"""The Compose program: `docker compose`, or the standalone `docker-compose` from version 1.29 on."""
+"""Runs Docker Compose: `docker compose`, or the standalone `docker-compose` 1.29 or later."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def run(arguments: Sequence[str], document: Document | None = None) -> bytes:
 
 
 async def up(project: str, document: Document, option: str, variables: Mapping[str, str]) -> None:
-    """Run `up` with one option. If cancelled, end Compose first, so that it creates nothing after the clean-up."""
+    """Run `compose up` with one option. If cancelled, stop Compose first, so that it creates nothing after clean-up."""
     process = await asyncio.create_subprocess_exec(
         *(*command(), "-p", project, "-f", "-", "up", "--no-build", "--no-recreate", option),
         stdin=subprocess.PIPE,

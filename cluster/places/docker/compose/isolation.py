@@ -1,6 +1,6 @@
-"""Derives, from a user's project, one that can run beside it without touching it.
+"""Derives an isolated copy of a user's Compose project, which can run beside the original without affecting it.
 
-1. Whatever reaches the host or existing Docker objects is refused, by name.
+1. Settings that reach the host or existing Docker objects are rejected, and the error names them.
 2. Fixed names and published ports are dropped. The names stay valid as DNS aliases.
 3. All networks become the run's one internal network, so that a node has one address to partition.
 4. A node's network settings move to its agent, whose namespace it joins. Only the nemesis restarts it.
@@ -40,7 +40,7 @@ class Copy(NamedTuple):
 
 
 def hazards(project: Document) -> Iterator[str]:
-    """Yield each setting that cannot be confined to the run."""
+    """Yield a description of each Compose setting that would affect something outside the run."""
     for kind in ("volume", "network"):
         for name, settings in _section(project, f"{kind}s").items():
             options = settings.get("driver_opts") if kind == "volume" else None
@@ -74,7 +74,7 @@ def address_pool(project: Document) -> Document | None:
 
 
 def endpoint(project: Document, name: str, port: int) -> Endpoint:
-    """Return the network identity that the agent takes over from a service."""
+    """Return a service's network identity (aliases, address and options), which its agent container takes over."""
     service = project["services"][name]
     hosts = service.get("extra_hosts", [])
     options = {

@@ -97,7 +97,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         await compose_cli.up(f"fencepost-{self.run}", document, option, marks)
 
     async def _adopt(self, containers: Containers, copies: Sequence[isolation.Copy]) -> list[ContainerNode]:
-        """Fill the containers that Compose has created, and follow their logs."""
+        """Copy the mounted files into the containers that Compose has created, and start following their logs."""
         call, created = containers.engine.call, []
         (found,) = await call("the containers", engine.resources, containers.engine.client, self.run)
         for container in found.containers:

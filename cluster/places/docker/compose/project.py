@@ -37,7 +37,7 @@ def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
             service["image"] = deployment.substitute
             service.pop("build", None)
     if hazards := list(isolation.hazards(project)):
-        raise PlaceError(f"the project reaches outside the run: {'; '.join(hazards)}")
+        raise PlaceError(f"the Compose project cannot be isolated from the host: {'; '.join(hazards)}")
     return project
 
 
@@ -71,8 +71,11 @@ def _repository(service: Document) -> str:
 
 
 def node_services(project: Document, listed: Sequence[str], system: str) -> tuple[str, ...]:
-    """Return `listed` after checking it. By default, return the long-running services if they share an image, or else
-    those whose image is named after the system. Raises PlaceError."""
+    """Return the Compose services that are the cluster's nodes. Raises PlaceError.
+
+    These are the `listed` ones, if any. Otherwise they are the long-running services if they share an image, or else
+    those whose image is named after the system.
+    """
     services = project["services"]
     chosen = listed or _default_services(services, system)
     names = [entry.partition(":")[0] for entry in chosen]
@@ -113,7 +116,7 @@ def client_port(name: str, service: Document, exposed: Collection[str], usual: i
         if len(ports) == 1:
             return ports.pop()
     if usual is None:
-        raise PlaceError(f"cannot tell at which port {name} serves clients: add `port` to `image:` or `compose:`")
+        raise PlaceError(f"cannot infer the client port of {name}: add `port` to `image:` or `compose:`")
     return usual
 
 

@@ -40,7 +40,7 @@ async def test_what_the_engine_refused_needs_no_undoing(tmp_path: Path) -> None:
     containers: Any = SimpleNamespace(engine=SimpleNamespace(call=call))
     node = DockerNode(containers, *[SimpleNamespace(id="n1")] * 3, tmp_path, "0:0")  # type: ignore[arg-type]
     node._container = SimpleNamespace()  # type: ignore[assignment]
-    with pytest.raises(PlaceError, match="n1 could not be given other limits: refused"):
+    with pytest.raises(PlaceError, match="n1 could not have its resource limits changed: refused"):
         await node.starve(Limits(cpu=0.2))
     await node.starve(Limits())
     assert len(asked) == 1

@@ -201,7 +201,7 @@ async def test_kill_and_start_again_with_its_data_at_the_same_address(place: Doc
     await place.kill_node("n1")
     assert await place.state("n1") is ProcessState.DEAD
     assert not await place.system.ready(address, 0.5)
-    assert "n1 was ended by SIGKILL; its log ends:" in await place.account("n1")
+    assert "n1 was terminated by SIGKILL; its log ends:" in await place.account("n1")
     assert Link("n2", "n1") in await cut_links(place)
     assert any((place._folder / "nodes" / "n1" / "data").iterdir())
     await place.start_node("n1")
@@ -235,13 +235,13 @@ async def test_a_paused_node_can_be_killed_and_stopped(place: DockerPlace, monke
     await asyncio.gather(place.pause_node("n1"), place.pause_node("n2"))
     await asyncio.gather(place.kill_node("n1"), place.stop_node("n2"))
     assert [await place.state(node) for node in ("n1", "n2")] == [ProcessState.DEAD] * 2
-    assert "n1 was ended by SIGKILL" in await place.account("n1")
+    assert "n1 was terminated by SIGKILL" in await place.account("n1")
     assert "n2 exited with code 0" in await place.account("n2")
 
 
 async def test_a_dead_node_is_not_paused(place: DockerPlace) -> None:
     await place.kill_node("n1")
-    with pytest.raises(PlaceError, match="a dead node can't be paused: n1 was ended by SIGKILL"):
+    with pytest.raises(PlaceError, match="cannot pause a node that is not running: n1 was terminated by SIGKILL"):
         await place.pause_node("n1")
     await place.resume_node("n1")
     assert await place.state("n1") is ProcessState.DEAD
@@ -254,7 +254,7 @@ async def test_a_node_that_dies_by_itself_is_noticed(place: DockerPlace) -> None
         assert time.monotonic() < deadline
         await asyncio.sleep(0.05)
     account = await place.account("n3")
-    assert "n3 was ended by SIGUSR1" in account
+    assert "n3 was terminated by SIGUSR1" in account
     assert len(account.splitlines()) <= TAIL_LINES + 1
 
 
@@ -456,7 +456,7 @@ async def test_clocks_are_turned(equipped: DockerPlace, clock: Clock) -> None:
 async def test_a_process_that_is_started_again_has_the_true_time(equipped: DockerPlace) -> None:
     await equipped.skew_clock("n1", Clock.WALL, ClockSetting(60_000_000_000))
     await equipped.kill_node("n1")
-    with pytest.raises(PlaceError, match="n1 is dead, and has no clock"):
+    with pytest.raises(PlaceError, match="cannot access the clock of n1: it is not running"):
         await equipped.skew_clock("n1", Clock.WALL, ClockSetting(1))
     await equipped.start_node("n1")
     assert (await await_ready(equipped, ["n1"], PATIENCE_S)).complete

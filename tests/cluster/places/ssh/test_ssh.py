@@ -134,7 +134,7 @@ async def test_kill_and_start_again_with_its_data(place: SshPlace) -> None:
     await place.kill_node("n1")
     assert await place.state("n1") is ProcessState.DEAD
     assert not await place.system.ready(address, 0.5)
-    assert re.search(r"n1 was ended by SIGKILL \(pid \d+\); its log ends:", await place.account("n1"))
+    assert re.search(r"n1 was terminated by SIGKILL \(pid \d+\); its log ends:", await place.account("n1"))
     assert await place.read_data("n1")
     await place.start_node("n1")
     await ready(place)
@@ -155,7 +155,7 @@ async def test_pause_and_resume_and_stop(place: SshPlace, lab: Lab) -> None:
     await place.pause_node("n2")
     await place.stop_node("n2")
     assert "n2 exited with code 0" in await place.account("n2")
-    with pytest.raises(PlaceError, match="a dead node can't be paused: n2 exited with code 0"):
+    with pytest.raises(PlaceError, match="cannot pause a node that is not running: n2 exited with code 0"):
         await place.pause_node("n2")
 
 
@@ -253,7 +253,7 @@ async def test_disks_stall_and_work_again(place: SshPlace) -> None:
 
 
 async def test_data_is_read_and_replaced(place: SshPlace, lab: Lab) -> None:
-    with pytest.raises(PlaceError, match="n3 runs: its data can't be replaced"):
+    with pytest.raises(PlaceError, match="cannot replace the data of n3 while it is running"):
         await place.replace_data("n3", {})
     await place.kill_node("n3")
     data = await place.read_data("n3")
@@ -420,15 +420,17 @@ async def test_what_hosts_lack_is_told_of_all_at_once(lab: Lab) -> None:
 @pytest.mark.slow
 async def test_without_root_what_needs_it_is_refused_and_the_rest_works(lab: Lab, tmp_path: Path) -> None:
     hosts = [replace(host, node_port=OTHER_PORT) for host in as_user(lab, PLAIN)[:1]]
-    with pytest.raises(PlaceError, match=r"cuts and wall clocks need root: the user is not root, and sudo asks for a"):
+    with pytest.raises(
+        PlaceError, match=r"partitions and wall-clock faults need root: the user is not root, and sudo asks for a"
+    ):
         await open_place(tmp_path / "refused", hosts)
-    with pytest.raises(PlaceError, match="sudo is not to be used"):
+    with pytest.raises(PlaceError, match="sudo is disabled"):
         await open_place(tmp_path / "refused", [replace(hosts[0], sudo=False)])
     place = await open_place(tmp_path / "works", hosts, equipment=[Capability.KILL, Capability.PAUSE])
     try:
         await place.pause_node("n1")
         assert await place.state("n1") is ProcessState.PAUSED
-        with pytest.raises(PlaceError, match="no packet filter may be used here"):
+        with pytest.raises(PlaceError, match="started without a packet filter"):
             await place._agents.ask("n1", "block", seconds=1, lost=["192.0.2.1"])
     finally:
         await place.close()

@@ -81,7 +81,7 @@ async def test_a_node_is_its_child_and_bears_the_run(port: int, config: AgentCon
     assert process.cwd() == config.home
     assert await ask(port, "state") == ProcessState.RUNNING
     await ask(port, "kill")
-    assert "n1 was ended by SIGKILL" in await ask(port, "account")
+    assert "n1 was terminated by SIGKILL" in await ask(port, "account")
     assert "error" in await ask(port, "block", seconds=1, lost=["192.0.2.1"])
     assert "error" in await ask(port, "sing")
 

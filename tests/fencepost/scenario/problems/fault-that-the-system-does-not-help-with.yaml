@@ -4,5 +4,5 @@ workload: {kind: mutex, clients: 4, keys: 3, rate: 200/s, lease: 2s, hold: 50ms.
 nemesis:
   - {fault: disk-full, target: one, at: 1s, for: 1s}
   - {fault: random, kinds: [clock], every: 5s, for: 1s}
-#! 5: nemesis[0].fault: found disk-full, which needs a system with the feature disk; expected a fault that needs nothing of this system, or the feature (`fencepost docs systems`)
-#! 6: nemesis[1].kinds: found clock, which needs a system with the feature lease-clock; expected a fault that needs nothing of this system, or the feature (`fencepost docs systems`)
+#! 5: nemesis[0].fault: found disk-full, which needs a system with the feature disk; expected another fault, or a system with that feature (`fencepost docs systems`)
+#! 6: nemesis[1].kinds: found clock, which needs a system with the feature lease-clock; expected another fault, or a system with that feature (`fencepost docs systems`)
