@@ -417,7 +417,7 @@ class Locks(Lockd):
 @pytest.mark.parametrize(
     ("command", "says"),
     [
-        (["fuzz", "--seeds", "0"], "tinylock:Tinylock cannot be simulated: it simulates lockd and its mutants"),
+        (["fuzz", "--seeds", "0"], "tinylock:Tinylock cannot be simulated: it simulates only lockd and its mutants"),
         (["fuzz", "--seeds", "0", "--mutant", "no-noop"], "only lockd has mutants"),
         (["shrink", "--mutant", "no-noop"], "only lockd has mutants"),
         (["mutants", "run", "no-noop", "--place", "local"], "only lockd has mutants"),
