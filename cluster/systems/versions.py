@@ -101,7 +101,7 @@ def take_for_container(system: object, say: Callable[[str], object]) -> conda.En
 
 def _from_conda(system: Server, wanted: str, say: Callable[[str], object], *, container: bool) -> None:
     if not system.conda_packages:
-        raise PlaceError(f"{system.name} has no conda-forge package")
+        raise PlaceError("it has no conda-forge package")
     first, *others = system.conda_packages
     environment = conda.install([f"{first}={wanted}", *others], say, container=container)
     if (program := environment.program(Path(system.program).name)) is None:
