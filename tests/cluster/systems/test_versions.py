@@ -102,7 +102,7 @@ def test_an_unavailable_version_is_named():
             "/opt/redis at the place docker; expected a number, a Debian release such as trixie, or an image",
         ),
         ("redis", "trixie", "local", "expected a number, such as 3.5.1, or the path"),
-        ("lockd", "7.2", "local", "it for lockd, which has only one version"),
+        ("lockd", "7.2", "local", "this field for lockd, which has only one version"),
     ],
 )
 def test_a_version_is_named_as_the_place_understands_it(system, version, place, told, tmp_path):

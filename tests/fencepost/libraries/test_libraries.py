@@ -164,5 +164,4 @@ def test_links_of_clients_are_named_where_clients_have_some(tmp_path: Path) -> N
     assert load(written(tmp_path, f"mine:Mine{fault}")).nemesis[0].cuts == (("n1", "client-0"),)
     with pytest.raises(ScenarioError, match="no node client-7"):
         load(written(tmp_path, f"mine:Mine{fault.replace('client-0', 'client-7')}"))
-    with pytest.raises(ScenarioError, match="no node client-0"):
-        load(written(tmp_path, f"mine:Mine\nplace: docker{fault}"))
+    assert load(written(tmp_path, f"mine:Mine\nplace: docker{fault}")).nemesis[0].cuts == (("n1", "client-0"),)
