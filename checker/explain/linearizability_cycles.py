@@ -358,7 +358,10 @@ def _size(cycle: Sequence[Edge]) -> tuple[int, int]:
 def cycle_of(
     reason: Duplicate | Refusal, operations: Sequence[Operation], timed: TimedOperations | None = None
 ) -> list[Edge]:
-    """Return a cycle that shows why these operations of one key contradict each other, or the leases in `timed`."""
+    """Return a precedence cycle that shows why these operations of one key are not linearizable.
+
+    With `timed`, the cycle may also rely on no grant ending before its lease.
+    """
     if isinstance(reason, Duplicate):
         return _duplicate_token_cycle(reason.first, reason.second)
     window = window_of(reason, operations, timed)

@@ -35,9 +35,10 @@ class SharingPolicy(Protocol):
     def empty(self) -> Places: ...
 
     def enter(self, places: Places, hold: Hold) -> Iterator[tuple[Moment, Places]]:
-        """Yield (earliest end of the grant, new slots) for each way to admit the grant before it was first observed.
+        """Yield each way in which the lock can have admitted this holder before its grant was observed.
 
-        An option is omitted if another frees every slot at least as early.
+        Each is a pair: the earliest end of the grant, and the lock's holder slots afterwards. A way is omitted if
+        another frees every slot at least as early.
         """
 
     def force(self, places: Places, hold: Hold) -> tuple[Overlap, Places]:

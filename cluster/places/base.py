@@ -227,7 +227,10 @@ class SupportsNodeInspection(Protocol):
 @runtime_checkable
 class CutsClients(Protocol):
     def client_address(self, node: str) -> Address:
-        """Return the node's address that `cut_clients` can cut. `Place.address` bypasses such cuts."""
+        """Return the address through which clients reach the node, to which client partitions apply.
+
+        `Place.address` bypasses those partitions.
+        """
 
     async def cut_clients(self, nodes: Collection[str]) -> None:
         """Replace the set of nodes that clients cannot reach. Data is held in both directions."""

@@ -226,5 +226,5 @@ class ClientPartitions:
 
 
 def _capable(place: Place) -> CutsClients:
-    assert isinstance(place, CutsClients), "validation rejects this fault for this place"
+    assert isinstance(place, CutsClients), "this place does not support the fault"
     return place

@@ -250,7 +250,7 @@ class Clocks:
 
 
 def _capable(place: Place) -> SupportsClockSkew:
-    assert isinstance(place, SupportsClockSkew), "validation rejects this fault for this place"
+    assert isinstance(place, SupportsClockSkew), "this place does not support the fault"
     return place
 
 

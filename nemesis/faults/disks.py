@@ -179,5 +179,5 @@ class Disks(ProcessFaults):
 
 
 def _capable(place: Place) -> SupportsDiskFaults:
-    assert isinstance(place, SupportsDiskFaults), "validation rejects this fault for this place"
+    assert isinstance(place, SupportsDiskFaults), "this place does not support the fault"
     return place

@@ -234,5 +234,5 @@ def _digest(data: bytes) -> str:
 
 
 def _capable(place: Place) -> SupportsDataAccess:
-    assert isinstance(place, SupportsDataAccess), "validation rejects this fault for this place"
+    assert isinstance(place, SupportsDataAccess), "this place does not support the fault"
     return place

@@ -122,5 +122,5 @@ class Transfers:
 
 
 def _system(place: Place) -> MovesLeadership:
-    assert isinstance(place.system, MovesLeadership), "validation rejects this fault for this system"
+    assert isinstance(place.system, MovesLeadership), "this system does not support the fault"
     return place.system

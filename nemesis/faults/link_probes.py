@@ -61,7 +61,7 @@ class Probes:
     async def _passes(self, link: Link, timeout_s: float, port: str | None) -> bool:
         if port is None:
             return await self._place.probe_link(link, timeout_s)
-        assert isinstance(self._place, CutsPorts), "validation rejects this fault for this place"
+        assert isinstance(self._place, CutsPorts), "this place does not support the fault"
         return await self._place.probe_port(PortCut(link, port), timeout_s)
 
     async def require_no_bypass(self, links: Iterable[Link]) -> None:

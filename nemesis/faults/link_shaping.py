@@ -35,7 +35,7 @@ TRAFFIC_POLL_S = 0.02
 
 
 def _capable(place: Place) -> ShapesLinks:
-    assert isinstance(place, ShapesLinks), "validation rejects this fault for this place"
+    assert isinstance(place, ShapesLinks), "this place does not support the fault"
     return place
 
 

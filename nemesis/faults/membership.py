@@ -199,10 +199,10 @@ def _plain(target: str | Sequence[str]) -> str | list[str]:
 
 
 def _system(place: Place) -> ChangesMembers:
-    assert isinstance(place.system, ChangesMembers), "validation rejects this fault for this system"
+    assert isinstance(place.system, ChangesMembers), "this system does not support the fault"
     return place.system
 
 
 def _data(place: Place) -> SupportsDataAccess:
-    assert isinstance(place, SupportsDataAccess), "validation rejects this fault for this place"
+    assert isinstance(place, SupportsDataAccess), "this place does not support the fault"
     return place

@@ -153,5 +153,5 @@ def _limits(spec: FaultSpec) -> Limits:
 
 
 def _capable(place: Place) -> SupportsResourceLimits:
-    assert isinstance(place, SupportsResourceLimits), "validation rejects this fault for this place"
+    assert isinstance(place, SupportsResourceLimits), "this place does not support the fault"
     return place
