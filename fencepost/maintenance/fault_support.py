@@ -20,7 +20,7 @@ NEEDED_BY_CAPABILITY: Mapping[Capability, Collection[str]] = MappingProxyType(
 _VARIANTS: Mapping[str, Mapping[str, Mapping[str, Value]]] = MappingProxyType(
     {
         CLOCK: {"clock: lease": {"clock": Clock.LEASE}, "clock: wall": {"clock": Clock.WALL}},
-        STARVE: {"starve: cpu": {"cpu": 0.5}, "starve: memory": {"memory": 2**26}},
+        STARVE: {"starve of CPU time": {"cpu": 0.5}, "starve of memory": {"memory": 2**26}},
     }
 )
 
