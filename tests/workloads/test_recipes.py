@@ -26,7 +26,7 @@ FOUND = [
     ("rejoin-without-prevote", "no-pre-vote", 1, "recovery"),
     ("replace-cut-off", "removed-before-commit", 0, "fencing"),
     ("rolling-membership", "overlapping-changes", 2, "agreement"),
-    ("timer-lost-on-failover", "timers-not-armed", 1, "leases"),
+    ("timer-lost-on-failover", "timers-not-armed", 0, "leases"),
     ("leader-dies-before-ghost-cleanup", "timers-not-armed", 2, "ghosts"),
     ("orphaned-grants", "orphans-of-dead-leaders", 0, "ghosts"),
     ("waiter-timeout-race", "grant-after-timeout", 1, "linearizable"),

@@ -4,6 +4,7 @@
 name: late-ghost-release-story
 mutant: ghost-clean-up-any-holder
 nodes: 3
+network: proxies  # delayed packets would also stall the leader's messages, because TCP waits for acknowledgements
 seed: 1
 time_limit: 5s
 workload:
