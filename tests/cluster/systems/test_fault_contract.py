@@ -41,6 +41,7 @@ class Case(NamedTuple):
     clock: Callable
     #: A grant needs traffic between nodes.
     needs_peers: bool = False
+    jump_s: int = 3600
 
 
 CASES = {
@@ -57,7 +58,8 @@ CASES = {
     "mysql": Case("mysql-get-lock", server_clocks.mariadb),
     "nats": Case("nats-kv", server_clocks.nats, needs_peers=True),
     "consul": Case("consul", server_clocks.http, needs_peers=True),
-    "mongodb": Case("mongodb", server_clocks.mongodb, needs_peers=True),
+    # Its timers follow the wall clock, so replication can stall for as long as the jump back that heals the fault.
+    "mongodb": Case("mongodb", server_clocks.mongodb, needs_peers=True, jump_s=20),
     "s3": Case("s3", server_clocks.http),
     "kubernetes": Case("kubernetes", server_clocks.http, needs_peers=True),
 }
@@ -76,7 +78,7 @@ def faults(system):
         "partition": {"fault": "partition", "cuts": links} if links else {"fault": "client-partition", "target": "all"},
         "kill": {"fault": "kill", "target": "all"},
         "pause": {"fault": "pause", "target": "all"},
-        "clock": {"fault": "clock", "clock": "wall", "jump": "+1h", "target": "all"},
+        "clock": {"fault": "clock", "clock": "wall", "jump": f"+{CASES[system].jump_s}s", "target": "all"},
     }
 
 
@@ -119,17 +121,17 @@ class Observer:
                 await asyncio.sleep(0.2)
         return took_s
 
-    async def hours_ahead(self):
+    async def jumps_ahead(self):
         async with asyncio.timeout(PATIENCE_S):
             while True:
                 with contextlib.suppress(NodeUnreachable):
-                    return round((await self.case.clock(self.place.address("n1")) - time.time()) / 3600)
+                    return round((await self.case.clock(self.place.address("n1")) - time.time()) / self.case.jump_s)
                 await asyncio.sleep(0.2)
 
     async def assert_effect(self, name):
         on_the_path = self.case.needs_peers or len(self.place.nodes) == 1
         if name == "clock":
-            assert await self.hours_ahead() == 1
+            assert await self.jumps_ahead() == 1
         elif name == "delay":
             assert await self.granted() >= (DELAY_S if on_the_path else 0)
         elif name != "partition" or on_the_path:
@@ -178,7 +180,7 @@ async def test_each_fault_takes_effect_and_heals(system, place, tmp_path):
             await injector.undo(fault)
             assert ", but " not in await injector.confirm(fault)
             await observer.granted()
-        assert await observer.hours_ahead() == 0
+        assert await observer.jumps_ahead() == 0
     finally:
         assert await service.close() == []
 
