@@ -44,10 +44,10 @@ class Ready(msgspec.Struct, frozen=True):
 class Timeline:
     """The faults and cluster events of a run.
 
-    `counters` are the run's totals; None if they were not recorded. `busy` has the sorted, disjoint intervals (ns) in
-    which CPU starvation may have paused clients. `clients` is their number, if recorded. `attempts` are faults that
-    were started and then skipped: they count for no coverage but may have had a partial effect, such as the kill that
-    was meant to lose a write.
+    `counters` has the run's totals and `clients` the number of clients; each is None if it was not recorded. `busy` has
+    the sorted, disjoint intervals (ns) in which CPU starvation may have paused clients. `attempts` has the faults that
+    were started and then skipped. They do not count towards coverage, but may have had a partial effect: a fault that
+    failed to lose a write has still killed the node.
     """
 
     faults: tuple[Fault, ...]
@@ -190,7 +190,10 @@ def _fault(events: list[Event]) -> Fault | None:
 
 
 def _slows(detail: Any) -> bool:
-    """Return whether a fault only slows the monotonic lease clock: by a lower rate, or a step back that pauses it."""
+    """Return whether a fault can only slow a node's monotonic lease clock.
+
+    A lower rate does that. So does a backward jump, which pauses a monotonic clock.
+    """
     if not isinstance(detail, dict) or detail.get("clock") != "lease" or "strobe" in detail:
         return False
     rate, jump = detail.get("rate", 1), detail.get("jump", 0)

@@ -32,9 +32,9 @@ def split_extras(package: str) -> tuple[str, str]:
 
 
 def with_absolute_path(package: str, folder: Path) -> str:
-    """Return a local requirement as an absolute path, and any other unchanged.
+    """Return a pip requirement with its local path made absolute. Return any other requirement unchanged.
 
-    Paths are relative to `folder`. One without a leading dot is first looked for in the current directory.
+    A relative path is resolved against `folder`, unless it has no leading dot and exists in the current directory.
     """
     path, extras = split_extras(package)
     if named := re.fullmatch(r"[\w.-]+(\[.*\])?\s*@\s*((?:file:|[./~]).*)", package):

@@ -44,8 +44,11 @@ def home(module_name: str) -> Path | None:
 
 
 def hidden(name: str, folder: Path) -> Path | None:
-    """Return the module file for `name` in `folder` if it is shadowed by a module already imported from another
-    `extend_import_path` directory. Python imports each name only once."""
+    """Return the file in `folder` of the module that `name` refers to, if it cannot be imported; otherwise None.
+
+    Python imports each name only once, so the file is shadowed if a module of the same name was already imported from
+    another `extend_import_path` directory.
+    """
     module_name = name.partition(":")[0].partition(".")[0]
     loaded_from = home(module_name)
     if loaded_from not in _added or loaded_from == folder.resolve():

@@ -1,8 +1,8 @@
-"""Fault triggers: a matching log line, or a counter that grows.
+"""Fault triggers: inject a fault when a node logs a matching line, or when one of its counters increases.
 
-"Kill the leader after the next grant commits" finds what "kill the leader at 12 s" finds once in a thousand runs. Logs
-and counters are polled every few milliseconds. Including target selection, a fault acts tens of milliseconds after its
-trigger.
+A trigger, such as "kill the leader after the next grant commits", hits a short window that a fixed time would hit once
+in a thousand runs. Logs and counters are polled every few milliseconds. A fault takes effect tens of milliseconds after
+its trigger, including the time to select its target.
 """
 
 from __future__ import annotations

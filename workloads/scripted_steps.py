@@ -39,8 +39,9 @@ def scripted(steps: Sequence[Step], notify: Notify | None = None) -> Generator:
 class _Script(msgspec.Struct, frozen=True):
     """The state of a script.
 
-    `left` are the `steps` that have not begun, and `running` the open ones by thread. `grants` maps the name of each
-    completed acquire to its grant's identifiers, or None. `come` are the steps whose trigger has fired.
+    `left` has the steps that have not started. `running` maps each busy thread to its step. `grants` maps the name of
+    each completed acquire to its grant's identifiers, or to None if it got no grant. `come` has the steps whose trigger
+    has fired.
     """
 
     steps: tuple[Step, ...]

@@ -1,7 +1,8 @@
 """The claim `coverage`: the run met its minimums of operations, faults and other events.
 
 The minimums are the defaults (`coverage_floor`) and those that the scenario sets. A fault counts only with evidence
-that it took effect. Expiries and ghosts come from the system's own counters, and are 0 in a run that recorded none.
+that it took effect. The numbers of expired leases and of ghost grants (grants that no client knows it holds) come from
+the system's own counters. They are 0 if the run recorded no counters.
 """
 
 from __future__ import annotations

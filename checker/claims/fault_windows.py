@@ -41,7 +41,10 @@ class FaultWindows:
         return max(operation.invoke.time, first)
 
     def since(self, operation: Operation) -> int | None:
-        """Return the time (ns) after which no fault affected the call; None if one did more than delay its client."""
+        """Return the time (ns) after which no fault affected the call.
+
+        Return None if the call overlapped a server fault, or a client fault that does more than cause a delay.
+        """
         felt = self.during(operation)
         if any(one.clients is None or one.kind not in DELAYING_FAULTS for one in felt):
             return None
@@ -63,7 +66,7 @@ def _end(operation: Operation) -> int:
 
 
 def by_process(operations: Sequence[Operation]) -> dict[int, Operation]:
-    """Return the first operation of each process."""
+    """Map each process number to the first of `operations` that the process invoked."""
     first: dict[int, Operation] = {}
     for one in operations:
         first.setdefault(one.process, one)

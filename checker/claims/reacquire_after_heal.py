@@ -1,13 +1,14 @@
 """Checks that clients can use the lock again once the faults are healed. Part of `available` and of `recovery`.
 
-1. Calls must not keep failing on a healthy service for longer than the recovery bound. Some libraries refuse by
-   raising, so an acquire counts only while no known grant can be in force, and a release only while its grant is.
-2. In the final phase, each client that asks for a key must get it once every earlier grant must be over.
-3. A call must not hang on a healthy service. Its client is replaced before the recovery bound is over, so the result
-   is `unknown`: only the replacement was seen to work.
+1. Calls must not keep failing on a healthy service for longer than the recovery bound. Some libraries raise an
+   exception to refuse a call. So a failed acquire counts only while no known grant can be in force, and a failed
+   release only while its own grant is in force.
+2. In the final phase, a client that tries to acquire a key must succeed once all earlier grants have certainly ended.
+3. A call must not hang on a healthy service. The harness replaces a hung client before the recovery bound has passed,
+   so the result is `unknown`: only the replacement was seen to work.
 
-A history that ends with failures, too early to tell, is `unknown`. An acquire or release that never worked at all is
-more likely a mistake in the adapter, and is left to the coverage floor.
+The result is also `unknown` if the history ends while calls are failing, before the bound has passed. If no acquire or
+no release ever succeeded, the adapter is probably wrong; the default minimums of `coverage` report that.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ def add(
     options: Options,
     keys: Iterable[str],
 ) -> ClaimResult:
-    """Add to `result` at most one finding per key on which calls kept failing or hung, or that stayed stuck."""
+    """Return `result` with at most one new finding per key, for repeated failures, a hung call or a stuck lock."""
     worked = {one.f for one in history.operations if one.outcome == "ok"}
     if "acquire" not in worked:
         return result
@@ -82,7 +83,7 @@ def add(
 def unserved_keys(history: History, final: int | None, *, only_granted: bool) -> Iterator[str]:
     """Yield the keys with an unsuccessful acquire after history position `final`.
 
-    With `only_granted`, yield only those that also had a successful one after it.
+    With `only_granted`, a key must also have a successful acquire after `final`.
     """
     for key, operations in history.by_key.items():
         served = {
@@ -113,7 +114,8 @@ class _Key:
     def failing(self, worked: set[str]) -> Iterator[Finding]:
         """Yield findings for calls that kept failing without a fault, for each client and for all clients together.
 
-        `worked` names the operations that ever succeeded; releases are checked only if one did.
+        `worked` has the names of the operations that succeeded at least once. Releases are checked only if it includes
+        "release".
         """
         for calls in (self._acquires, self._releases() if "release" in worked else []):
             for series in (calls, *self._by_client(calls)):
@@ -127,7 +129,7 @@ class _Key:
                 yield from self._streak(streak, ended=False)
 
     def _releases(self) -> list[Operation]:
-        """Return each grant's first release, if it succeeded or came while the grant had to be in force."""
+        """Return the first release of each grant, if it succeeded or ended while the grant was certainly in force."""
         if not any(one.f == "release" and _failed(one) for one in self._operations):
             return []
         terms = self._exemptions.terms
@@ -220,7 +222,7 @@ class _Key:
                 )
 
     def hung(self) -> Iterator[Finding]:
-        """Yield a finding for each call that hung while no fault or other holder can explain it."""
+        """Yield a finding for each call that hung while no fault was active and no other client held the key."""
         for call in filter(is_hung, self._operations):
             spans = [span for span in self._spans if span.start <= _end(call) and not is_hung(span.by)]
             holder = self._last_holder(spans) if call.f == "acquire" else None

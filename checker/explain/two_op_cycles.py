@@ -17,7 +17,7 @@ def duplicate_token(one: Operation, other: Operation) -> list[dict[str, Any]]:
 
 
 def out_of_order(first: Operation, second: Operation) -> list[dict[str, Any]]:
-    """Return the cycle for a larger token that `first` received before `second` was invoked."""
+    """Return the precedence cycle for two grants: `first` ended before `second` began, but has the larger token."""
     larger, smaller = Node("enter", first.token or 0), Node("enter", second.token or 0)
     end, begin = Node("end", first.index), Node("invoke", second.index)
     before = f"[{first.index}] had ended when [{second.index}] began"
@@ -31,9 +31,10 @@ def out_of_order(first: Operation, second: Operation) -> list[dict[str, Any]]:
 
 
 def too_early(grant: Operation, observation: Operation, shown_before: Operation | None = None) -> list[dict[str, Any]]:
-    """Return the cycle for a grant that `observation` shows to have ended before its lease can have expired.
+    """Return the precedence cycle for a grant that ended before its lease could expire.
 
-    `shown_before` shows an earlier token, so the lease began after its invoke.
+    `observation` is the operation that shows the grant had ended. `shown_before`, if given, is an operation that
+    returned a smaller token; the lease cannot have begun before that operation was invoked.
     """
     token = grant.token or 0
     enter, left, end = Node("enter", token), Node("exit", token), Node("end", observation.index)

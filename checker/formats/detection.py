@@ -36,7 +36,7 @@ _JEPSEN = b"JEPSEN"
 
 
 def detect(path: str | os.PathLike[str]) -> Format:
-    """Return the format of the first significant lines. Raises HistoryError if it is unreadable or unknown."""
+    """Detect a history file's format from its first lines. Raises HistoryError if it is unreadable or unknown."""
     data = bytes_of(path, HEAD_BYTES)
     if data.startswith(_JEPSEN):
         raise HistoryError(

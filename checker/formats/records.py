@@ -1,4 +1,4 @@
-"""Events of other tools' histories, with their own operation names."""
+"""`Record`, an event read from another tool's history before its names are mapped, and parsers for its fields."""
 
 from __future__ import annotations
 
@@ -107,7 +107,10 @@ def time_of(value: Any, line: int, unit_ns: int) -> int | None:
 
 
 def process_of(value: Any, type: str, line: int) -> int | str | None:
-    """Return the process, or None for the nemesis. A missing one is an error: skipping it could hide violations."""
+    """Return a record's process, or None for the nemesis.
+
+    Raise HistoryError if a record other than `info` has no process, since skipping the record could hide violations.
+    """
     if isinstance(value, str) and value:
         return None if value.removeprefix(":") == NEMESIS else str(value)
     if isinstance(value, float) and value.is_integer():

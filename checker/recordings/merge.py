@@ -1,11 +1,14 @@
-"""Merges the calls of all writers into one history, and derives the time that each client worked under each grant.
+"""Merges the calls of all recorded programs into one history, and derives how long each client worked under each grant.
 
-Processes of one host share a clock. Hosts are merged by wall-clock time, and claims allow for the difference. A process
-in the history makes one call at a time, so overlapping calls of one thread become several processes.
+Processes of one host share a clock. Hosts are merged by wall-clock time, and claims allow for their clock offsets. A
+process in the history makes one call at a time, so overlapping calls of one thread become several processes.
 
-A grant without a release has two ends. Its holder certainly worked until it was last seen, or, with a known lease,
-until the lease or its process's last call, whichever came first. It may have worked until its lease was over, its
-process exited or it was granted the lock again; without any of these, forever.
+If a grant has no release, the end of its holder's work is known only within bounds:
+
+- The *certain end* is when the holder was last seen. A known lease extends it to the lease's expiry or to the last call
+  of the holder's process, whichever came first.
+- The *possible end* is when the lease expired, the process exited or the holder was granted the lock again. If none of
+  these happened, the holder may work forever.
 """
 
 from __future__ import annotations
@@ -67,7 +70,11 @@ class _Draft(NamedTuple):
 
 
 def join(recording: Recording, *, abandoned: bool = True) -> MergedRecording:
-    """Merge a recording. With `abandoned` False, unreleased grants last for their whole lease. Raises HistoryError."""
+    """Merge the calls of a recording into one history. Raises HistoryError.
+
+    A grant that was never released ends when its holder was last known to be working. With `abandoned` False, it lasts
+    for its whole lease instead.
+    """
     calls = recording.calls
     if not calls:
         raise HistoryError("no call on a lock was recorded: there is nothing to check")
@@ -109,7 +116,10 @@ def _is_grant(call: Call) -> bool:
 
 
 def _ends(recording: Recording) -> dict[str | None, tuple[int, int | None]]:
-    """Return each grant's certain end and, if it has no release, its possible end, in wall-clock time."""
+    """Map each grant to two wall-clock times (ns): until when its holder certainly worked, and may have worked.
+
+    The second is None if the grant was released.
+    """
     ends: dict[str | None, tuple[int, int | None]] = {
         call.grant: (call.began + recording.to_wall(call.writer), None)
         for call in recording.calls

@@ -1,13 +1,13 @@
 """Works out which release ends which grant, from the calls that `fencepost.watch` recorded.
 
 1. A client's own release ends its newest grant, whatever the outcome: the client has stopped working.
-2. Another client's release is a hand-over, but only if it succeeded. Grants of the same object are preferred, then
-   those of the same process. If the holder is in a `with` block, or the other client competed for the lock with an
-   object of its own, the hand-over counts only if the holder never releases.
-3. A grant that lies within another grant of the same client is nested, and only the outer one is kept. If it
-   is of another object, or another client releases the outer one, the two may instead be two jobs of one thread.
-4. A client that is granted the lock again after its lease, or after another client, may have forgotten the earlier
-   grant. A stray release does not end that one, which would invent a long hold.
+2. A successful release by another client is a hand-over, and ends the holder's grant. Grants made through the same lock
+   object are preferred, then grants of the same process. In two cases the hand-over counts only if the holder never
+   releases: the holder is in a `with` block, or the other client tried to acquire through its own lock object.
+3. A grant that lies within another grant of the same client is nested, and only the outer one is kept. The two may
+   instead be separate jobs of one thread if they use different lock objects, or another client releases the outer one.
+4. A client may have forgotten a grant if it acquires again after the lease expired or another client got the lock. A
+   later surplus release does not end the forgotten grant, since that would invent a long hold.
 5. A renewal shows that the holder is working. Its arguments differ between libraries, so the lease becomes unknown.
 6. `Condition.wait` ends all of the caller's grants and restores them afterwards. A forced release ends them too.
 """
@@ -210,7 +210,7 @@ def _may_be_another_job(grant: _Grant) -> bool:
 
 
 def _effective(call: Call) -> int:
-    """Return when a call changes what its client believes: an acquire when it returns, the others when they start."""
+    """Return the time (ns) at which a call takes effect for its client: an acquire's end, or another call's start."""
     return call.ended if call.ended is not None and call.f in ("acquire", "resume") else call.began
 
 

@@ -124,7 +124,7 @@ class _State:
                 return
 
     def take(self, report: ProgressReport, reason: str) -> None:
-        """Record a progress report from the search. One without a result means that it was aborted for `reason`."""
+        """Record the search's progress on one key. A report without a result leaves the key undecided for `reason`."""
         number, found = report
         if found is None:
             self.give_up(number, reason)

@@ -1,8 +1,8 @@
 """The verifier's model of time: how long a lease lasts within the declared clock error.
 
-A gap between two events may last seconds, which is too coarse for a moment. So event k at time T gets the number T + k,
-and the numbers between two events stand for the nanoseconds of their gap. This preserves the order of events and gives
-every moment a time.
+History positions are too coarse for leases, because seconds may pass between two events. So the verifier uses
+*moments*: the event at position k and time T (ns) is the moment T + k, and the integers between two events are the
+nanoseconds between them. Moments keep the order of events, and each moment corresponds to a time.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ NEVER_BEFORE = -2
 
 
 class Clock:
-    """Converts history positions and times (ns) to one scale, on which an event is its time plus its position."""
+    """Converts history positions and times (ns) to moments. An event's moment is its time plus its position."""
 
     def __init__(self, events: Sequence[Event]) -> None:
         self._times = [event.time for event in events]
         self._numbers = [event.time + place for place, event in enumerate(events)]
 
     def number(self, event: int) -> int:
-        """Return the scale value of the event at this position.
+        """Return the moment (time plus position) of the event at this history position.
 
         The position may be past the last event, for an operation whose outcome was resolved from the nodes' log.
         """
@@ -39,7 +39,7 @@ class Clock:
         return moment - (bisect_right(self._numbers, moment) - 1)
 
     def last(self, time: int) -> int:
-        """Return the largest scale value that corresponds to `time` (ns)."""
+        """Return the latest moment that corresponds to `time` (ns)."""
         return time + bisect_right(self._times, time) - 1
 
     def numbered(self, operations: Sequence[Operation]) -> list[Operation]:
@@ -49,10 +49,11 @@ class Clock:
 
 
 class Lease:
-    """Computes a grant's earliest end from the `operations` on its token, whose positions are on `Clock`'s scale.
+    """Computes when a grant's lease can expire at the earliest, from the `operations` that use its token.
 
-    The last lease counts. A successful renewal replaces the previous lease, no earlier than its invoke; a renewal of
-    unknown outcome may have done so. Any of several concurrent renewals may have been the last.
+    Their `index` and `end` must be moments (`Clock.numbered`). Only the last lease counts. A successful renewal
+    replaces the previous lease, no earlier than its invocation; a renewal of unknown outcome may have done so. Any of
+    several concurrent renewals may have been the last.
     """
 
     def __init__(self, grant: Operation, operations: Sequence[Operation], clock: Clock, clock_error: float) -> None:
@@ -72,7 +73,7 @@ class Lease:
         self._last = [(begins, int(length * (1 - clock_error))) for begins, length in last if length is not None]
 
     def granted_by(self, left: int) -> int:
-        """Return the latest start of the grant that lets its lease expire by `left`, on `Clock`'s scale."""
+        """Return the latest moment at which the grant can have started if its lease expired by the moment `left`."""
         if left >= self._free_from or left >= OPEN:
             return OPEN
         now = self._clock.time(left)
@@ -95,9 +96,9 @@ def leases(operations: Sequence[Operation], clock: Clock, clock_error: float) ->
 
 
 def unreliable(events: Sequence[Event]) -> Iterator[tuple[int, int]]:
-    """Yield the position ranges in which a fault can have made clocks run faster than declared.
+    """Yield the ranges of history positions in which a fault may have made clocks run faster than declared.
 
-    A fault that slows clocks does so only when it is healed and they jump forward.
+    For a fault that slows clocks, the range starts only when it is healed, because the clocks then jump forward.
     """
     for fault in fault_intervals.active(events):
         begins = fault.heals if fault.slow else fault.begins

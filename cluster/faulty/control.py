@@ -50,7 +50,7 @@ class Order(NamedTuple):
     def draws(self, node: str) -> random.Random:
         """Return the random generator for this node and disk fault.
 
-        It is reproducible, because the nemesis draws `slow_ms` from the run's seed.
+        Its seed includes `slow_ms`, which the nemesis derives from the run's seed, so it is reproducible.
         """
         return random.Random(f"{node}/{self.serial}/{self.slow_ms}")
 
@@ -63,7 +63,10 @@ class Order(NamedTuple):
 
 
 class Report(NamedTuple):
-    """The effect of disk fault `serial`: the affected calls, the unsynced bytes, and whether a call is blocked."""
+    """A disk's report on the fault with the number `serial`.
+
+    `hits` counts the file system calls that the fault affected. `waiting` is whether a call is blocked now.
+    """
 
     serial: int = 0
     hits: int = 0

@@ -57,7 +57,10 @@ class Program:
     artefact: Path | None = None
 
     def with_artefact(self, file: Path) -> Program:
-        """Return the program with `file` replacing each path in its command that has the same base name."""
+        """Return a copy of the program that runs the release artefact `file`.
+
+        `file` replaces each path in the command whose base name is the same as its own.
+        """
 
         def quoted(match: re.Match[str]) -> str:
             quote = next((mark for mark in "\"'" if match.string.count(mark, 0, match.start()) % 2), "")
@@ -198,7 +201,10 @@ def _build(program: Program, command: str, say: Callable[[str], object]) -> None
 
 
 def _run(program: Program, field: str, command: str, budget_s: float) -> str:
-    """Return a command's output. It goes to a file, because a build daemon would keep a pipe open."""
+    """Run a shell command from the adapter's YAML `field`, and return its output. Raises venvs.InstallError.
+
+    The output is collected in a file, because a daemon that a build starts would keep a pipe open.
+    """
     where = f"{program.file.name}: `{field}`"
     with tempfile.TemporaryFile() as log:
         process = subprocess.Popen(

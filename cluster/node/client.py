@@ -50,9 +50,9 @@ _decoder = msgspec.msgpack.Decoder(ToClient)
 class Reply(msgspec.Struct, frozen=True):
     """The outcome of a call.
 
-    `token` is the granted token, or the holder that inspect found (None if the key is free). After an acquire with
-    outcome `info` it is the announced grant, which may hold the lock until released. `leader` is the node to try
-    instead.
+    `token` is the token that an acquire was granted, or the holder's token that an inspect found (None if the key is
+    free). If an acquire has the outcome `info`, `token` is a grant that was announced but not confirmed; it may hold
+    the lock until it is released. `leader` is the node to try instead.
     """
 
     type: Literal["ok", "fail", "info"]
@@ -259,7 +259,7 @@ class Client(asyncio.Protocol):
         self._rejected = not self._channel.proved and not self._served
 
     def _on_granted(self, id: int, token: int) -> None:
-        """Acknowledge a grant. If the acquire call has already returned, do not, so that the leader revokes it."""
+        """Acknowledge a grant if its acquire call is still waiting. The leader revokes an unacknowledged grant."""
         if id in self._calls:
             self._tokens[id] = token
             self._transport.write(self._channel.seal(Ack(id, token)))

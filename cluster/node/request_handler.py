@@ -111,7 +111,7 @@ class Read:
 
 
 class Proposed(msgspec.Struct, frozen=True):
-    """Links a tagged request to its log entry."""
+    """The index and term of the log entry that was proposed for the request that its client labelled `tag`."""
 
     index: int
     term: int
@@ -259,7 +259,7 @@ class RequestHandler:
             self._last_request.pop(self._ended.popleft(), None)
 
     def disown(self, now: int, node: str, token: int) -> None:
-        """Release a grant that the client's node, `node`, reports it will never confirm to the client."""
+        """Release the grant `token`, because its client's `node` will never pass the confirmation on."""
         owned = self.owners.by_token.get(token)
         if owned is not None and owned.origin.session.node == node:
             self._clean_up(owned.key, token, now)
@@ -309,8 +309,11 @@ class RequestHandler:
         return proposed
 
     def resign(self) -> list[tuple[Session, Answer]]:
-        """Step down and return answers for the requests that are not in the log. The clients' own nodes resolve the
-        others (`pending_requests`, rule 1)."""
+        """Step down, and return the answers to the requests that have no log entry.
+
+        A request that has an entry is resolved by the node that its client is connected to (`pending_requests`, rule
+        1).
+        """
         for waiter in self._waiters():
             self._answer(waiter.caller, Refused(waiter.caller.id, "leader-changed"))
         for read in self._reads:
@@ -482,7 +485,7 @@ class RequestHandler:
         self._answer(caller, GrantedTo(caller.id, token))
 
     def _take_over_grants(self, now: int) -> None:
-        """Announce again the unconfirmed grants that an earlier leader made to its own clients."""
+        """Announce again each unconfirmed grant that an earlier leader made to a client connected directly to it."""
         for token, owned in list(self.owners.open()):
             if self.holder(owned.key) == token:
                 self._announce(now, Caller(owned.origin.session, owned.origin.id), owned.key, token)
@@ -499,7 +502,10 @@ class RequestHandler:
             self._serve_queue(now, key)
 
     def _node_gone(self, node: str, now: int) -> None:
-        """Drop a silent node's waiters and unacknowledged grants. Its clients are told when it is reachable again."""
+        """Drop the queued acquires and unacknowledged grants of the clients of a node that has stopped responding.
+
+        Those clients get their answers when the node is reachable again.
+        """
         for waiter in [waiter for waiter in self._waiters() if waiter.caller.session.node == node]:
             self._leave_queue(waiter, Refused(waiter.caller.id, "node-silent"))
         for grant in [g for g in self._unacknowledged.values() if g.caller.session.node == node]:

@@ -54,7 +54,7 @@ class Consul(Server):
         return self._get(self.readiness_path)
 
     def _get(self, path: str) -> bytes:
-        """Return a request with the scenario's password as its ACL token."""
+        """Return an HTTP GET request for `path`. The scenario's password, if any, is sent as the ACL token."""
         token = f"X-Consul-Token: {self.access.password}\r\n" if self.access.password else ""
         return f"GET {path} HTTP/1.0\r\n{token}\r\n".encode()
 

@@ -57,8 +57,10 @@ def expected_form(place: str, version: str) -> str | None:
 
 
 def take(system: object, say: Callable[[str], object]) -> None:
-    """Make local nodes run the requested version, or the default one of a server that is not installed.
-    Raises PlaceError."""
+    """Select the server program that local nodes run, installing it if necessary. Raises PlaceError.
+
+    The version is the requested one. If none is requested and the server is not installed, it is the default version.
+    """
     if not isinstance(system, Server) or (wanted := system.version_to_provide()) is None:
         return
     if "/" in wanted:
@@ -83,7 +85,10 @@ def take(system: object, say: Callable[[str], object]) -> None:
 
 
 def take_for_container(system: object, say: Callable[[str], object]) -> conda.Environment | None:
-    """Return the environment that the system's containers must mount, if they need one. Raises PlaceError."""
+    """Install the server from conda-forge if its containers need that. Raises PlaceError.
+
+    Return the conda environment that the containers must mount, or None.
+    """
     if not isinstance(system, Server):
         return None
     has_image = system.packages or getattr(system, "image", None)

@@ -62,7 +62,8 @@ class HeldMessage:
 class Trap:
     """A rule for intercepting the `nth` matching request, or the reply to it.
 
-    A request matches if its label is `label` or starts with the same words.
+    A request matches if its label, such as a command name, starts with the words of `label`, ignoring case. If `label`
+    is None, every request matches.
     """
 
     def __init__(self, label: str | None, nth: int, *, reply: bool) -> None:
@@ -151,7 +152,7 @@ class _Observer:
         return passing
 
     def _answered(self, channel: int | None) -> int | None:
-        """Remove the oldest open request of a channel, and return its index."""
+        """Mark the oldest unanswered request on `channel` as answered, and return its index; None if there is none."""
         for entry in self._open:
             if entry[0] == channel:
                 self._open.remove(entry)

@@ -43,7 +43,7 @@ def write(provider: str | None, folder: Path) -> list[str]:
     root = repository_of(folder) or folder
     provider = (provider or ("gitlab" if (root / WORKFLOWS["gitlab"]).exists() else "github")).lower()
     if provider not in WORKFLOWS:
-        raise UserError(f"new ci: found {provider!r}; expected {' or '.join(WORKFLOWS)}")
+        raise UserError(f"new ci: unknown CI provider {provider!r}; expected {' or '.join(WORKFLOWS)}")
     with contextlib.chdir(root):  # the job resolves adapters from here too
         files, notes = _files(provider, folder)
     try:

@@ -28,7 +28,9 @@ HistoryArgument = Annotated[Path, typer.Argument(metavar="HISTORY", help="A hist
 FormatOption = Annotated[
     str,
     typer.Option(
-        "--format", metavar="NAME", help="auto, jsonl, json, edn, jepsen-log or kv-log. auto detects the format."
+        "--format",
+        metavar="NAME",
+        help="The history's format: auto (detect it), jsonl, json, edn, jepsen-log or kv-log.",
     ),
 ]
 
@@ -80,15 +82,27 @@ def check(
     format: FormatOption = "auto",
     maps: Annotated[
         list[str] | None,
-        typer.Option("--map", metavar="THEIRS=OURS", help="Rename an operation, such as seize=acquire."),
+        typer.Option(
+            "--map",
+            metavar="THEIRS=OURS",
+            help="Map an operation name in the history to Fencepost's, such as seize=acquire.",
+        ),
     ] = None,
     map_errors: Annotated[
         list[str] | None,
-        typer.Option("--map-error", metavar="THEIRS=OURS", help="Rename an error, such as busy=held."),
+        typer.Option(
+            "--map-error",
+            metavar="THEIRS=OURS",
+            help="Map an error name in the history to Fencepost's, such as busy=held.",
+        ),
     ] = None,
     map_fields: Annotated[
         list[str] | None,
-        typer.Option("--map-field", metavar="THEIRS=OURS", help="Rename a field, such as value=key or Input.Kind=f."),
+        typer.Option(
+            "--map-field",
+            metavar="THEIRS=OURS",
+            help="Map a field of the history to Fencepost's, such as value=key or Input.Kind=f.",
+        ),
     ] = None,
     time_unit: Annotated[
         str | None,

@@ -39,7 +39,7 @@ SECTIONS = {
 
 @scenarios_app.callback()
 def scenarios(context: typer.Context, as_json: JsonOption = False) -> None:
-    """List the scenarios if no subcommand is given. Every command that takes a scenario accepts these names."""
+    """List the shipped scenarios if no subcommand is given. Their names work in place of a scenario file."""
     if context.invoked_subcommand is None:
         _list(as_json)
 

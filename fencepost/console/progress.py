@@ -1,7 +1,7 @@
 """Shows a run's progress: a live display on a terminal, otherwise a plain line every few seconds.
 
-Its only inputs are the history's events and the phases that record no event. So it shows what a reader of the history
-would know, and can be tested with a list of events.
+The display is computed from the history's events, so it can be tested with a list of events. Only the start of a phase
+that records no event is passed in separately (`Progress.enter`).
 """
 
 from __future__ import annotations

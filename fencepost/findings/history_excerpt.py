@@ -26,9 +26,10 @@ from fencepost.scenario import ScenarioError
 
 
 def write(run: RunFolder, events: Sequence[Event], told: Explanation, target: RunFolder) -> None:
-    """Write to `target` a part of the history that gives the same explanation as `told`. Raises OSError.
+    """Write an excerpt of the run's history to `target`. Raises OSError.
 
-    If no part does, copy the whole history with the nodes' logs.
+    Checking the excerpt must give the same explanation, `told`, as the whole history. If no excerpt does, copy the
+    whole history and the nodes' logs.
     """
     with contextlib.suppress(HistoryError, ScenarioError, UserError):
         stored = StoredRun.of(run)
@@ -54,7 +55,7 @@ def _candidates(events: Sequence[Event], told: Explanation) -> Iterator[list[Eve
 
 
 def _begun_by(events: Sequence[Event], end_ns: int) -> Iterator[Event]:
-    """Yield events until `end_ns` has passed and every call that was invoked by then has completed."""
+    """Yield the history's prefix that extends past `end_ns` and completes every call invoked by `end_ns`."""
     pending: set[int | str] = set()
     for event in events:
         yield event

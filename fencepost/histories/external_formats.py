@@ -35,7 +35,7 @@ def reading(
     fields: Sequence[str] = (),
     time_unit: str | None = None,
 ) -> Reading:
-    """Build the settings for parsing a history from the options of `fencepost check`. Raises UserError."""
+    """Convert the options of `fencepost check` to the settings for reading a history. Raises UserError."""
     try:
         names = formats.Names(_pairs("--map", maps), _pairs("--map-error", errors), token, key)
         layout = formats.Layout(_pairs("--map-field", fields), time_unit)
@@ -107,9 +107,9 @@ def is_foreign(path: Path, how: Reading) -> bool:
 def check(
     path: Path, how: Reading, claims: Sequence[str], options: checker.Options
 ) -> tuple[checker.Results, Sequence[Event]]:
-    """Check another tool's history. Return the results and the events; with `how.model`, the events are empty.
+    """Check another tool's history, and return the results and the events. Raises HistoryError, UserError.
 
-    Raises HistoryError, UserError.
+    A linearizability check against a model (`--model`) returns no events.
     """
     if how.model is not None:
         return model_search.check(path, how, options), ()

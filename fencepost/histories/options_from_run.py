@@ -18,10 +18,10 @@ from fencepost.scenario import Scenario, ScenarioError, read
 
 
 def with_run_options(request: Request, claims: Sequence[str] | None, *, own_error: bool, settle: bool) -> Request:
-    """Return the request with the history, claims and options of the run directory that it names. Raises UserError.
+    """Return `request` with the history, claims and options of the run directory `request.path`. Raises UserError.
 
-    `claims`, if given, replace the run's. With `own_error`, the request keeps its own clock error. `settle` False
-    ignores the nodes' logs.
+    `claims`, if given, replace the run's claims. With `own_error`, the request's clock error replaces the run's. If
+    `settle` is False, the nodes' logs are not used to resolve operations of unknown outcome.
     """
     folder = RunFolder(request.path)
     scenario, why = _scenario_of(folder), cut_short(folder)

@@ -59,7 +59,7 @@ def unsupported_faults(failed: Collection[str]) -> dict[str, dict[str, str]]:
 
 
 def _lacks(place: str, ability: Capability | None, failed: Collection[str]) -> list[str]:
-    """Return the `failed` checks that make a capability unusable at this place.
+    """Return the failed `fencepost doctor` checks that make a capability unusable at this place.
 
     Simulations and SSH hosts need nothing from this machine.
     """

@@ -24,8 +24,9 @@ class Grant:
     """One client's hold on a lock. Times are in ns since the run began; `index` is the acquire's history index.
 
     The client got the grant at `start`, certainly held it until `in_force_until`, and may have relied on it until
-    `believed`. `end` is `in_force_until` limited to what can be drawn. `released` is the outcome of its last release.
-    Unless the grant is `fenced`, `token` only identifies it. `red` marks a grant that is part of a violation.
+    `believed`. `end` is `in_force_until` clipped for drawing. `released` is the outcome of the grant's last release.
+    `token` is a fencing token if `fenced` is true, and otherwise just an identifier. `red` marks a grant that is part
+    of a violation.
     """
 
     key: str

@@ -141,7 +141,7 @@ def _ip(item: Item) -> str:
 
 
 def _resolved(address: str) -> str:
-    """Resolve a host's name to the IP address that the other hosts will use."""
+    """Resolve a host name to the IP address at which the other SSH hosts will reach that host."""
     try:
         found = socket.getaddrinfo(address, None, type=socket.SOCK_STREAM)
     except OSError:

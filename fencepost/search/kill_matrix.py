@@ -1,10 +1,10 @@
 """The kill matrix: which mutants the simulation detects, by which claim, and how quickly.
 
-A *hunt* runs a mutant in the scenarios aimed at its bug, seed after seed, until a claim is violated. Hunts are repeated
-from different seeds and medians are reported. For bugs that show in a small cluster, state exploration adds the
-shortest trace.
+A mutant is lockd with a planted bug. A search (a *hunt* in the stored results) runs the scenarios written for that bug
+with successive seeds until a claim is violated. Searches are repeated from different seeds, and medians are reported.
+For bugs that show in a small cluster, model checking adds the shortest violating trace.
 
-This takes a long time, so each finished hunt is saved and an interrupted matrix can be resumed.
+This takes a long time, so each finished search is saved and an interrupted matrix can be resumed.
 """
 
 from __future__ import annotations
@@ -146,9 +146,9 @@ def scenarios_for(mutant: str) -> list[Scenario]:
 
 
 def first_seed(mutant: str, number: int) -> int:
-    """Return the seed at which a search for the mutant starts, given the offset `number`.
+    """Return the first seed of a search for the mutant: `number`, if the mutant has scenarios written for it.
 
-    If no scenario is aimed at the mutant, the seed is in the range that gives short variants, which run fastest.
+    Otherwise add `SHORT_FROM`, because seeds from there on generate short scenario variants, which run fastest.
     """
     return number if mutant in TARGETED_SCENARIOS else SHORT_FROM + number
 
@@ -279,7 +279,7 @@ class Row:
 
 
 def rows(known: Iterable[Row], seeds: int, repeats: int, engine: Engine) -> Generator[Row]:
-    """Run the searches and model checks that the `known` rows still lack, and yield a row after each result.
+    """Run the searches and model checks that are missing from the `known` rows. Yield each row when it is updated.
 
     Every mutant is searched once before any is searched again.
     """

@@ -69,9 +69,10 @@ class Trials:
     clock: Callable[[], float] = time.monotonic
 
     def shrink(self, shrinker: Shrinker, scenario: Scenario) -> SimulatedRun:
-        """Measure the failure rate, then shrink. The shrinker's `try_out` must be `attempt`.
+        """Measure how often the scenario fails, then shrink it and return the smallest failing run.
 
-        Raises NothingToShrinkError, UserError, KeyboardInterrupt.
+        `shrinker` must run its candidates with `self.attempt`. Raises NothingToShrinkError, UserError,
+        KeyboardInterrupt.
         """
         runs = self._sample(replace(scenario, coverage=scenario.waived_coverage()), least=1)
         violated = [claim for run in runs for claim in run.violated if shrinker.claim in (None, claim)]
@@ -91,8 +92,8 @@ class Trials:
     def confirm(self, accepted: Sequence[SimulatedRun]) -> tuple[SimulatedRun, str]:
         """Return the smallest of a shrinker's results that still reproduces, and its failure rate in words.
 
-        `accepted` starts with the original, which was measured at the start. After a result that does not reproduce,
-        the one halfway back to the original is tried.
+        `accepted` lists the results from the original, whose rate is already known, to the smallest. The smallest is
+        tried first. If a result does not reproduce, the next one tried is halfway between it and the original.
         """
         position = last = len(accepted) - 1
         while position > 0:

@@ -95,7 +95,7 @@ def collect(paths: Sequence[Path], seed: int = 0, *, network: str | None = None)
 
 
 def title(paths: Sequence[Path]) -> str:
-    """Return the name of the suite formed by these files and directories."""
+    """Return a suite's name: that of its suite file or single path, or "scenarios" if there are several paths."""
     if len(paths) != 1:
         return "scenarios"
     (path,) = map(shipped.resolve, paths)

@@ -15,7 +15,7 @@ from fencepost.store import layout
 
 
 def split(entry: Entry, store: Path) -> list[Entry]:
-    """Return one entry per failure if the entry is a failed `fencepost test`; otherwise just the entry."""
+    """Split the suite entry of a failed `fencepost test` into one entry per failure. Return any other as `[entry]`."""
     if entry.status is not Status.VIOLATION or entry.folder is None or (test := result.read(entry.folder)) is None:
         return [entry]
     rest = Entry(entry.file, entry.name, Status.VIOLATION)
@@ -34,7 +34,10 @@ def split(entry: Entry, store: Path) -> list[Entry]:
 
 
 def _with_run(entry: Entry, failure: Failure, test: Path, store: Path) -> Entry:
-    """Copy the run of a test's failure into the store, where findings and journals look for runs."""
+    """Copy the run directory of a failed test case into the store, and return `entry` with that run's results.
+
+    Findings and suite journals look for runs only in the store.
+    """
     if failure.folder is None:
         return entry
     run = layout.create(store, entry.name, link=False)

@@ -42,9 +42,9 @@ class Call:
         return self
 
     def continued(self, succeeded: Callable[[Any], object]) -> Call:
-        """Reopen this acquire because `with` is entering the object that it returned.
+        """Continue recording this acquire call when a `with` statement enters the object that the call returned.
 
-        Some locks start waiting only at that point.
+        In `with lock.acquire():`, some libraries start to wait for the lock only in `__enter__`.
         """
         self.end("info")
         self._fields, self._succeeded = "", succeeded
@@ -73,8 +73,8 @@ class Call:
 def attempt(function: Callable[[], T], default: T) -> T:
     """Call user-supplied code and return its result, or `default` if it raises.
 
-    The code is called again after an exception. If the exception does not recur, it came from a signal handler and is
-    propagated.
+    An exception may come from a signal handler rather than from the code. To tell, the code is called a second time. If
+    it does not raise the same type of exception again, the exception is propagated.
     """
     try:
         return function()

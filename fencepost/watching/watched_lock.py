@@ -75,7 +75,7 @@ class _Watcher:
             self._subject += f',"lease_s":{seconds}' if 0 <= seconds < float("inf") else ""
 
     def attribute(self, watched: Any, name: str, value: Any) -> Any:
-        """Return an attribute of the lock for the program: wrapped if it is a method to record, otherwise `value`."""
+        """Return `value`, the lock's attribute `name`. If it is a method whose calls are recorded, wrap it first."""
         if name in ("__copy__", "__deepcopy__"):
             return lambda *memo: self._again(value(*memo))
         kind = _KINDS.get(name) or self._other_kind(name, value)
@@ -100,7 +100,10 @@ class _Watcher:
         return WAIT if name in ("wait", "wait_for") and hasattr(self._lock, "notify") else OTHER
 
     def _wrapper(self, watched: Any, kind: str, name: str, method: Any, acquire: Call | None = None) -> Any:
-        """Return the function that calls and records `method`. With `acquire`, it completes that earlier call."""
+        """Return a function that calls `method` and records the call.
+
+        If `acquire` is given, the call is recorded as the continuation of that earlier call.
+        """
         succeeded = self._granted if name == "acquire" else _always if name in _EXITS else _not_false
         finish = functools.partial(self._finish, watched, name)
 
@@ -149,7 +152,10 @@ class _Watcher:
         return self._handle(watched, call, result, finish) if name == "acquire" and _is_handle(result) else result
 
     def _handle(self, watched: Any, call: Call, handle: Any, finish: Callable[[Call, Any], Any]) -> Any:
-        """Return a proxy for what `acquire` returned: `with lock.acquire():` holds the lock from entry to exit."""
+        """Return a recording proxy for `handle`, the object that `acquire` returned.
+
+        In `with lock.acquire():`, the lock counts as held from the entry of the block to its exit.
+        """
 
         def attribute(_: Any, name: str, value: Any) -> Any:
             if name == "__await__":
@@ -169,7 +175,7 @@ class _Watcher:
         return proxy(handle, attribute)
 
     def _called(self, watched: Any, method: Any, /, *args: Any, **named: Any) -> Any:
-        """Call the lock, as a decorator or as in `with lock(timeout=3):`."""
+        """Forward a call of the lock object itself: as a decorator (`@lock`), or as in `with lock(timeout=3):`."""
         if len(args) == 1 and not named and _is_function(args[0]):
             return method(self._holding(args[0]))
         result = method(*args, **named)
@@ -179,7 +185,7 @@ class _Watcher:
         return result
 
     def _holding(self, function: Callable[..., Any]) -> Callable[..., Any]:
-        """Wrap a function that the lock decorates, to record that the lock is held while it runs.
+        """Wrap a function decorated with `@lock`, to record that the lock is held while the function runs.
 
         No lease is recorded, because its start cannot be observed.
         """

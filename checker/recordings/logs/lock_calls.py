@@ -1,15 +1,18 @@
 """Turns the matched lines of a log into acquires and releases, claiming no more than the lines show.
 
-1. A timestamp is an interval as wide as its resolution. A hold has begun by the end of its `granted` interval, and
-   lasts at least until the start of its last `holds` or its `releases` interval.
-2. A `released` line is logged after the fact, so the release may have been `late_ns` earlier.
-3. A lease starts some time after the client asked. Without an `asks` line only its latest end is known.
-4. A holder that is granted the lock again continues its hold, unless its lease was over or another client came between.
-   If as many releases as grants follow, the grants were nested and the last release counts. Two threads
-   under one name look the same, so this is a doubt unless the lock is declared reentrant.
-5. A holder that is refused the lock after another client was granted it has lost it at an unknown time.
+`asks`, `granted`, `holds`, `releases` and `released` are the events of the field map. A *doubt* is a sign that the log
+may have been misread; it turns a `valid` verdict into `unknown`.
+
+1. A timestamp is an interval as wide as its resolution. A hold has begun by the end of its `granted` interval. It
+   lasts at least until the start of the interval of its last `holds` line or of its `releases` line.
+2. A `released` line is logged afterwards, so the release may have happened up to `late_ns` earlier.
+3. A lease starts some time after the client's request. Without an `asks` line, only its latest possible end is known.
+4. A holder that is granted the lock again continues its hold, unless its lease had expired or another client was
+   granted the lock in between. If as many releases as grants follow, the grants were nested and the last release
+   counts. Two threads that log under one name look the same, so this is a doubt unless the lock is declared reentrant.
+5. If a holder is refused the lock after another client's grant, the holder has lost the lock at an unknown time.
 6. A hold without a release ends with its lease, as after a crash. That is an assumption, so it gets a warning. It is a
-   doubt if the holder wrote about the lock after the next grant in a line that no rule matches, as a failed release is.
+   doubt if, after the next grant, the holder logged an unmatched line about the lock, such as a failed release.
 """
 
 from __future__ import annotations
@@ -250,7 +253,10 @@ def _heartbeats(lines: Sequence[Line]) -> list[Rule]:
 
 
 def _with_keys(lines: Sequence[Line], doubts: dict[str, str]) -> Sequence[Line]:
-    """Give each line that names no lock the only one that its process holds, or else the only one in the log."""
+    """Fill in the key of each line that names no lock, and return the lines that have a key.
+
+    The key is the only lock that the line's process holds or, if it holds none, the only lock in the log.
+    """
     keys = {line.key for line in lines}
     if NO_KEY not in keys:
         return lines
@@ -316,7 +322,11 @@ def recording_of(
 
 
 def _unmatched_releases(expired: Sequence[_Hold], mentions: Mentions) -> Iterator[str]:
-    """Yield a doubt for each hold whose client mentioned a lock after the next grant, before its own next event."""
+    """Yield a doubt for each expired hold that may have ended with a release that no rule matches.
+
+    The sign is an unmatched line about locks that the holder logged after another client's grant, and before its own
+    next matched line.
+    """
     for hold in expired:
         assert hold.overtaken is not None
         own = mentions.get(hold.granted.client[:2], ())

@@ -60,7 +60,7 @@ def read(paths: Sequence[Path], meaning: FieldMap) -> Recording:
     matcher = _Matcher(meaning)
     files = {path: matcher.read(path) for path in dict.fromkeys(paths)}
     if not any(rule.matched for rule in matcher.rules if rule.event in (GRANTED, HOLDS)):
-        raise HistoryError(f"no line matches `granted` in its field {meaning.event!r}{matcher.examples()}")
+        raise HistoryError(f"no log line matches a `granted` rule in the field {meaning.event!r}{matcher.examples()}")
     warnings = [f"{path}: no line matches a rule" for path, lines in files.items() if not lines]
     warnings += matcher.warnings()
     warnings += _set_times(list(filter(None, files.values())), meaning)
@@ -170,7 +170,7 @@ class _Matcher:
         return process if meaning.host is None else sys.intern(str(value(meaning.host))), process
 
     def _mention(self, fields: Fields, where: str) -> None:
-        """Keep an unmatched line that speaks of locks, or names the one that its process acquired last."""
+        """Remember an unmatched line if it mentions locks in general, or the key that its process last acquired."""
         meaning, value = self._meaning, partial(_value, fields)
         writer, text = self._writer(value), value(meaning.event) or ""
         granted = self._granted.get(writer)
@@ -183,7 +183,10 @@ class _Matcher:
                 self._mentions.append((writer, timestamps.parse(time, meaning.time_format), text[:120], where))
 
     def mentions(self) -> Mentions:
-        """Return the unmatched lines about locks of processes that held one. Call it after the times are set."""
+        """Return the lines that mention locks but match no rule, by (host, process). Call it after `_set_times`.
+
+        Processes that were never granted a lock are left out.
+        """
         zone = self._meaning.timezone or UTC
         found: dict[tuple[str, str], list[Mention]] = {}
         for writer, stamp, text, where in self._mentions:
@@ -211,7 +214,8 @@ class _Matcher:
     def doubts(self) -> Iterator[str]:
         """Yield a warning for each rule that matched no line.
 
-        If another rule for the same event matched, it warns only where the unused one could hide a holder.
+        There is no warning if another rule for the same event matched, except for `granted` and `holds`: a wrong rule
+        for those could hide a holder.
         """
         seen = {rule.event for rule in self.rules if rule.matched} - {GRANTED, HOLDS}
         for rule in self.rules:
@@ -240,7 +244,10 @@ def _lease_s(text: str) -> float:
 
 
 def _set_times(files: Sequence[_Stamped], meaning: FieldMap) -> list[str]:
-    """Set each line's time, completing timestamps from their neighbours. Return warnings about what was guessed."""
+    """Set each line's time, and return warnings about what was guessed.
+
+    A timestamp that lacks its year or date takes it from the previous line, another file's timestamp, or today.
+    """
     anchor = next((stamp.moment for lines in files for stamp, _ in lines if stamp.missing is None), None)
     warnings: dict[str, str] = {}
     for lines in files:
@@ -258,9 +265,9 @@ def _set_times(files: Sequence[_Stamped], meaning: FieldMap) -> list[str]:
 
 
 def _drop_repeated_hours(files: dict[Path, _Stamped], zone: tzinfo | None) -> list[int]:
-    """Remove lines whose local time occurs twice, and return their times in order.
+    """Remove the lines logged in the hour that repeats when daylight saving time ends. Return their times, sorted.
 
-    Without a zone, raise HistoryError where a file looks as if it ran through such an hour.
+    If `zone` is None, remove nothing, but raise HistoryError if a file's timestamps appear to repeat such an hour.
     """
     gaps: list[int] = []
     for path, lines in files.items():
@@ -279,7 +286,10 @@ def _drop_repeated_hours(files: dict[Path, _Stamped], zone: tzinfo | None) -> li
 
 
 def _may_end_summer(stamp: timestamps.Timestamp, line: Line) -> bool:
-    """Return whether a time without a zone is in the early hours of a Sunday in autumn, in either hemisphere."""
+    """Return whether a timestamp has no zone and could be at the end of daylight saving time.
+
+    That is early on a Sunday in autumn, in either hemisphere.
+    """
     moment = datetime.fromtimestamp(line.time // NANOSECONDS, UTC)
     early_on_sunday = moment.isoweekday() == 7 and moment.hour in (1, 2, 3)
     return stamp.moment.tzinfo is None and early_on_sunday and moment.month in (4, 10, 11)

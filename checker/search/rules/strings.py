@@ -1,12 +1,13 @@
 """Decides linearizability of a string with put and append, where each read reveals the order of the appends.
 
-If no written piece is a prefix of another, a string splits into pieces in only one way. The first piece is the put that
-it grew from, and the rest are appends. All reads of one reign (`checker.search.rules.value_periods`) are therefore
-prefixes of the longest, whose pieces are the reign's versions.
+A *piece* is a value that was put or appended. If no piece is a prefix of another, a string splits into pieces in only
+one way: first the put that it started from, then the appends. All reads between two puts (a *reign* in
+`checker.search.rules.value_periods`) are therefore prefixes of the longest of them, and each of its pieces begins a
+new version of the string.
 
-A piece that was written more than once, as happens when clients keep their own counters, may come from any of its
-writers. Reads alone show most violations, so those writers are ignored at first. Then each such piece is tried alone,
-which leaves few assignments, and finally all of them together.
+Several calls may write the same piece, as happens when clients keep their own counters. Most violations show in the
+reads alone, so the first pass ignores those calls. The second pass tries the possible writers of each repeated piece
+separately, which rules out most assignments. The last pass tries the combinations of those that remain.
 """
 
 from __future__ import annotations
@@ -30,9 +31,10 @@ SHOWN_MAX = 40
 
 @dataclass(slots=True)
 class _Growth:
-    """The reads of a string between two puts, and the put and appended values (`pieces`) in the longest read.
+    """The reads of a string between one put and the next.
 
-    `root` is the put that they start from; None at the start of the history.
+    `root` is the first of the two puts, or None at the start of the history. `pieces` is the longest read, split into
+    the values that were put and appended.
     """
 
     root: Call | None
@@ -94,7 +96,7 @@ class _Texts:
     def decide(self, reads: Sequence[Call]) -> bool | Contradiction | None:
         """Return True if the reads are linearizable, a contradiction if they are not, or None if undecided.
 
-        The first pieces in `grown_from_empty` are taken as appends to the empty string.
+        If a read starts with a value in `grown_from_empty`, that value counts as appended to the empty string, not put.
         """
         if any(len(_puts(calls)) > 1 for calls in self._writers.values()):
             return None
@@ -164,9 +166,9 @@ class _Texts:
         return None
 
     def _judge_all(self) -> bool | Contradiction | None:
-        """Try every way to attribute repeated values to their writers. Return True if the reads fit one of them.
+        """Return True if the reads are linearizable, a contradiction if they are not, or None if undecided.
 
-        Otherwise return a contradiction, or None if this cannot be decided.
+        If several calls wrote the same value, try each of them as the source of that value.
         """
         known: dict[Place, Call] = {}
         unseen: list[Call] = []
@@ -210,7 +212,7 @@ class _Texts:
         return any(growth.root is put for growth in self._grown)
 
     def _ways(self, piece: str) -> Iterator[tuple[dict[Place, Call], list[Call]]]:
-        """Yield each way to match a repeated substring's occurrences to its appends, with the unmatched appends."""
+        """Yield each assignment of append calls to the occurrences of `piece` in the reads, and the calls left over."""
         appends = [call for call in self._writers[piece] if call.f == "append"]
         places = self._places[piece]
         for chosen in permutations(appends, len(places)):

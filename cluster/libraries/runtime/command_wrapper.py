@@ -1,7 +1,8 @@
-"""Speaks the line protocol for a command that runs another command under a lock, such as `flock`.
+"""Adapts a lock command, such as `flock`, to the line protocol that clients speak with the harness.
 
-The lock is held while the inner command runs. That is a script which talks to this process through named pipes, since
-lock commands need not pass on their descriptors.
+A lock command holds the lock while it runs an inner command. Here the inner command is a script that reports the grant
+and then waits for the release. It talks to this process through named pipes, because a lock command may not pass its
+file descriptors on.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ class Attempt:
         self._process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=sys.stderr, stderr=self._errors)
 
     def acquire(self) -> bool:
-        """Wait for the lock command, send the harness its answer, and return whether the lock was granted."""
+        """Wait until the lock command acquires or fails. Reply to the harness, and return whether it acquired."""
         limited = "{wait_" in self._options.command
         deadline = math.inf if limited else time.monotonic() + max(self._wait_s, WAIT_S_MIN)
         gave_up = False
@@ -95,7 +96,7 @@ class Attempt:
         reply("yes" if code == 0 else f"error exit code {code}: {errors}")
 
     def _finish(self) -> tuple[int, str]:
-        """End the command inside the lock, even if it starts only now.
+        """Tell the inner script to exit, even if it has not started yet, and wait for the lock command to end.
 
         Return the lock command's exit code and the last line of its stderr.
         """

@@ -106,7 +106,7 @@ class Agent:
         server.close()
 
     async def _choose_filter(self) -> None:
-        """Install the first filter that the kernel accepts. Raises AgentError if there is none."""
+        """Install the first packet filter that the kernel accepts. Raises AgentError if there is none."""
         refusals = []
         for candidate in self._filters:
             try:

@@ -90,10 +90,10 @@ def limits(wanted: Limits) -> dict[str, Any]:
 
 
 def granted(config: Mapping[str, Any], memory_bytes: int | None = None) -> Limits:
-    """Return the non-default limits in a Docker `HostConfig`.
+    """Return the CPU and memory limits in a Docker `HostConfig`, with None for each that is default or not enforced.
 
-    `memory_bytes`, the limit as the kernel reports it, takes precedence. An engine that cannot enforce a limit, as is
-    common for rootless ones, reports 0.
+    Docker reports 0 for a limit that it cannot enforce, as is common when rootless. `memory_bytes` is the memory limit
+    that the kernel reports; if given, it replaces Docker's value.
     """
     usual = limits(Limits())
     quota, memory = config["CpuQuota"], config["Memory"]

@@ -1,4 +1,4 @@
-"""Save the logs of a run's containers and remove them when the harness dies.
+"""Cleans up when the harness dies: saves the logs of the run's containers, then removes the containers.
 
 Run as `python -m cluster.places.docker.reaper MARK RUN FOLDER`, by `cluster.places.processes.reaper.Reaper`.
 """

@@ -92,7 +92,7 @@ class Host:
     async def start_piped(self, *argv: str, mounts: bool = False, **options: Any) -> PipedProcess:
         """Start a process on the host, with streams to its stdin and stdout. Raises OSError.
 
-        With `mounts`, it may mount file systems.
+        With `mounts`, the process has the privilege to mount file systems.
         """
         start = self._popen_privileged if mounts else self._popen
         return await PipedProcess.start(partial(self.do, start, argv), **options)
@@ -147,8 +147,11 @@ class Host:
 
 
 class Hosts(Mapping[str, Host]):
-    """A run's hosts, by name. Each has a directory whose `tmp` becomes its /tmp. `others` adds names and addresses to
-    /etc/hosts. Methods raise HostError."""
+    """A run's virtual hosts, by name. Methods raise HostError.
+
+    Each host has a directory, whose subdirectory `tmp` is mounted as the host's /tmp. `others` has additional names and
+    addresses for /etc/hosts.
+    """
 
     def __init__(self, others: Mapping[str, str] = MappingProxyType({})) -> None:
         self._others = others

@@ -89,7 +89,7 @@ class SimDisk:
         return sum(len(write.data) for write in self._unsynced)
 
     def read(self) -> bytes:
-        """Return the log file's bytes, with the minimum of trailing zeros."""
+        """Return the log file's bytes, followed by `TRAILING_ZEROS` zeros unless it is empty or was truncated."""
         self._encode_pending()
         return bytes(self._image) + bytes(0 if self._truncated or not self._image else TRAILING_ZEROS)
 

@@ -66,7 +66,7 @@ class KnownKeys(paramiko.MissingHostKeyPolicy):
                     "certificates are not supported"
                 )
             raise PlaceError(
-                f"the host key of {self._host} {why} ({fingerprint(shown)}). If it is the host's, add this line to"
+                f"the host key of {self._host} {why} ({fingerprint(shown)}). If you trust it, add this line to"
                 f" {self._host.known_hosts}, or accept keys of new hosts with --accept-new-host-keys:\n{entry}"
             )
         add(self._host.known_hosts, entry)
@@ -97,8 +97,11 @@ def private(path: Path) -> tuple[paramiko.PKey | None, str]:
 
 
 def _held(path: Path) -> paramiko.PKey | None:
-    """Return the agent's key for this file, which contains the public key unencrypted. Trying all of the agent's keys
-    could exceed the server's limit on attempts."""
+    """Return the SSH agent's copy of the private key in `path`, or None.
+
+    The key is recognized by its public part, which the file stores unencrypted. Trying all of the agent's keys instead
+    could exceed the server's limit on login attempts.
+    """
     try:
         content = base64.b64decode(b"".join(path.read_bytes().splitlines()[1:-1]))
     except binascii.Error:  # an older format without the public key

@@ -96,7 +96,7 @@ def test_what_is_missing_is_named(log: Path) -> None:
     ):
         exit_code(log)
     log.write_text(line(1, "hello") + line(2, "lock released"))
-    with pytest.raises(HistoryError, match=r"`granted` in its field 'msg'; unmatched lines have 'hello'"):
+    with pytest.raises(HistoryError, match=r"`granted` rule in the field 'msg'; unmatched lines have 'hello'"):
         exit_code(log)
     log.write_text(line(1, "lock acquired", ts="yesterday"))
     with pytest.raises(HistoryError, match="cannot read 'yesterday' as a time"):

@@ -1,4 +1,4 @@
-"""kazoo's lock on ZooKeeper. It ends with the client's session, and its sequence number is the fencing token."""
+"""kazoo's lock on ZooKeeper, released when the session ends. The znode's sequence number is the fencing token."""
 
 import functools
 

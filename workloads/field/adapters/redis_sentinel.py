@@ -25,6 +25,6 @@ class RedisSentinel:
 
 
 class Trusting(RedisSentinel):
-    """Assumes that the lock survives a failover, which Redis does not promise."""
+    """The same lock, declared to survive a failover. Redis does not promise that."""
 
     promises = {"survives": ["restart", "failover", "minority"]}

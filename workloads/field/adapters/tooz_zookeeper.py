@@ -1,4 +1,4 @@
-"""tooz's lock on ZooKeeper. It ends with the client's session."""
+"""tooz's lock on ZooKeeper. The lock is released when the client's session ends."""
 
 import math
 
