@@ -259,7 +259,10 @@ def granted(history: History) -> list[Operation]:
 
 
 def _token_missing(claim: str, grants: list[Operation], narrator: FindingBuilder, *, promised: bool) -> ClaimResult:
-    """Return the result of a token claim when `grants` lack a token that was promised or that other grants have."""
+    """Return the result of a claim that needs fencing tokens, when `grants` have none.
+
+    It is invalid if the claim is `fencing` and tokens were `promised`, and otherwise unknown.
+    """
     verdict = Verdict.INVALID if promised and claim == "fencing" else Verdict.UNKNOWN
     headline = f"{len(grants)} grants carry no fencing token; the first is on key {grants[0].key!r}"
     data = {"kind": "no-token", "grants": len(grants)}

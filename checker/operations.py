@@ -195,10 +195,10 @@ def _notice(process: int, event: Event) -> Operation:
 
 
 def _check_nameless(invokes: Sequence[Event], operations: Sequence[Operation]) -> None:
-    """Raise HistoryError if one of `invokes`, which carry no token, should have carried one.
+    """Raise HistoryError if one of these `invokes`, none of which has a token, needs one.
 
-    A token is not required if the key has a grant without a token, or if the key has no grant and another key has one
-    without a token.
+    No token is needed on a key that was granted without a token at least once. On a key that was never granted, none is
+    needed if any other key was granted without one.
     """
     granted = {True: set[str](), False: set[str]()}
     for operation in operations:
@@ -225,7 +225,7 @@ def check_named(event: Event) -> None:
 
 
 def reuse_warning(processes: Sequence[int]) -> str:
-    """Return the warning about processes that made further calls after an `info`. They must be sorted by number."""
+    """Return a warning that these `processes`, given in ascending order, made further calls after an `info`."""
     some = ", ".join(map(str, processes[:5]))
     who = "1 process" if len(processes) == 1 else f"{len(processes)} processes"
     return (

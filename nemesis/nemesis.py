@@ -115,7 +115,9 @@ class Nemesis:
 
     def resolved(self) -> tuple[FaultSpec, ...]:
         """Return the injected faults as specs for replay, with explicit targets or cuts and their actual times.
-        Faults that wait for a signal or a message stay as planned: a recorded time would miss it.
+
+        Faults that are triggered by an event or a network message keep their trigger, because it will occur at a
+        different time in the replay.
         """
         kept = {
             one.id: replace(one.spec, at_ns=one.start_ns, every_ns=None) if one.spec.every_ns else one.spec
@@ -169,7 +171,7 @@ class Nemesis:
         return True
 
     async def _last(self, spec: FaultSpec, fault: Fault) -> None:
-        """Wait for the end of a fault whose duration counts from when it took effect."""
+        """Wait until a fault that has just taken effect should end: after its duration, or at an `until` event."""
         if spec.fault in DROPS:
             return
         injector = self._injectors[spec.fault]

@@ -1,7 +1,8 @@
-"""The final phase, after every fault is healed: each key must be available again.
+"""The final phase of a run, which checks that each key is available again after all faults are healed.
 
-Each key gets one acquire that waits long enough to outlast any lease, and its release. Another thread then inspects the
-key, through another node if there is one. A lease that never expires, or a ghost grant, makes the acquire fail.
+One thread acquires each key, waiting long enough to outlast any lease, and releases it. Another thread then inspects
+the key, through another node if there is one. The acquire fails if a lease never expires, or if the service keeps a
+grant that no client knows it holds.
 """
 
 from __future__ import annotations
@@ -56,7 +57,10 @@ def per_thread_steps(steps: Sequence[tuple[int, Step]]) -> Generator:
 
 @dataclass(frozen=True, slots=True)
 class _Final:
-    """A client that makes the call `first` on one key, with bounded retries, and releases any lock that it gets."""
+    """A final-phase client that makes one call, `first`, on `key`.
+
+    It retries a limited number of times, and releases the lock if the call acquires it.
+    """
 
     key: str
     first: Step

@@ -87,7 +87,10 @@ def _swept(sweep: Sweep, operations: Sequence[Operation]) -> Witness:
 def witness(
     token_evidence: Sequence[TokenEvidence], operations: Sequence[Operation], ended: PartialLinearization
 ) -> Witness:
-    """Convert a linearization of one key to hold intervals. `ended` is the last step of `checker.lock.sweep`."""
+    """Return the intervals in which one key was held in the linearization that `checker.lock.sweep` found.
+
+    `ended` is the final state of that search, which links back to the earlier states.
+    """
     unknown = [one.invoke.index for one in operations if one.f == "acquire" and one.outcome == "info"]
     way: list[PartialLinearization] = []
     reach = ended.before

@@ -1,7 +1,7 @@
-"""What each fault of a run can have done, and to which clients and servers.
+"""Estimates which clients and servers each fault of a run can have affected, when, and how severely.
 
-This module knows the fault kinds and nothing about promises. `checker.claims.exemptions` decides what follows for a
-lock. A kind that is not listed here, such as a plugin's, is taken to interrupt its targets and close their connections.
+Whether that exempts a lock from a claim is decided in `checker.claims.exemptions`. A fault kind that is not listed
+here, such as a plugin's, is assumed to interrupt its targets and close their connections.
 """
 
 from __future__ import annotations
@@ -137,9 +137,9 @@ class Impacts:
         return self._no_majority_without(one.nodes)
 
     def _joint_losses(self, one: Impact, outages: Sequence[Impact]) -> Iterator[Impact]:
-        """Yield the periods in which overlapping outages left the cluster without a quorum.
+        """Yield the periods in which the minority outage `one` and other `outages` together left no quorum.
 
-        These are the outage `one`, which affects only a minority, and those `outages` that are at least as severe.
+        Only outages that are at least as severe as `one` count.
         """
         others = [other for other in outages if other.lag >= one.lag and other.start <= one.end]
         for start in sorted({max(one.start, other.start) for other in others}):

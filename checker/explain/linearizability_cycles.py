@@ -1,23 +1,23 @@
 """Explains a linearizability violation as a shortest cycle in the precedence graph of a few operations.
 
-The nodes are the moments at which a token's interval is entered and exited, and the two ends of each operation. An edge
-means "comes before", for one of these reasons:
+The nodes are the start (`enter`) and end (`exit`) of each token's grant, and the start and end of each operation. An
+edge means "comes before", for one of these reasons:
 
 * An operation begins before it ends, and ends before every operation that begins later.
 * Tokens are held in order: `enter 5`, `exit 5`, `enter 7`, ...
 * `acquire ok 5` contains `enter 5`, and `release 5` contains `exit 5`. An operation that saw 5 held ended after `enter
   5` and began before `exit 5`.
-* An observation forces an exit: if a state that it contradicts was entered before it began, that state must be exited
-  before it ends. Such an edge depends on the path that proves the entry, which becomes part of the explanation.
+* If the lock was in some state before an operation began, and the operation's result contradicts that state, the state
+  ended before the operation did. The path that proves when the state began becomes part of the explanation.
 
-Every edge is strict, so any cycle is a contradiction. Operations of unknown outcome bound nothing and have no nodes.
-But an unknown acquire may explain why the lock was seen held, or who was granted a token, so an edge that denies this
-is drawn only if no unknown acquire had begun by then.
+Every edge is strict, so any cycle is a contradiction. Operations of unknown outcome have no nodes. But an acquire of
+unknown outcome may explain why the lock was seen held, or who was granted a token. An edge that rules out such an
+explanation is therefore added only if no such acquire had begun by then.
 
-There may therefore be no cycle if the contradiction depends on the number of unknown acquires. The cycle then runs
-through the moment that the sweep could not place, with a *counted* edge: however the unknown acquires are assigned,
-this moment precedes that event. The verifier (`checker.verifier.cycles`) repeats the count for such an edge, and finds
-all other edges in the history.
+As a result there may be no cycle when the violation is that there are too few such acquires. A *counted* edge is then
+added for the grant start or end that `checker.lock.sweep` could not place. It states that this start or end precedes a
+given event, whichever of those acquires succeeded. The verifier (`checker.verifier.cycles`) repeats the count for such
+an edge, and finds all other edges in the history.
 
 This graph would be far too slow for a whole history. It covers only the window that a finding cites.
 """
@@ -106,11 +106,12 @@ class Edge(msgspec.Struct, frozen=True):
 
 
 class Window(msgspec.Struct, frozen=True):
-    """A few operations of one key, in invocation order, with their context.
+    """The few operations on one key that a violation involves, in invocation order, with their context.
 
-    `tokens` are all shown tokens from their smallest to their largest. `starts` and `ends`: the key has no smaller, or
-    no larger, token. `unknown` has the invoke positions of all the key's unknown acquires. `owned` are the tokens of
-    successful acquires. `timed` has the leases, if they must be honoured.
+    `tokens` lists the key's observed tokens within the range that these operations mention. `starts` means that the key
+    has no smaller token, and `ends` that it has no larger one. `unknown` has the invoke positions of all the key's
+    acquires of unknown outcome. `owned` has the tokens that successful acquires returned. `timed` has the leases, if
+    they must be honoured.
     """
 
     operations: Sequence[Operation]
@@ -123,7 +124,7 @@ class Window(msgspec.Struct, frozen=True):
 
 
 def window_of(refusal: Refusal, operations: Sequence[Operation], timed: TimedOperations | None = None) -> Window:
-    """Return the `operations` that explain a violation, with the tokens and unknown acquires around them."""
+    """Return the `Window` of these `operations`, adding the key's nearby tokens and its acquires of unknown outcome."""
     tokens = [evidence.token for evidence in refusal.token_evidence]
     named = [operation.token for operation in operations if operation.token is not None]
     first, last = bisect_left(tokens, min(named, default=0)), bisect_right(tokens, max(named, default=0))
@@ -137,8 +138,8 @@ def window_of(refusal: Refusal, operations: Sequence[Operation], timed: TimedOpe
 def build(windows: Sequence[Window]) -> nx.DiGraph[Node]:
     """Return the precedence graph of the operations in `windows`, which has one window per key.
 
-    Several keys must share one token order. Their graph may omit tokens, so every pair of grant starts and ends gets a
-    direct edge.
+    Pass several windows only if tokens increase across their keys. Such a graph may omit tokens, so each start or end
+    of a grant then gets a direct edge to every later one.
     """
     import networkx as nx  # slow to load
 
@@ -216,7 +217,7 @@ def shows_token(operation: Operation) -> bool:
 
 
 def _bound(operation: Operation, add: Add) -> None:
-    """Add the edges that order an operation against the start and the end of the grant that it shows."""
+    """Add the edges between an operation and the start and end of the grant that it acquired, released or saw."""
     token, index = operation.token, operation.invoke.index
     if not shows_token(operation) or token is None:
         return
@@ -234,9 +235,9 @@ def _bound(operation: Operation, add: Add) -> None:
 
 
 def _force(graph: nx.DiGraph[Node], window: Window, add: Add) -> bool:
-    """Add an edge wherever an observation forces a lock state to end. Return whether any was added.
+    """Add an edge from the end of a lock state to the end of each later operation whose result contradicts that state.
 
-    This repeats until no edge is new. The last free interval ends at NEVER.
+    Repeat until no edge is new, and return whether any was added. The free period after the last grant ends at NEVER.
     """
     moments = _moments(window)
     intervals: list[tuple[Node | None, Node]] = list(pairwise(moments))

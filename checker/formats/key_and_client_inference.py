@@ -34,10 +34,12 @@ def has_keyed_values(records: Sequence[Record]) -> bool:
 def with_locks_in_values(
     records: Sequence[Record], names: Names, *, tokens: bool
 ) -> tuple[Sequence[Record], list[str]]:
-    """Move each lock's name from `value` to `key`, where acquires and releases carry one.
+    """Return the records with `key` set to the lock's name where another field holds it, and warnings about guesses.
 
-    The value could also name the client, and reading that as a key would hide every overlap. So it is taken for the
-    lock only if two clients use the same one. With `tokens`, a number is no name unless the token stands beside it.
+    The name may be in one of `_LOCK_FIELDS` or in `value`. But `value` could also name the client, and giving each
+    client its own key would hide every overlap. Differing values are therefore read as lock names only if two clients
+    use the same one. If `tokens` are expected, integer values are read as names only if the token is in a separate
+    field.
     """
     own = [one for one in records if one.process is not None]
     invokes = [one for one in own if one.type == "invoke"]
@@ -85,7 +87,10 @@ def _keyed(records: Sequence[Record], key_of: Callable[[Record], Any]) -> list[R
 
 
 def _is_shared(records: Sequence[Record]) -> bool:
-    """Return whether two clients use one value. After an `info`, a new process may be the same client."""
+    """Return whether two different clients invoke operations with the same `value`.
+
+    A process that ended with an `info` is not counted, because its client continues under a new process number.
+    """
     users: dict[Any, Any] = {}
     retired = set()
     for one in records:
@@ -123,7 +128,10 @@ def with_clients(records: Sequence[Record]) -> Sequence[Record]:
 
 
 def _threads(clients: Mapping[Any, Any]) -> int:
-    """Return the concurrency, which Jepsen adds to a process's number after an `info`; 0 if unknown."""
+    """Infer the test's number of threads from its process numbers; return 0 if that is not possible.
+
+    After an `info`, Jepsen gives a client a new process number by adding the number of threads.
+    """
     if not all(isinstance(process, int) for process in clients):
         return 0
     first: dict[Any, int] = {}

@@ -7,13 +7,15 @@
 An alarm is never false: the events so far are contradictory, whatever follows. It may come a few hundred events late,
 or not at all. The check of the complete history gives the final verdict and the explanation.
 
-`fencing`, `resource` and `mutual-exclusion` examine each completion. `linearizable` periodically sweeps each key from
-its last *settled* moment. (Across keys that share a token order, it detects only a token shown on two keys, or one
-granted after a larger one was shown.) A moment is settled once it certainly precedes the invoke of every open
-operation: no future completion can bound it (its window would begin later), force it (it would end later) or put
-another token before it. The sweep resumes there and forgets what concerns only settled moments, so memory and time
-depend on the concurrency, not on the length of the run. Open operations count as having an unknown outcome, which can
-only make the check more lenient.
+`fencing`, `resource` and `mutual-exclusion` are checked at each completion. `linearizable` is checked periodically for
+each key, by the algorithm of `checker.lock.sweep`. Across keys that share a token order, it detects only a token that
+appears on two keys, or one that is granted after a larger one was observed.
+
+The start or end of a grant is *settled* once it certainly precedes the invoke of every open operation. Operations that
+complete later began after it, so they cannot constrain it or put another token before it. Each check resumes from the
+last settled point and discards what concerns only earlier ones. Memory and time therefore depend on the concurrency,
+not on the length of the run. Open operations count as having an unknown outcome, which can only make the check more
+lenient.
 """
 
 from __future__ import annotations
@@ -117,7 +119,10 @@ class Monitor:
         return None if self._locks[operation.key].completed(operation) else "linearizable"
 
     def _out_of_order(self, proof: Operation) -> bool:
-        """Return whether the token was also shown on another key, or was granted after a larger one was shown."""
+        """Return whether this operation's token violates the token order shared by all keys.
+
+        It does if it also appeared on another key, or was granted after a larger token had been observed.
+        """
         assert proof.token is not None
         if self._key_of.setdefault(proof.token, proof.key) != proof.key:
             return True
@@ -137,8 +142,8 @@ class Monitor:
 class Lock:
     """The incremental linearizability check of one key.
 
-    `floor` is the last token that no future operation can affect, and `front` has the partial linearizations up to the
-    end of its grant.
+    Grants up to the token `floor` are final: no future operation can affect them. `front` has the possible
+    linearizations up to the end of that grant, from which the next check resumes.
     """
 
     front: Frontier | None = None
@@ -153,7 +158,7 @@ class Lock:
         self.open[invoke.index] = invoke
 
     def closed(self, operation: Operation) -> None:
-        """Forget a completed operation that says nothing about the lock."""
+        """Stop tracking an open operation whose result gives no information about the lock's state."""
         del self.open[operation.index]
 
     def completed(self, operation: Operation) -> bool:

@@ -1,11 +1,11 @@
-"""Derives from the operations on a key when each grant was in force, as its client was told.
+"""Derives from the operations on a key the intervals in which each client believed that it held the lock.
 
-A client gives a lock up when it invokes a release, unless the answer says that nothing happened, and when it learns
-that the lock is lost. A client that crashed may have done so right after its last answer.
+A client stops holding the lock when it invokes a release, unless the reply says that the release had no effect. It also
+stops when it learns that the lock is lost. A client that crashed may have stopped right after its last reply.
 
-A second acquire that is not granted changes nothing, and neither does another thread's failed release. A second
-acquire that is granted is nested: its `Hold` takes over from the outer one and lasts until both are given up. So the
-holds of one owner never overlap.
+A holder's failed second acquire changes nothing, and neither does another thread's failed release. A successful second
+acquire is reentrant: the outer `Hold` ends there, and the inner one lasts until both are released. So the holds of one
+owner never overlap.
 """
 
 from __future__ import annotations
@@ -30,9 +30,12 @@ def _never(_: Operation) -> Moment:
 class LeaseTerms(msgspec.Struct, frozen=True):
     """The rules for how long an unreleased grant must last.
 
-    It lasts for its lease, within `clock_error`, or forever if the lock is `endless`. `ends` returns the first moment
-    at which a fault may have ended a grant. A grant that is never released outlasts an acquire nested in it only before
-    the position `nests_until`; later its client is taken to have abandoned it.
+    It lasts for its lease, within `clock_error`, or forever if `endless` is set. `ends` returns the first moment at
+    which a fault may have ended a grant.
+
+    A client may acquire a key again and never release its first grant. Before the history position `nests_until`, that
+    counts as a reentrant acquire, and the first grant stays in force. From there on, the first grant counts as
+    abandoned.
     """
 
     clock_error: float = 0.0
@@ -42,7 +45,7 @@ class LeaseTerms(msgspec.Struct, frozen=True):
 
 
 def by_token(operations: Sequence[Operation], terms: LeaseTerms) -> tuple[list[Hold], bool]:
-    """Return a key's grants in token order, and whether real time allows that order."""
+    """Return a key's grants sorted by token, and whether their times are consistent with that order."""
     shown: dict[int, int] = {}
     granted: dict[int, int] = {}
     moves: dict[int, list[Operation]] = {}
@@ -93,9 +96,10 @@ def by_time(operations: Sequence[Operation], terms: LeaseTerms) -> list[Hold]:
 def calls_by_grant(
     operations: Sequence[Operation], functions: Collection[str] = ("release", "renew", LOST)
 ) -> dict[int, list[Operation]]:
-    """Return the calls about each grant, by the position of its acquire.
+    """Map the position of each successful acquire to the calls, such as releases and renewals, that use its grant.
 
-    A call names its grant by handle or token. Otherwise it means the innermost grant of its process.
+    A call identifies its grant by handle or token. A call with neither uses the most recent grant that its process
+    still holds or, if there is none, the last one that it held.
     """
     named: dict[tuple[str, Any], list[Operation]] = {}
     found: dict[int, list[Operation]] = {}
@@ -130,7 +134,10 @@ def calls_by_grant(
 
 
 def reentries(operations: Sequence[Operation]) -> set[int]:
-    """Return the positions of the nested acquires that repeat the token of a grant which their owner releases later."""
+    """Return the history positions of the reentrant acquires.
+
+    Such an acquire returns a token that its thread already holds, and completes before that outer grant is released.
+    """
     grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok" and one.token is not None]
     if len({one.token for one in grants}) == len(grants):
         return set()
@@ -152,7 +159,10 @@ def _names(token: int | None, value: dict[str, Any] | None) -> list[tuple[str, A
 def _holds(
     operations: Sequence[Operation], used: Callable[[Operation], Sequence[Operation]], terms: LeaseTerms
 ) -> dict[int, Hold]:
-    """Return the hold of each successful acquire, by its index in `operations`. `used` returns a grant's calls."""
+    """Map the index in `operations` of each successful acquire to the period in which its client held the lock.
+
+    `used(acquire)` returns the calls that use that acquire's grant, such as its renewals and its release.
+    """
     holds: dict[int, Hold] = {}
     latest: dict[tuple[object, ...], int] = {}
     for place, grant in enumerate(operations):
@@ -190,9 +200,9 @@ def _bare_token(grant: Operation) -> bool:
 
 
 def _inside(outer: Hold, inner: Hold) -> Hold:
-    """Return the `inner` grant of a reentrant acquire, extended until the `outer` grant ends.
+    """Return the hold `inner` of a reentrant acquire, extended to the end of the enclosing hold `outer`.
 
-    An upgrade from a read lock to a write lock is not extended.
+    A write lock acquired inside a read lock is not extended.
     """
     until = outer.over(outer.asked)
     if until <= inner.given_up or (outer.shared and not inner.shared):

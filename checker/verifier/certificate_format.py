@@ -40,11 +40,11 @@ class Settled(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Witness(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """The intervals in which a key was held, as columns of equal length.
+    """The intervals in which a key was held, as parallel lists with one item per grant.
 
-    A token is None if it was never observed, and an exit is None if the hold never ended. `enter` and `exit` are gaps:
-    gap g follows event g. `acquire` has the invoke positions of the granted acquires. For proofs about leases,
-    `entered_ns` and `left_ns` have the times of the moments.
+    `token` is None if no client observed it. The grant starts just after the event at position `enter`, and ends just
+    after the event at `exit` (None: never). `acquire` is the position of the invoke that received the grant. Proofs
+    about leases also give the start and end times, `entered_ns` and `left_ns`.
     """
 
     token: list[int | None]
@@ -86,10 +86,11 @@ class Proof(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class Certificate(msgspec.Struct, forbid_unknown_fields=True):
-    """The proofs of a check's verdicts, bound to one history.
+    """The proofs of a check's verdicts on one history.
 
-    `history` and `seal` are hexadecimal SHA-256 digests, of the history file and of this object with an empty seal.
-    `settled` has outcomes that the history lacks. `unproved` gives the reason for each checked claim without a proof.
+    `history` is the SHA-256 digest of the history file, in hexadecimal. `seal` is the digest of this certificate,
+    computed with `seal` empty. `settled` has the outcomes that were unknown to clients and taken from the nodes' logs.
+    `unproved` gives the reason for each checked claim that has no proof.
     """
 
     format: str

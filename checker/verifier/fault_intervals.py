@@ -9,9 +9,10 @@ from checker.history import NEMESIS, OPEN, Event
 
 
 class FaultInterval(NamedTuple):
-    """A fault's period, in history positions; `ends` is OPEN if it was never healed.
+    """The history positions between which a fault was active; `ends` is OPEN if it was never healed.
 
-    `breaks` names the assumptions that it violates. `slow`: it only slows clocks, which are corrected from `heals` on.
+    `breaks` names the lock's assumptions that the fault violates. `slow` means that it only slows lease clocks. `heals`
+    is the position at which healing began.
     """
 
     begins: int
@@ -40,7 +41,10 @@ def active(events: Sequence[Event], *, attempts: bool = False) -> Iterator[Fault
 
 
 def _slow(value: dict[str, Any]) -> bool:
-    """Return whether the fault only slows the lease clock. That clock is monotonic, so a step back pauses it."""
+    """Return whether the fault only slows a node's lease clock.
+
+    A backward jump counts too: the clock is monotonic, so the jump pauses it.
+    """
     match value.get("detail"):
         case {"strobe": _}:
             return False

@@ -1,11 +1,12 @@
-"""Verifies proofs about `leases`: no grant ended before its lease could expire, and none outlived it by too much.
+"""Verifies proofs about the claim `leases`: no grant ended before its lease could expire, or lasted too long after it.
 
-The absence of early losses is proved by a witness like that of `linearizable`, with a time in nanoseconds for each
-moment such that every lease is honoured. An early loss is proved by a cycle with `lease` edges. A lease during which a
-fault exceeded the declared clock error proves nothing.
-
-A late expiry is proved by two operations: the grant, and one that shows it held too long after the latest possible end
-of its lease. One pass confirms that there is none.
+- No grant ended early: the proof gives each grant a start and an end time (ns) that honour every lease. It is otherwise
+  like the witness for `linearizable`.
+- A grant ended early: the proof is a cycle of precedence edges that includes `lease` edges. It may not rely on a lease
+  during which a fault exceeded the declared clock error.
+- A grant expired late: the proof is its acquire, and an operation that saw it held too long after the latest possible
+  end of its lease.
+- No grant expired late: the verifier checks this itself, in one pass over the history.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ def verify(history: History, promises: Promises, proof: Proof) -> None:
 
 
 def _last(name: str, held: Witness, history: History, kept: Mapping[int, Sequence[Lease]]) -> None:
-    """Raise Rejected unless the hold intervals `held` have valid, ordered times that honour every lease."""
+    """Raise Rejected unless the times in the witness `held` match the history, are in order, and cut no lease short."""
     if not len(held.token) == len(held.entered_ns) == len(held.left_ns):
         raise Rejected(f"key {name!r}: the witness lacks a time for the start or end of a grant")
     events, last = history.events, len(history.events) - 1
@@ -87,7 +88,10 @@ def _lost(history: History, recorded: Sequence[Operation], clock_error: float, p
 def _trusted(
     operations: Sequence[Operation], kept: Mapping[int, Sequence[Lease]], broken: Sequence[tuple[int, int]]
 ) -> Iterator[int]:
-    """Yield the tokens in `kept` for which no clock fault (`broken`) lay between their grant and the next token."""
+    """Yield the tokens whose leases (in `kept`) were not affected by a clock fault.
+
+    A lease is affected if a period in `broken` overlaps the time from its acquire until the next token was observed.
+    """
     shown: dict[int, int] = {}
     for one in operations:
         if shows_token(one) and one.token is not None:

@@ -1,12 +1,14 @@
 """Verifies verdicts on `mutual-exclusion`: whether the grants of a key can have been in force one at a time.
 
-It works backwards. The last grant began as late as possible, just before it was shown. Its predecessor had to end by
-then, and so began at least a lease earlier, and so on. A grant that would have to begin before it was requested is a
-contradiction. Tokens give the order. If they are inconsistent, all orders count: a grant may be deferred to an earlier
-place if its lease can have expired before it was shown.
+It builds a schedule backwards in time. The last grant starts as late as possible, just before a client first observed
+it. The previous grant must have ended by then, so unless it was given up, it started at least one lease earlier, and so
+on. If a grant would have to start before it was requested, no schedule exists.
 
-A violation is proved by the few grants that admit no such schedule. The last of them may be represented by any
-operation that shows it.
+Tokens give the order of the grants. If the tokens are inconsistent, every order is considered: a grant may also be
+placed earlier, provided that its lease can have expired before it was observed.
+
+The proof of a violation cites a few acquires whose grants have no such schedule. For the last grant, it may instead
+cite any operation that observed its token.
 """
 
 from __future__ import annotations
@@ -28,7 +30,11 @@ UNPROVABLE = "mutual exclusion cannot be proved for histories with nested acquir
 
 
 class Grant(NamedTuple):
-    """One grant, with its times on the scale of `lease_timing`. `lease` is None if no lease was promised."""
+    """One grant of a key. Times are on the scale of `lease_timing.Clock`.
+
+    `asked` is when it was requested, `shown` when a client observed it, and `given_up` when its holder stopped relying
+    on it. `lease` is None if no lease was promised.
+    """
 
     token: int | None
     asked: int
@@ -37,9 +43,9 @@ class Grant(NamedTuple):
     lease: Lease | None
 
     def granted_by(self, left: int) -> int:
-        """Return the latest time at which this grant can have started, given that the next one started at `left`.
+        """Return the latest time at which this grant can have started if the next grant started at time `left`.
 
-        Both times are on the scale of `Clock`.
+        Both times are on the scale of `lease_timing.Clock`.
         """
         latest = min(left, self.shown - 1)
         if self.lease is None or left >= self.given_up:
@@ -156,9 +162,10 @@ def _in_any_order(grants: Sequence[Grant]) -> bool:
 
 
 def _put_in(ways: Mapping[frozenset[int], int], ordered: Sequence[Grant]) -> dict[frozenset[int], int]:
-    """Extend the partial schedules `ways` with every way to insert some of the deferred grants at this point.
+    """Return the partial schedules `ways`, plus all that result from prepending deferred grants to them.
 
-    `ways` maps each set of grants that are still deferred to the latest moment of its schedule.
+    Schedules are built backwards in time. Each maps the grants still to be placed (indexes into `ordered`) to the
+    latest time at which the grants already placed can begin.
     """
     found: dict[frozenset[int], int] = {}
     waiting = list(ways.items())

@@ -1,8 +1,12 @@
-"""An independent implementation of the sweep, without explanations, that accounts for acquires of unknown outcome.
+"""The verifier's own linearizability check for locks: an independent implementation of `checker.lock.sweep`.
 
-`checker.lock.sweep` shows why this decides a history. For each moment at which a token's interval is entered or exited,
-it finds the latest possible gap for each number of unknown acquires used so far. `count` extends this to moments that
-are linked by a common token order or by leases: an early moment makes others earlier, until a fixed point is reached.
+That module explains why the algorithm is correct. This one gives no explanations of violations. It visits the start and
+the end of each grant in token order, and finds the latest *gap* (position between two events) in which each can lie. An
+acquire of unknown outcome can account for a grant that no client received, so there is one such gap for each number of
+these acquires used so far.
+
+`count` adds the constraints of leases and of a token order shared by several keys. Moving one start or end earlier can
+then move others earlier, so it repeats until nothing changes.
 """
 
 from __future__ import annotations
@@ -29,9 +33,10 @@ BEFORE_ALL = -1
 
 
 class Lock:
-    """The constraints of one key. `latest` and `earliest` bound each grant's start and end by its own operations.
+    """The constraints on when each grant of one key can start and end.
 
-    `dense`: tokens are consecutive. `leases` are the leases to honour, by token.
+    `earliest` and `latest` are the bounds that follow from the operations with the grant's token. `dense` means that
+    tokens are consecutive. `leases` has the leases to honour, by token.
     """
 
     def __init__(
@@ -115,10 +120,11 @@ class Lock:
         return used < len(self.unknown) and self.unknown[used] <= end
 
     def _free(self, ways: Mapping[int, int], limit: int) -> dict[int, int]:
-        """Return the latest ends of a period in which the lock is free, given its starts in `ways`.
+        """Return the latest history positions until which the lock can stay free, at most `limit`.
 
-        Both map the number of unknown acquires used to a history position. Any number of unobserved grants may
-        interrupt the period.
+        `ways` has the positions at which it became free. It and the result are keyed by how many acquires of unknown
+        outcome are assumed to have succeeded. Any number of grants that no client observed may interrupt the free
+        period.
         """
         found: dict[int, int] = {}
         entries = dict(ways)
@@ -134,7 +140,10 @@ class Lock:
         return found
 
     def _numbered_before(self, first: int, limit: int) -> dict[int, int]:
-        """Map each count of unobserved grants before token `first` to the latest position of that token's grant."""
+        """Return the latest history positions at which `first`, the first observed token, can have been granted.
+
+        The result is keyed by the number of unobserved grants before it, whose tokens are consecutive.
+        """
         found: dict[int, int] = {}
         for count in range(len(self.unknown) + 1):
             gap = BEFORE_ALL
@@ -149,9 +158,9 @@ class Lock:
         return found
 
     def _numbered_after(self, ways: Mapping[int, int]) -> dict[int, int]:
-        """Return how late the final free period can end, by number of unknown-outcome acquires used.
+        """Return the latest positions until which the lock can stay free after its last observed grant.
 
-        Unobserved grants after the last observed one take consecutive tokens.
+        Like `_free`, but for consecutive tokens: each further, unobserved grant takes the next token.
         """
         found: dict[int, int] = {}
         for before, entered in ways.items():
@@ -167,9 +176,10 @@ class Lock:
 
 
 def _without_gaps(tokens: Sequence[int], unknown: int) -> Iterator[int]:
-    """Yield the observed tokens and the numbers between them.
+    """Yield the observed `tokens` and the missing numbers between them, in order.
 
-    Filling stops at one more than the number of unknown-outcome acquires, which already proves a violation.
+    Each missing token needs one of the `unknown` acquires of unknown outcome to explain it. At most `unknown` + 1 are
+    yielded, because that many already prove a violation.
     """
     left = unknown + 1
     for one, other in pairwise(tokens):
@@ -202,9 +212,10 @@ def count(
     latest: Bounds = NO_BOUNDS,
     earliest: Bounds = NO_BOUNDS,
 ) -> dict[str, list[PositionBounds]]:
-    """Return the latest positions of each key's grant starts and ends, stopping at the first key that has none.
+    """Return, by key, the latest history positions at which each grant can start and end.
 
-    `one_order`: tokens increase across all keys. `latest` and `earliest` are additional bounds.
+    Stop at the first key with a start or end that fits nowhere. `one_order` means that tokens increase across all keys.
+    `latest` and `earliest` further restrict the positions.
     """
     tops = {name: dict(lock.latest) for name, lock in locks.items()}
     floors = {name: dict(lock.earliest) for name, lock in locks.items()}

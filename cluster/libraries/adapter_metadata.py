@@ -40,9 +40,9 @@ class NoSuchAdapterError(UnknownNameError):
 class Adapter:
     """The description of an adapter, the code that connects a lock library to the harness.
 
-    `name` is the scenario's name for the adapter, and `root` the directory that holds its module. `can` lists its
-    calls. `makes_locks` marks a function that takes no wait limit, and `may_have_more` a class with a base in another
-    file, whose methods are not visible here.
+    `name` is the scenario's name for the adapter, and `root` the directory that holds its module. `can` lists the calls
+    that it supports. `makes_locks` means that the adapter is a function without a `wait_s` parameter, so its acquires
+    cannot time out. `may_have_more` means that its class inherits from one in another file, so `can` may be incomplete.
     """
 
     name: str

@@ -109,7 +109,7 @@ class Channel:
         return self._opens and self._secret is not None and self._out is None
 
     def allow(self, limit: int) -> None:
-        """From now on accept frames of up to `limit` bytes."""
+        """Set the maximum size of incoming frames to `limit` bytes."""
         self._frames.limit = limit
 
     def receive(self, data: bytes) -> Iterator[bytes]:

@@ -362,9 +362,9 @@ class Core:
     # ---- leadership
 
     def _follow_role(self) -> None:
-        """Create or drop the request handler to match the Raft role.
+        """Create the request handler when this node becomes leader, and drop it when it steps down.
 
-        In a new term, also finish the earlier requests whose outcome the log will not identify.
+        When the term changes, also finish the pending requests whose outcome cannot be learned from the log.
         """
         term, leads = self.raft.term, self.raft.role is LEADER
         if self.handler is not None and (not leads or self._handler_term != term):

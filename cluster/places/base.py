@@ -37,8 +37,8 @@ class ProcessState(StrEnum):
 class Capability(StrEnum):
     """A kind of fault that a place supports. A scenario that needs a missing one is rejected before it starts.
 
-    A place with a capability after PAUSE implements the protocol named next to it. Some capabilities also need a system
-    feature (see `usable`).
+    CUT_LINKS, KILL and PAUSE need only the methods of `Place`. For the others, the comment names the additional
+    protocol that the place must implement. Some capabilities also need a system feature (see `usable`).
     """
 
     CUT_LINKS = "cut-links"
@@ -98,7 +98,7 @@ def usable(capabilities: Collection[Capability], system: System) -> frozenset[Ca
 
 
 def lacking(capabilities: Collection[Capability], system: System) -> Mapping[Capability, Feature]:
-    """Return the capabilities that do not work with this system, each with the missing feature."""
+    """Map each of a place's `capabilities` that `system` cannot use to the system feature that it would need."""
     offered = features(system)
     if Capability.MOUNT_DISKS in capabilities and Feature.DATA in offered:
         offered |= {Feature.DISK}

@@ -123,7 +123,10 @@ def systemd(sudo: bool, root: bool) -> str:
 
 
 def unit_command(run: str, whose: str) -> list[str]:
-    """Return the command prefix that runs a program in the run's systemd unit. `whose` is "system" or "user"."""
+    """Return the command prefix that starts a program in the systemd unit of the test run `run`.
+
+    `whose` selects the systemd manager: "system" or "user".
+    """
     names = ["--unit=" + unit(run), "--description=Agent and node of Fencepost's run " + run]
     return ["systemd-run", "--" + whose, "--scope", "--quiet", "--collect", *names]
 
@@ -232,7 +235,10 @@ def end(run: str) -> list[str]:
 
 
 def end_unit(run: str) -> list[str]:
-    """Kill the run's systemd unit, including processes that nothing else identifies. Return the failures."""
+    """Kill all processes in the run's systemd unit, and return a message for each failure.
+
+    This also reaches processes that cannot be recognised by their environment or their parent.
+    """
     if not os.path.isdir("/run/systemd/system"):
         return []
     whose = "--system" if os.geteuid() == 0 else "--user"

@@ -72,8 +72,11 @@ MAIN_PORT = "main"
 
 @dataclass(frozen=True, slots=True)
 class Port:
-    """An additional port: its listening address, its address on each peer, and its advertised address if that
-    differs."""
+    """A port that a node uses besides its main one.
+
+    The node binds `listen`, and reaches the same port of the other nodes at `peers`. `advertise` is the address that
+    the others use for this node, if it differs from `listen`.
+    """
 
     listen: Address
     peers: Mapping[str, Address]

@@ -49,7 +49,7 @@ def uv(arguments: Sequence[str | Path], failure: str, stdin: str = "", extra: Ma
             check=False,
         )
     except subprocess.TimeoutExpired as problem:
-        raise InstallError(f"{failure} within {INSTALL_BUDGET_S:g} s") from problem
+        raise InstallError(f"{failure}: uv did not finish within {INSTALL_BUDGET_S:g} s") from problem
     if done.returncode != 0:
         lines = [line.strip() for line in (done.stderr or done.stdout).splitlines() if line.strip()]
         raise InstallError("\n  ".join([f"{failure}:", *lines[-_ERROR_LINES_MAX:]]))

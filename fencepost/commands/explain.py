@@ -54,7 +54,7 @@ def explain(
         make_console(as_json).print(f"{run}: {what}", markup=False)
         raise Finished(Exit.VALID)
     if number > len(violations):
-        raise UserError(f"--finding: found {number}; expected at most {len(violations)}")
+        raise UserError(f"--finding: found {number}; expected at most {len(violations)}, the number of violations")
     found = violations[number - 1]
     explanation = story.explain_finding(
         *found, events, clock_error_of(RunFolder.context_of(run)), log.read(RunFolder.context_of(run).wire)
@@ -92,7 +92,7 @@ def _failure(
         )
         raise Finished(Exit.VALID)
     if number > len(failures):
-        raise UserError(f"--finding: found {number}; expected at most {len(failures)}")
+        raise UserError(f"--finding: found {number}; expected at most {len(failures)}, the number of failures")
     failure = failures[number - 1]
     if failure.folder is None:
         make_console(as_json).print(escape_controls(f"{failure.title}: {failure.message}"), markup=False)

@@ -52,10 +52,12 @@ def explore(
 ) -> None:
     """Check lockd's invariants in every state of a small cluster.
 
-    The search is bounded and breadth-first, so a violation comes with its shortest trace. Bounds are sizes (nodes,
-    clients, and in_flight, the messages on one link) and event counts per run (timeouts, crashes, losses, beats,
-    requests, leases, gone, patience); reads, wait and slow_disks are 0 or 1. Exits with 1 if an invariant is violated.
-    Ctrl-C prints the partial result and exits with 2.
+    The search is bounded and breadth-first, so a violation comes with its shortest trace. Exits with 1 if an invariant
+    is violated. Ctrl-C prints the partial result and exits with 2.
+
+    Size bounds: nodes, clients, in_flight (messages on one link). Bounds on the events in a trace: timeouts (of
+    elections), crashes, losses (of messages), beats (heartbeats), requests, leases (expiries), gone (client
+    disconnections), patience (wait timeouts). Switches, 0 or 1: reads, wait (acquires queue), slow_disks.
     """
     if mutant is not None:
         known_mutant(mutant)

@@ -115,7 +115,7 @@ def mutants_matrix(
     out: Annotated[
         Path, typer.Option("--out", metavar="FILE", help="The Markdown table. Its data is written beside it as JSON.")
     ] = Path("docs/kill-matrix.md"),
-    resume: Annotated[bool, typer.Option("--resume", help="Continue from the data already saved beside FILE.")] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="Continue from the JSON data saved beside --out.")] = False,
 ) -> None:
     """Search for every mutant, and tabulate which claim detects it.
 

@@ -30,7 +30,7 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class SuiteRunCounts:
-    """A finding's counts in one suite run: `runs` could have shown it, and `seen` of them did.
+    """How often a finding occurred in one suite run: in `seen` of the `runs` runs that could have shown it.
 
     `version` and `revision` identify the code under test, and `suite` names the suite run's journal.
     """
@@ -102,9 +102,9 @@ class Finding:
 
     @property
     def rate(self) -> float:
-        """The fraction of runs that showed the finding, up to its last occurrence.
+        """The fraction of runs that showed the finding, counting suite runs up to the last one that showed it.
 
-        One is added to the number of runs, so that a small sample does not overestimate the rate.
+        The denominator is increased by one, so that a small sample does not overestimate the rate.
         """
         until = self.nights[: self.nights.index(self.last_seen) + 1]
         return sum(night.seen for night in until) / (sum(night.runs for night in until) + 1)

@@ -67,7 +67,10 @@ def check(path: Path, how: Reading, options: checker.Options) -> checker.Results
 
 
 def _with_fence(record: Record, names: Names) -> Record:
-    """Return a successful record with its token as the value `{"fence": token}`, which the fenced models expect."""
+    """Return the record with its token moved into the value `{"fence": token}`, as the fencing-token models expect.
+
+    Only successful operations that have a token are changed.
+    """
     token = names.token_of(record.value)
     if token is None or names.token in record.fields:
         token = names.token_beside(record)

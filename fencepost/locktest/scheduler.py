@@ -47,7 +47,7 @@ UNCLEAR_REPEATS_MAX = 24
 
 @dataclass(slots=True)
 class Findings:
-    """The state of a `fencepost test` in progress: its finished runs, traced requests and violations by cause."""
+    """The progress of a `fencepost test`: its finished runs, the recorded requests, and the violations by cause."""
 
     planned: int = 0
     #: How many cases matched the selection. Traces run whether they match or not.

@@ -71,7 +71,10 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """An interval on the timeline. `step` and `ends` are the numbers of the steps for its start and end."""
+    """An interval on the timeline.
+
+    Its start is marked with the number of the explanation's step `step`, and its end with that of step `ends`.
+    """
 
     kind: Kind
     start: int

@@ -29,8 +29,8 @@ class Entry:
     """One run of a suite, or the reason why it did not run.
 
     `results` is the run's `results.json`. `disturbed` is whether a fault took effect, or None if none was planned.
-    `planted` is whether the scenario expects a violation. `known` has the IDs of the violation's findings if they do
-    not fail the suite, because they are accepted or not new.
+    `planted` is whether the scenario expects a violation. `known` is set if the run's violations do not fail the suite,
+    because all their findings are accepted or not new; it lists the IDs of those findings.
     """
 
     file: Path
@@ -60,7 +60,7 @@ class Entry:
 
     @property
     def caveats(self) -> tuple[str, ...]:
-        """The limits of the verdict: exempted cases, skipped faults, exceptions, and claims with nothing to judge."""
+        """What qualifies the verdict: exempted violations, skipped faults, library exceptions and vacuous claims."""
         return caveats(self.results)
 
     def to_dict(self) -> dict[str, Any]:

@@ -58,7 +58,7 @@ class Gaps:
             self._runs[kind] += 1
 
     def below_floor(self) -> list[str]:
-        """Return a line with the cause for each coverage minimum that every run of a lock missed."""
+        """Return one line for each coverage minimum that no run of a lock reached, naming the lock and the cause."""
         return [f"{subject}: {cause}" for subject, missed in self._always_missed.items() for cause in missed.values()]
 
     def caveats(self) -> dict[str, int]:

@@ -4,8 +4,8 @@ A candidate is a simpler scenario: fewer or shorter faults, fewer nodes, clients
 is accepted if it violates the same claim. Each candidate is tried with the last failing seed and a few others, since
 any seed that reproduces the bug will do. The simulation is deterministic, so an accepted candidate always fails.
 
-1. The faults are made explicit (node, start, duration), and the run is cut where the finding ends.
-2. Faults on the node that was leader are retargeted at `leader`, so that they still apply if another node leads.
+1. The faults are made explicit (node, start, duration), and the run is ended just after the violation.
+2. A fault that hit the leader gets the target `leader` instead of a node name, so that it follows the leadership.
    Snapshots are made frequent, so that a bug that needs one does not need thousands of operations.
 3. The workload is made explicit as a list of steps.
 4. The passes repeat until none helps. They remove parts of the lists of faults and steps, halves first and then single
@@ -86,7 +86,10 @@ class FailedCandidates:
         self._known.setdefault(_frame(one), []).append((len(one.seeds), frozenset(one.scenario.nemesis), steps))
 
     def covers(self, one: Attempt) -> bool:
-        """Return whether a candidate with all these faults and steps already passed, with at least as many seeds."""
+        """Return whether this candidate can be skipped.
+
+        It can if one with a superset of its faults and steps showed no violation with at least as many seeds.
+        """
         faults, steps = frozenset(one.scenario.nemesis), frozenset(one.scenario.workload.steps or ())
         return any(
             len(one.seeds) <= seeds and faults <= others and steps <= more

@@ -157,7 +157,10 @@ def shorter_faults(run: SimulatedRun) -> Iterator[Scenario]:
 
 
 def named_faults(run: SimulatedRun) -> Iterator[Scenario]:
-    """Retarget faults that hit the current leader at `leader`, so that they still apply if another node leads."""
+    """Yield the scenario with the target `leader` in place of the node name, for each fault that hit the leader.
+
+    These faults then still hit the leader if another node is elected.
+    """
     faults = []
     for fault in run.scenario.nemesis:
         leader = _leader_at(run.events, fault.at_ns)
@@ -263,9 +266,10 @@ def made_explicit(run: SimulatedRun) -> Iterator[Scenario]:
 
 
 def steps_as_taken(run: SimulatedRun) -> Iterator[Scenario]:
-    """Reschedule scripted steps that ran late to their actual times, so that the cause of the delay can be removed.
+    """Yield the scenario with each scripted step moved to the time at which it actually ran.
 
-    This applies only to long delays, since `simpler_steps` would undo short ones.
+    Whatever delayed a step can then be removed by a later pass. Short delays are ignored, because `simpler_steps` would
+    round them away again.
     """
     workload = run.scenario.workload
     if workload.steps is None:
@@ -339,9 +343,9 @@ def fewer_steps(run: SimulatedRun) -> Iterator[Scenario]:
 
 
 def _thinned(steps: Sequence[Step]) -> Iterator[list[Step]]:
-    """Yield samples of a long list of steps, each with every n-th grant and all the steps of those grants.
+    """Yield shorter versions of a long script. Each keeps every n-th acquire, with the steps that use its grant.
 
-    Such runs behave alike but take a fraction of the time, so many more candidates can be tried.
+    A shorter script behaves similarly but runs much faster, so many more candidates can be tried.
     """
     groups = dict.fromkeys(step.grant or index for index, step in enumerate(steps))
     for share in THINNED:
@@ -380,7 +384,10 @@ def _with_steps(scenario: Scenario, steps: Sequence[Step]) -> Scenario:
 
 
 def fewer_clients(run: SimulatedRun) -> Iterator[Scenario]:
-    """Remove the clients that have no steps. First the others stay on their nodes; then they may move."""
+    """Yield scenarios without the clients that have no steps.
+
+    In the first, the remaining clients keep their nodes. In the second, they are numbered consecutively and may move.
+    """
     scenario = run.scenario
     if scenario.workload.steps is None:
         return
@@ -413,9 +420,10 @@ def _with_keys(scenario: Scenario, instead: Mapping[str, str]) -> Scenario:
 
 
 def _with_clients(scenario: Scenario, where: dict[int, int], *, spread: bool = False) -> Scenario:
-    """Renumber the clients with the lowest numbers that keep each on its node; `where` maps client to node index.
+    """Return the scenario with its clients renumbered as low as possible.
 
-    With `spread`, number them consecutively, whichever node that puts them on.
+    A client's number determines its node. Each client stays on the node index given in `where`, unless `spread` is set:
+    then the numbers are consecutive, and clients may change nodes.
     """
     numbers: dict[int, int] = {}
     for client, node in sorted(where.items()):
@@ -465,7 +473,7 @@ def simpler_steps(run: SimulatedRun) -> Iterator[Scenario]:
 
 
 def _below(number: int) -> Iterator[int]:
-    """Yield a few values below `number` to try instead of it, in increasing order from 1 to `number` - 1."""
+    """Yield a few smaller candidates for `number`: 1, a quarter, a half, three quarters, and `number` - 1."""
     tried = set()
     for smaller in (1, number // 4, number // 2, number * 3 // 4, number - 1):
         if 1 <= smaller < number and smaller not in tried:

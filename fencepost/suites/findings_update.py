@@ -21,7 +21,8 @@ from fencepost.suites.entries import Summary
 class SuiteFindings:
     """The findings of one suite run.
 
-    `shown` maps the position of a violating entry to its finding. `known` has every finding whose scenarios ran.
+    `shown` maps the index of each run with a violation to its first finding. `known` has every finding for which the
+    suite ran a scenario that has shown it, now or earlier.
     """
 
     shown: dict[int, Finding]

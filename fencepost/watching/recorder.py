@@ -50,7 +50,7 @@ except FileNotFoundError:
 
 
 class Recorder:
-    """The recording of one process. The file is created with the first line."""
+    """Writes one process's lock events to its recording file, which is created by the first `write`."""
 
     def __init__(self, directory: str = "") -> None:
         #: Set by `watch`, since the program may clear its environment later.

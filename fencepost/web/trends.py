@@ -15,7 +15,10 @@ from fencepost.store.index import Run
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """One version's recovery times in seconds: the median and the slowest of its runs, and its last run's limit."""
+    """The recovery times of one version, in seconds.
+
+    `seconds` is the median of its runs and `slowest` the maximum. `bound` is the time allowed in its last run.
+    """
 
     seconds: float
     slowest: float

@@ -84,9 +84,10 @@ class Probes:
 async def until_healed(
     routes: Iterable[T], due: Callable[[list[T]], Awaitable[list[T]]], passing: Callable[[list[T]], Awaitable[list[T]]]
 ) -> tuple[list[T], list[T]]:
-    """Return the routes that pass a probe within the budget, and those that fail although they are `due` to pass.
+    """Probe `routes` repeatedly for up to HEAL_BUDGET_S. Return those that work, and those that should but do not.
 
-    `due` is checked again after every round, because another fault may start meanwhile.
+    `passing` probes routes and returns the working ones. `due` returns the routes that should work now. It is called
+    again after every round, because another fault may start meanwhile.
     """
     clock = asyncio.get_running_loop().time
     passed: list[T] = []

@@ -126,7 +126,7 @@ class MembershipChanges:
         return f"before: {before.describe()}; after {asked} in {took_ms:.0f} ms: {after.describe()}{wiped}"
 
     async def _known(self, without: Collection[str] = ()) -> Configuration:
-        """Wait for a leader's configuration that excludes `without`, and return it. Raises Skipped on timeout."""
+        """Return the leader's configuration once it lists none of the nodes in `without`. Raises Skipped on timeout."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + LEADER_BUDGET_S
         while True:
@@ -148,8 +148,10 @@ class MembershipChanges:
     async def _until_final(
         self, fault: str, ask: Callable[[str], Awaitable[Outcome]], budget_s: float, leader_budget_s: float
     ) -> str | None:
-        """Retry against the leader until the change is final. Return None on success, or the last error. Give up after
-        `leader_budget_s` without a leader."""
+        """Send a membership change (`ask`) to the current leader, retrying for up to `budget_s` until it succeeds.
+
+        Return None on success, or else the last error. Give up early if there is no leader for `leader_budget_s`.
+        """
         clock = asyncio.get_running_loop().time
         deadline = clock() + budget_s
         error = "the cluster has no leader"

@@ -32,7 +32,7 @@ class CriticalSectionError(Exception):
 
 @dataclass
 class Request:
-    """The arguments of an acquire. `lost` is a callback that reports that the resulting grant has ended."""
+    """The arguments of an acquire. Calling `lost()` tells the harness that the acquired lock has been lost."""
 
     key: str
     lease_s: float
@@ -71,7 +71,10 @@ class AcquireReleaseForm:
         return found
 
     def exceptions(self, attribute: str) -> tuple[type[BaseException], ...]:
-        """Return the exception classes that the adapter lists as `certain` or `refused`."""
+        """Return the exception classes that the adapter lists in `attribute`.
+
+        The attribute is "certain" (the call had no effect) or "refused" (another client holds the lock).
+        """
         listed: Any = getattr(self.adapter, attribute, ())
         return tuple(listed) if isinstance(listed, (tuple, list, set)) else (listed,)
 
@@ -83,7 +86,8 @@ class AcquireReleaseForm:
     async def release(self, grant: Grant, raises: bool) -> bool:
         """Release the lock, and return whether it was still held.
 
-        `raises` is ignored: a program would release in a `finally` block, with or without an exception.
+        `raises` (the critical section raised an exception) makes no difference here, because a program would call
+        `release` in a `finally` block either way.
         """
         return await maybe_await(self.adapter.release(grant.lock)) is not False
 

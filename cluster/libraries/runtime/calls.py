@@ -166,7 +166,7 @@ class Client:
         return {"ok": {"held": await grant.form.held(grant)}}
 
     async def fork(self, call: Message) -> Message:
-        """Fork inside the critical section. The child leaves it and exits, as `sys.exit()` inside `with` does."""
+        """Fork while holding the lock. The child releases the lock and exits, like `sys.exit()` in a `with` block."""
         if self.in_event_loop:
             raise UnsupportedError
         if (grant := self._grants.get(call["lock"])) is None:

@@ -1,4 +1,7 @@
-"""Imports a library once and forks a client for each request, which costs milliseconds instead of an import."""
+"""Starts client processes by forking from one that has already imported the lock library.
+
+A fork takes milliseconds, much less than importing the library again.
+"""
 
 from __future__ import annotations
 

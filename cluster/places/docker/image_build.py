@@ -69,7 +69,7 @@ def ensure(client: docker.DockerClient, say: Notify) -> str:
 
 @contextlib.contextmanager
 def _one_builder(image: str) -> Iterator[None]:
-    """Make concurrent runs wait for the one that builds an image."""
+    """Hold a file lock on `image`, so that only one of several concurrent runs builds it."""
     with contextlib.ExitStack() as stack:
         with contextlib.suppress(OSError):  # without a writable cache, each builds its own
             stack.enter_context(cache.locked(cache.cache_folder() / "images" / cache.key(image)))

@@ -116,7 +116,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         """Set `_networks` and `_nodes`, and start every node."""
 
     async def _proxy_links(self) -> None:
-        """Route connections between nodes through their agents, if the run will shape links."""
+        """Route traffic between nodes through their agents' proxies, if the run has faults such as link delays."""
         for node in self.nodes if self._equipment & SHAPING else ():
             await self._agents.proxy_links(node, framed=Capability.SHAPE_FRAMES in self._equipment, transparent=True)
 

@@ -26,7 +26,10 @@ _OURS = ipaddress.ip_network((NETWORK.format(0, 0), PREFIX))
 
 
 class EgressProxies:
-    """The egress proxies. Create this before the hosts, while in the machine's network. Raises PlaceError."""
+    """Proxies through which hosts in network namespaces reach the external `servers`. Raises PlaceError.
+
+    Create this before the hosts, while the calling thread is still in the machine's own network namespace.
+    """
 
     def __init__(self, servers: Collection[Address]) -> None:
         self._found = {server: _look_up(server) for server in servers}

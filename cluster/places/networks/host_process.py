@@ -1,4 +1,7 @@
-"""An asyncio-style wrapper for processes started by a host's thread."""
+"""Wraps `subprocess.Popen` in the interface of an asyncio subprocess.
+
+This is for processes that must be started by another thread, such as the one in a virtual host's network namespace.
+"""
 
 from __future__ import annotations
 

@@ -54,7 +54,7 @@ class PacketLinks:
         self._taps: dict[str, _Tap] = {}
 
     async def shape(self, shapings: Mapping[Link, Shaping]) -> None:
-        """Shape exactly these links."""
+        """Apply each link's delay, rate limit, stall or corruption, and restore all other links to normal."""
         # The packet filter handles loss, and `frames` handles duplication and reordering.
         wanted = {link: replace(shaping, loss=0.0, duplicate=0.0, reorder=0.0) for link, shaping in shapings.items()}
         wanted = {link: shaping for link, shaping in wanted.items() if shaping != PLAIN}
@@ -83,7 +83,7 @@ class PacketLinks:
                 shaped.shape(PLAIN)
 
     async def _drop(self, links: Mapping[Link, Shaping]) -> None:
-        """Make the bridge drop these links' packets, so that only the injected copies arrive."""
+        """Make the bridge drop the original packets of these links, since this process forwards shaped copies."""
         pairs = [f"{self._hosts[link.source].address} . {self._hosts[link.target].address}" for link in links]
         elements = f"add element bridge shaped links {{ {', '.join(pairs)} }}\n" if pairs else ""
         try:
@@ -193,7 +193,7 @@ class _ShapedLink:
             return
 
     def _stalled(self, packet: bytes, header: int) -> bool:
-        """Return whether the packet's connection predates the stall."""
+        """Return whether a stall fault blocks the packet. It blocks connections that were opened before it began."""
         if not self._shaping.stall or not header:
             return False
         ports = packet[header : header + 4]

@@ -55,7 +55,10 @@ class PortLinks:
         self._cut(frozenset(links), self._port_cuts)
 
     def cut_ports(self, cuts: Iterable[PortCut]) -> None:
-        """Replace the per-port cuts, leaving whole-link cuts in place. Raises KeyError for an unknown link or port."""
+        """Cut exactly these ports of links. Links cut by `set_cuts` stay cut.
+
+        Raises KeyError for an unknown link or port.
+        """
         self._cut(self._cuts, frozenset(cuts))
 
     def _cut(self, cuts: frozenset[Link], port_cuts: frozenset[PortCut]) -> None:

@@ -1,7 +1,7 @@
-"""Compares the nodes' lock tables.
+"""Checks that simulated nodes which have applied the same log entries hold the same locks.
 
-The applied entries do not reveal a lock that a node lost in another way, such as through a snapshot, until that key is
-used again.
+Comparing the entries is not enough. If a node loses a lock, for example by restoring a faulty snapshot, their results
+differ only once that key is used again.
 """
 
 from __future__ import annotations

@@ -34,7 +34,7 @@ class OneLease(EtcdLockService):
 
 
 class NoLease(EtcdLockService):
-    """Sends no lease, so etcd creates one of 60 s."""
+    """Locks without passing a lease ID, so etcd creates its own lease of 60 s."""
 
     def lease(self, lease_s):
         return 0

@@ -24,7 +24,7 @@ class Election:
 
 
 class WithTimeout(Election):
-    """Each request has a time limit, and a network error counts as a failed renewal."""
+    """Leader election in which API requests time out, and a network error counts as a failed lease renewal."""
 
     def campaign(self, key, lease_s, started, stopped):
         lock = self.lock(key)

@@ -135,7 +135,10 @@ def _make_node(service: Document, node: str, agent: str) -> None:
 
 
 def _copied_directories(project: Document) -> dict[Path, str]:
-    """Name a volume for each bound directory that a service could write to, or that Docker would create."""
+    """Map each bind-mounted host directory that must be copied to the name of the volume that replaces it.
+
+    A directory must be copied if it is mounted writable, or if it is missing and Docker would create it.
+    """
     binds = [mount for one in project["services"].values() for mount in one["volumes"] if mount["type"] == "bind"]
     paths = {_source(mount) for mount in binds if not (mount.get("read_only") and _source(mount).exists())}
     return {path: f"fencepost-bind-{number}" for number, path in enumerate(sorted(paths)) if not path.is_file()}
