@@ -46,8 +46,10 @@ EXPIRED_NOTHING = "Expired nothing"
 
 
 class Proposal(msgspec.Struct, frozen=True):
-    """Links the log entry at `index` in `term`, if it is committed, to the operation invoked at history position
-    `invoke`."""
+    """A record that a leader appended a log entry at `index` in `term` for a client's operation.
+
+    `invoke` is the history position of that operation's invocation. The entry may never have been committed.
+    """
 
     index: int
     term: int
@@ -113,7 +115,10 @@ class CommittedLog(msgspec.Struct, frozen=True):
 
 
 def _of(proposals: Sequence[Proposal], entries: Mapping[int, Applied]) -> dict[int, list[Applied]]:
-    """Map invoke positions to their entries. An entry that two operations claim is attributed to neither."""
+    """Map each operation's invoke position to the log entries that it produced.
+
+    An entry that was proposed for more than one operation is left out.
+    """
     makers: dict[tuple[int, int], set[int]] = {}
     for one in proposals:
         makers.setdefault((one.index, one.term), set()).add(one.invoke)

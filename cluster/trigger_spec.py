@@ -8,10 +8,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Trigger:
-    """A trigger that a fault or client step waits for, starting at its planned time.
+    """A condition that a fault or client step waits for. The wait begins at the fault's or step's planned time.
 
-    It fires when any node logs a line that matches `log`, or when a node's `counter` grows by `grows`. The action
-    starts `after_ns` later.
+    The condition is met when any node logs a line that matches `log`, or when a node's `counter` increases by `grows`.
+    The fault or step starts `after_ns` later.
     """
 
     log: str | None = None

@@ -35,9 +35,9 @@ PER_NODE = frozenset({"snapshots"})
 
 
 class _Reading(NamedTuple):
-    """The offsets of a node's clocks from the harness's clock, keyed by field name in a clock sample.
+    """One measurement of a node's clocks. `ahead_ns` maps each clock's name to its offset from the harness's clock.
 
-    They are measured against the midpoint of the request, so `error_ns` is half of the round-trip time.
+    The offsets are measured against the midpoint of the request, so `error_ns` is half of the round-trip time.
     """
 
     ahead_ns: Mapping[str, int]

@@ -24,10 +24,11 @@ class Skipped(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A fault with its targets resolved.
+    """A planned fault whose targets have been chosen.
 
-    `detail` goes into the history and the ledger. `explicit` is a spec that repeats the same choices, still with the
-    planned times. `breaks` lists the declared assumptions that the fault violates.
+    `detail` is recorded in the history and the fault ledger. `explicit` is the fault's spec with every random choice
+    filled in, for replay; its times are still the planned ones. `breaks` lists the scenario's declared assumptions that
+    the fault violates.
     """
 
     id: str
@@ -46,7 +47,10 @@ class FaultInjector(Protocol):
         """Choose the targets of the planned fault, without changing anything. Raises Skipped."""
 
     async def apply(self, fault: Fault) -> str:
-        """Inject the fault and return the evidence. Raises Skipped if there is none; `undo` is called either way."""
+        """Inject the fault and return a description of its observed effect.
+
+        Raises Skipped if no effect was observed. `undo` is called later in either case.
+        """
 
     async def undo(self, fault: Fault) -> None:
         """Revert the fault. Idempotent. Raises PlaceError."""
@@ -56,9 +60,9 @@ class FaultInjector(Protocol):
 
 @runtime_checkable
 class SupportsLateEvidence(Protocol):
-    """An injector that may need a long time to verify its fault, and that other faults cannot disturb meanwhile.
+    """An injector whose `apply` may wait a long time for its fault to show an effect.
 
-    If `patient` is set, other faults start and heal without waiting for this injector.
+    If `patient` is set, other faults start and heal during that wait. They must not be able to disturb this fault.
     """
 
     patient: bool
@@ -76,7 +80,7 @@ class NeedsLookahead(Protocol):
 
 @runtime_checkable
 class SupportsClientTimeout(Protocol):
-    """An injector whose fault can last `until: timeout`."""
+    """An injector whose fault can last until the affected client times out (`until: timeout` in a scenario)."""
 
     async def client_timeout(self, fault: Fault) -> None:
         """Wait until the client has stopped waiting for the affected message."""

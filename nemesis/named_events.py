@@ -17,7 +17,7 @@ TIMEOUT = "timeout"
 
 class Signals:
     def __init__(self, forward: Callable[[str], object] = lambda _: None) -> None:
-        """`forward` passes the signals of faults on to the workload."""
+        """`forward` is a callback that delivers each signal of a fault to the workload, whose steps may wait for it."""
         self._events: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
         self._forward = forward
 

@@ -1,7 +1,8 @@
 """Abandoned locks: acquired with a lease longer than the run, and never released.
 
 A service must keep them across restarts, snapshots and leader changes while it serves other keys, and must time them
-correctly although no client waits for them. Any kind of workload can abandon locks (`left`).
+correctly although no client waits for them. Any kind of workload can abandon locks; the scenario's workload field
+`left` sets how many.
 """
 
 from __future__ import annotations

@@ -21,9 +21,9 @@ HEDGED_SHARE = 0.5
 
 @dataclass(frozen=True, slots=True)
 class HedgedReleases:
-    """A generator that runs `inner` on thread `first`, and repeats a fraction of its releases on thread `second`.
+    """A generator that runs `inner` on thread `first`, and sends a copy of some of its releases on thread `second`.
 
-    `seen` counts the releases so far.
+    `seen` counts the releases so far. `again` is the copy to send at `due_ns`.
     """
 
     inner: Generator

@@ -1,7 +1,7 @@
 """The claim `available`: a free lock can be acquired.
 
-`checker.claims.possible_holds` bounds when a key may have been held. In the gaps it was free, or a semaphore had a
-permit left. The claim is violated if, within such gaps,
+`checker.claims.possible_holds` computes the periods in which a key may have been held. In the gaps between them it was
+free, or a semaphore had a permit left. The claim is violated if, within such gaps,
 
 - clients failed to acquire for longer than a polling waiter needs, and none was served in between;
 - a client was refused although no other asked within a second (simultaneous attempts may obstruct each other); or
@@ -145,7 +145,8 @@ def _free(
 ) -> Iterator[tuple[Operation, int, Operation | None]]:
     """Find the periods in which the key was free but clients failed to acquire it.
 
-    For each, yield one such acquire, the time (ns) since clients had been trying, and the previous holder's acquire.
+    For each, yield one of those acquires, the time (ns) at which clients began trying, and the previous holder's
+    acquire.
     """
     gaps = list(_gaps(held, permits))
     starts = [start for start, _, _ in gaps]

@@ -1,7 +1,8 @@
 """The claim `fencing`: tokens are unique, and an acquire that starts after another has completed gets a larger one.
 
 Only successful acquires count. Concurrent ones may get their tokens in either order, and a nested acquire may repeat
-its owner's token. All keys are judged together if the system promises one sequence. `checker.lock.precedence` decides.
+its owner's token. All keys are judged together if the system promises one token sequence. The check itself is in
+`checker.lock.precedence`.
 """
 
 from __future__ import annotations

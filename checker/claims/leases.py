@@ -88,7 +88,7 @@ def check(
 
 
 def _trusted(grant: Operation, end: int, timeline: Timeline) -> bool:
-    """Return whether clocks stayed within the assumed error from the grant to the history position `end`."""
+    """Return whether no fault exceeded the assumed clock error between the grant's invoke and position `end`."""
     return broken_assumption(timeline, grant.invoke.index, end) is None
 
 
@@ -103,9 +103,9 @@ def _undecided(key: str, together: Undecided) -> Finding:
 def _together(
     history: History, refused: Violation, timed: TimedOperations, narrator: FindingBuilder, *, exempt: bool
 ) -> Finding:
-    """Return the finding for a grant that ended before its lease, where only several operations together show it.
+    """Return the finding for a grant that ended early, when it takes several operations together to prove that.
 
-    `exempt`: a fault exceeded the declared clock error, so the verdict is `unknown`.
+    `exempt` means that a fault exceeded the declared clock error, so the verdict is `unknown`.
     """
     assert isinstance(refused.reason, Refusal)
     given = {operation.invoke.index: operation for operation in history.by_key[refused.key]}
@@ -144,9 +144,10 @@ def _moves(operations: Sequence[Operation]) -> tuple[dict[int, list[Operation]],
 
 
 def _starts(operations: Sequence[Operation]) -> dict[int, tuple[int, Operation | None]]:
-    """Map each grant's invoke position to the earliest start of its lease (ns) and the evidence for it.
+    """Map each grant's invoke position to the earliest time (ns) at which its lease can have begun, with evidence.
 
-    The evidence is the last-invoked operation that showed an earlier token, or None.
+    A lease cannot begin while an earlier token holds the key. The evidence is therefore the last operation to be
+    invoked that saw an earlier token hold it, or None.
     """
     last_shown: dict[int, Operation] = {}
     granted: dict[int, list[Operation]] = {}
@@ -169,7 +170,10 @@ def _starts(operations: Sequence[Operation]) -> dict[int, tuple[int, Operation |
 
 
 def _successors(operations: Sequence[Operation]) -> dict[int, list[Operation]]:
-    """Map each token to the first operation to show a later token, which may have begun before this grant."""
+    """Map each token to the earliest-completing operation that saw a larger token hold the key.
+
+    That operation may have been invoked before the smaller token was granted.
+    """
     first: dict[int, Operation] = {}
     for operation in operations:
         if operation.outcome != "ok" or operation.token is None or operation.f not in PROOFS:

@@ -4,11 +4,12 @@ A key is held, free or unknown. After a hole in the log every key is unknown unt
 needs a free key, a release a held key, and an expiry a key held by its own token. Refusals must be justified too.
 
 Timing. An entry had been applied by the earliest time that any node recorded for it. A lease begins when its grant is
-applied: not before its client asked, nor before the key became free, which in turn is not before the previous holder
-began its release or its lease ran out. An expiry applied before `that time + lease * (1 - e)` is early. An expiry is
-late if it was applied more than `late_s_max` after the lease, but not while a fault was active, because ending a lease
-needs a leader and a majority. Timing is not judged if a fault broke the clock assumption, unless clocks can only have
-run slow: then no lease can have ended early before they were corrected.
+applied: not before its client asked, nor before the key became free. The key cannot be free until the previous holder
+began its release or its lease ran out. These bounds give the lease's earliest `start`. An expiry applied before `start
++ lease * (1 - e)` is early, where e is the declared clock error. An expiry is late if it was applied more than
+`late_s_max` after the lease, but not while a fault was active, because ending a lease needs a leader and a majority.
+Timing is not judged if a fault broke the clock assumption, unless clocks can only have run slow: then no lease can have
+ended early before they were corrected.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""The claim `told`: a holder that has lost its lock is not told that it still holds it.
+"""The claim `told`: a library never reports that a client still holds a lock that the client has lost.
 
 A client asks its library whether it still holds the lock (`lost`), or renews it. A positive answer violates the claim
 if another client's grant must be in force: that grant was observed before the question, and can neither have expired
 nor have been released before the answer.
 
-Some libraries acquire an expired lock again when asked to renew it. With fixed leases and no renewals, a loss is
-final: the answer is false once any grant is known to have followed, whether or not that one has ended.
+Some libraries acquire an expired lock again when asked to renew it. With fixed leases and no renewals, a loss is final:
+a positive answer is wrong once any later grant is known, even if that grant has ended too.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Pairs other tools' records into calls for the model search."""
+"""Pairs the invocations and completions in other tools' histories into calls for the linearizability search."""
 
 from __future__ import annotations
 
@@ -80,7 +80,10 @@ def _split(value: Any, line: int) -> tuple[Any, Any]:
 
 
 def named_for(calls: Iterable[Call], names: Names, functions: Collection[str]) -> list[Call]:
-    """Rename the calls' operations to the model's names for them. Empty `functions` means that it accepts any."""
+    """Return the calls with their operation and error names translated to those that the model uses.
+
+    `functions` are the operation names that the model accepts; if it is empty, the model accepts any name.
+    """
 
     def named(call: Call) -> Call:
         f = names.functions.get(call.f, call.f)

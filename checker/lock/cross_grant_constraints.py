@@ -1,6 +1,8 @@
 """Decides linearizability under constraints that link grants: one token order across keys, or lease lengths.
 
-Two promises go beyond what `checker.lock.sweep` decides for a single key:
+Read `checker.lock.sweep` first. It linearizes one key by choosing *moments*: `enter t`, when token t is granted, and
+`exit t`, when that grant ends. An *unknown acquire* is one whose outcome is unknown, and a *refusal* is the sweep's
+proof that no linearization exists. Two promises go beyond what the sweep decides:
 
 * *One token order across all keys*: a larger token was granted later, whatever its key. So `enter 5 <= enter 7`, even
   if 5 and 7 belong to different keys.
@@ -68,8 +70,9 @@ class Undecided(NamedTuple):
 class AcquireShortage(msgspec.Struct, frozen=True):
     """A violation of consecutive tokens: more tokens were skipped than acquires of unknown outcome can explain.
 
-    From the first observed token to that of `shown_by`, which was granted by position `latest`, `needed` tokens have no
-    successful acquire. Only `available` acquires of unknown outcome had been invoked by then.
+    The operation `shown_by` saw a token that was granted no later than the position `latest`. From the first observed
+    token up to that one, `needed` tokens have no successful acquire. Only `available` acquires of unknown outcome had
+    been invoked by `latest`.
     """
 
     shown_by: Operation
@@ -79,10 +82,10 @@ class AcquireShortage(msgspec.Struct, frozen=True):
 
 
 class Split(msgspec.Struct, frozen=True):
-    """A case split in the search, on whether a grant of `key` started or ended by the history position `gap`.
+    """A branch point of the search: a grant's start or end is either no later than history position `gap`, or later.
 
-    `moment` identifies that start or end as ("enter" or "exit", token). In the case `until` it is no later than `gap`,
-    and in the case `later` it is after it. Each is None if that case is impossible, or else splits again.
+    `moment` identifies that start or end on `key`, as ("enter" or "exit", token). `until` is the first branch and
+    `later` the second. Each is a further split, or None if that branch is impossible without further splitting.
     """
 
     key: str
@@ -94,7 +97,8 @@ class Split(msgspec.Struct, frozen=True):
     def to_dict(self, placed: Callable[[int], tuple[int, int]] | None = None) -> dict[str, Any]:
         """Return the case split as plain data.
 
-        If the search used a time scale, `placed` converts a value on it to a history position and a time.
+        If `gap` is a value on the time scale of `checker.lock.lease_constraints`, pass `placed`: a function that
+        converts such a value to a history position and a time (ns).
         """
         gap, time = (self.gap, None) if placed is None else placed(self.gap)
         halves = {"until": self.until, "later": self.later}
@@ -108,10 +112,11 @@ class Split(msgspec.Struct, frozen=True):
 
 
 class Violation(msgspec.Struct, frozen=True):
-    """Why the keys cannot be linearized together.
+    """The reason why the keys have no joint linearization.
 
-    `reason` is a grant start or end of `key` that cannot be placed, a duplicate token, or a shortage of acquires.
-    `cases` is the number of cases in `split`; 1 if `reason` alone suffices.
+    `reason` is one of: a grant on `key` whose start or end fits nowhere in the history, a duplicate token, or more
+    skipped tokens than acquires can explain. If the search had to branch, `split` is the tree of branches and `cases`
+    is their number; otherwise `cases` is 1.
     """
 
     key: str
@@ -121,10 +126,10 @@ class Violation(msgspec.Struct, frozen=True):
 
 
 class Linearization(msgspec.Struct, frozen=True):
-    """A linearization of all keys, found after trying `cases` cases.
+    """A linearization of all keys, which the search found after trying `cases` branches.
 
-    For each key, `moments` has the positions of its grants' starts and ends, alternating, and `ways` has the last step
-    of its sweep.
+    For each key, `moments` lists history positions: the first grant's start, its end, the second grant's start, and so
+    on. `ways` has each key's final step in `checker.lock.sweep`, which links back to the earlier steps.
     """
 
     moments: Mapping[str, Sequence[int]]
@@ -135,9 +140,10 @@ class Linearization(msgspec.Struct, frozen=True):
 def decide(
     keys: Mapping[str, Sequence[Operation]], *, tokens_dense: bool = False
 ) -> Violation | Linearization | Undecided:
-    """Decide whether the keys are linearizable under one token order. Each key's operations are in invocation order.
+    """Decide whether the keys are linearizable if all their tokens come from one increasing sequence.
 
-    `tokens_dense`: every number between two tokens was granted too, on some key. That check is sound but not complete.
+    Each key's operations must be in invocation order. With `tokens_dense`, also check that the sequence skips no
+    number. That check raises no false alarms, but may miss a violation.
     """
     facts = {key: OperationIndex.of(operations) for key, operations in keys.items()}
     owner: dict[int, tuple[str, TokenEvidence]] = {}
@@ -156,9 +162,10 @@ def decide(
 
 
 def decide_timed(key: str, timed: TimedOperations) -> Violation | Linearization | Undecided:
-    """Decide whether one key is linearizable with no grant ending before its lease expires.
+    """Decide whether one key is linearizable, given that an unreleased grant lasts until its lease expires.
 
-    In a negative result, the operations' positions are on the time scale of `checker.lock.lease_constraints`.
+    The operations in a `Violation` have values on the time scale of `checker.lock.lease_constraints` instead of history
+    positions.
     """
     facts = OperationIndex.of(timed.operations)
     if facts.duplicate is not None:
@@ -177,9 +184,10 @@ class _Key:
 
 
 class _Case(NamedTuple):
-    """One branch of the search: extra bounds on grant starts and ends, as (key index, moment) -> limit.
+    """One branch of the search. `upper` and `lower` map (key index, index of a grant start or end) to an extra bound.
 
-    `number` is its position in a binary tree: the root is 1, and case n splits into 2n (not after the gap) and 2n + 1.
+    `number` is the branch's position in a binary tree. The root is 1, and branch n splits into 2n, which adds an upper
+    bound, and 2n + 1, which adds a lower bound.
     """
 
     upper: dict[tuple[int, int], Bound]
@@ -245,7 +253,7 @@ class _Search:
         return Split(key.name, point, gap, self._split(splits, 2 * case), self._split(splits, 2 * case + 1))
 
     def _short(self) -> Violation | None:
-        """Return a violation if some grant needs more acquires of unknown outcome than had been invoked by then."""
+        """Return a violation if more tokens were skipped than earlier acquires of unknown outcome can explain."""
         invokes = sorted(operation.index for key in self._keys for operation in key.facts.unknown)
         needed = 0
         last: int | None = None
@@ -285,7 +293,7 @@ class _Search:
         return [self._way(place) for place in range(len(self._keys))]
 
     def _way(self, place: int) -> list[int]:
-        """Return the positions at which each grant starts and ends in the linearization of the key at `place`."""
+        """Return the start and end position of each grant in one key's linearization. `place` is the key's index."""
         key = self._keys[place]
         moments = [0] * (2 * len(key.facts.token_evidence) + 1)
         reach: PartialLinearization | None = key.sweep.ended
@@ -296,9 +304,9 @@ class _Search:
         return moments
 
     def _broken(self, ways: Sequence[Sequence[int]]) -> tuple[int, int] | None:
-        """Return (key index, index) of a grant start or end that is too early for the token order or a lease.
+        """Find a grant start or end that is too early for the token order or for a lease.
 
-        Return None if the linearizations `ways` have none.
+        `ways` has one linearization per key. Return the key's index and the index within its linearization, or None.
         """
         least: tuple[int, tuple[int, int]] | None = None
         for place, number in reversed(self._order):
@@ -383,7 +391,10 @@ class _Search:
         return limits
 
     def _floors(self, case: _Case) -> list[list[Bound]]:
-        """Return the tightest lower bound on each grant's start and end, including those of all that must precede."""
+        """Return the lower bound of each grant's start and end, per key.
+
+        A start or end also inherits the lower bounds of everything that must precede it.
+        """
         floors = [[NOT_BEFORE_START] * (2 * len(key.facts.token_evidence)) for key in self._keys]
         of_key = [NOT_BEFORE_START] * len(self._keys)
         of_all = NOT_BEFORE_START
@@ -404,7 +415,11 @@ class _Search:
 
 
 def _first_lower(limits: Sequence[Bound], sweep: Sweep) -> int | None:
-    """Return the index of the first grant start or end that must be rechecked against its limit; None if none must."""
+    """Return the index of the first grant start or end from which the sweep must be repeated, or None.
+
+    That is the first one whose limit is now earlier than the position that the last sweep found for it, or else the one
+    at which that sweep stopped short.
+    """
     for moment, (limit, top) in enumerate(zip(limits, sweep.tops, strict=False)):
         if limit.gap < top.latest:
             return moment

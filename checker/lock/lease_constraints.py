@@ -1,8 +1,9 @@
 """Expresses leases as constraints on a linearization: an unreleased grant does not end before its lease can expire.
 
-Gaps are too coarse for this, because two moments in one gap may be seconds apart. So the events are renumbered: the
-key's k-th event, at time T, gets the number T + k. Each gap between these numbers stands for one nanosecond of one
-original gap, the order of moments is preserved, and `checker.lock.sweep` applies unchanged.
+`checker.lock.sweep` places each grant's start (`enter`) and end (`exit`) in a *gap* between two consecutive events.
+That is too coarse for leases, because a gap may last seconds. So the events are renumbered: the key's k-th event, at
+time T, gets the number T + k. Each gap between these numbers stands for one nanosecond of one original gap, the order
+of moments is preserved, and `checker.lock.sweep` applies unchanged.
 
 A lease that begins at `enter` ends no earlier than `enter + length * (1 - e)`, where e is the declared clock error. A
 renewal at r replaces this with `r + length * (1 - e)` for its own length, and r may be as early as its invoke. Any of
@@ -10,9 +11,9 @@ several concurrent renewals may have been the last, as may any renewal of unknow
 counts. A release of unknown outcome may end the grant at any time after its invoke. A successful release did end it, so
 its lease adds no constraint.
 
-What remains is `earliest end(enter) <= exit`, which is monotonic in `enter` and so equivalent to `enter <= g(exit)`. A
-grant to an acquire of unknown outcome has no lease to honour: its client was never told, so the service may have
-revoked it.
+What remains is `earliest end(enter) <= exit`, which is monotonic in `enter` and so equivalent to `enter <= g(exit)` for
+a monotonic function g. A grant to an acquire of unknown outcome has no lease to honour: its client was never told, so
+the service may have revoked it.
 """
 
 from __future__ import annotations
@@ -33,8 +34,9 @@ NEVER_BEFORE = -2
 class Lease(NamedTuple):
     """The minimum duration of one grant.
 
-    `ends` has each lease that may have been the last, as (earliest start position, length in ns); none starts before
-    the grant. From the position `released` on, the grant may have been released.
+    The grant's final lease comes from its acquire or from a renewal, and the history may not show which. `ends` lists
+    the candidates, as (earliest start position, length in ns); none starts before the grant. `released` is the first
+    position at which the grant may have been released.
     """
 
     grant: Operation
@@ -43,9 +45,10 @@ class Lease(NamedTuple):
 
 
 class Clock(NamedTuple):
-    """Converts between the history `positions` of a key's events and a time scale that preserves their order.
+    """A time scale for one key's events, on which each event has a distinct value and their order is preserved.
 
-    On that scale (`numbers`), an event's value is its time in ns plus its rank among the key's events.
+    An event's value is its time in ns plus its index among the key's events. `numbers` has these values, and
+    `positions` has the same events' positions in the history.
     """
 
     positions: Sequence[int]
@@ -70,9 +73,9 @@ class Clock(NamedTuple):
         return self.last_at(time - 1) + 1
 
     def placed(self, moment: int, times: Sequence[int]) -> tuple[int, int]:
-        """Convert `moment` from this clock's scale to its last possible history position and its time (ns).
+        """Return the last history position at or before `moment`, and the time (ns) of `moment`.
 
-        `times` has the time of every event of the history.
+        `moment` is a value on this clock's scale. `times` has the time of every event of the history.
         """
         time, place = self.time(moment), bisect_right(self.numbers, moment)
         following = self.positions[place] if place < len(self.positions) else OPEN
@@ -93,16 +96,19 @@ class TimedOperations(msgspec.Struct, frozen=True):
         clock_error: float,
         trusted: Callable[[Operation, int], bool] = lambda _, __: True,
     ) -> TimedOperations:
-        """Renumber the operations and collect their leases.
+        """Convert the operations' positions to the time scale of `Clock`, and collect their leases.
 
-        A lease of unknown length is no constraint. Neither is that of a grant for which `trusted(grant, position)` is
-        false, where `position` is the event that shows the next token, or OPEN.
+        A lease is ignored if its length is unknown, or if `trusted(grant, position)` returns False. `position` is that
+        of the event that shows the next token, or OPEN if there is none.
         """
         numbered, clock = _numbered(operations)
         return cls(numbered, clock, _leases(numbered, clock_error, trusted))
 
     def latest_enter(self, token: int, left: int) -> int:
-        """Return the latest start of the token's grant that lets its lease expire by `left`, on `Clock`'s scale."""
+        """Return the latest moment at which the grant of `token` can start if its lease must have expired by `left`.
+
+        Both moments are values on the time scale of `Clock`.
+        """
         lease = self.leases.get(token)
         if lease is None or left >= lease.released or left >= OPEN:
             return OPEN

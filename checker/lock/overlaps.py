@@ -40,7 +40,10 @@ def find_overlaps(
 
 
 def succession(operations: Sequence[Operation], terms: LeaseTerms, *, ordered: bool = True) -> precedence.Succession:
-    """Return the key's operations and those of its holds whose order is known, as input for the precedence graph."""
+    """Return the input for one key's precedence graph: its operations, and its grants in the order of granting.
+
+    Grants whose place in that order is unknown are left out.
+    """
     holds, by_tokens = _holds(operations, terms, ordered)
     return operations, holds if by_tokens else precedence.reply_order(holds)
 

@@ -1,7 +1,7 @@
-"""Finds the smallest clock offset that would explain the overlaps between two hosts.
+"""Finds the smallest offset between two hosts' clocks that would explain why their lock holds seem to overlap.
 
-Each overlapping pair rules out all offsets up to the one that separates it. The search therefore jumps from pair to
-pair, once upwards and once downwards.
+Each pair of overlapping holds rules out a range of offsets. The search jumps to the end of that range and looks for
+another overlap. It runs twice: towards positive offsets and towards negative ones.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ SHIFT_NS_MAX = 86_400 * NANOSECONDS
 
 
 def offset_finding(done: Mapping[str, Sequence[WorkInterval]], recording: Recording) -> Finding | None:
-    """Return the finding for overlaps between hosts when no clock error was given, or None if there are none."""
+    """Return an `unknown` finding if lock holds on different hosts overlap and no `--clock-error` was given.
+
+    Such overlaps may be due to clock offsets alone. Return None if there are none.
+    """
     met = [pair for of_key in done.values() for pair in pairs(of_key, recording, None) if pair.apart_ns is None]
     if not met:
         return None
@@ -58,7 +61,7 @@ def _names(recording: Recording, one: str, other: str) -> tuple[str, str]:
 
 
 def _smallest(done: Mapping[str, Sequence[WorkInterval]], one: str, other: str) -> int | None:
-    """Return the smallest offset of clock `one`, in nanoseconds, that leaves no overlap; None if none was found."""
+    """Return the smallest offset (ns) of the clock `one` from `other` at which no lock holds overlap, or None."""
     keys = [
         ([work for work in of_key if work.clock == one], [work for work in of_key if work.clock == other])
         for of_key in done.values()
@@ -88,10 +91,10 @@ def _first_free(keys: Sequence[tuple[Sequence[WorkInterval], Sequence[WorkInterv
 def _meeting(
     own: Sequence[WorkInterval], others: Sequence[WorkInterval], shift: int, direction: int
 ) -> tuple[int | None, int]:
-    """Find the first overlap between one host's lock holds, `own`, shifted `shift` ns earlier, and `others`.
+    """Shift the lock holds `own` earlier by `shift` ns, and find the first one that overlaps a hold in `others`.
 
-    Return the nearest shift in `direction` that separates that pair (None if nothing overlaps), and the number of holds
-    compared.
+    Return the nearest shift that separates those two holds, and the number of holds compared. That shift is larger than
+    `shift` if `direction` is positive, and smaller otherwise. It is None if nothing overlaps.
     """
     at = other_at = 0
     while at < len(own) and other_at < len(others):

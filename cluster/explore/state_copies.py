@@ -107,8 +107,8 @@ def _freeze(thing: Any, met: dict[int, int]) -> Hashable:
 class _Shape(NamedTuple):
     """How `freeze` converts instances of one class to hashable values.
 
-    With `itself`, instances are immutable and already compare by value. With `immutable`, the identity of equal
-    instances does not matter.
+    `itself` means that an instance is already a hashable value and is used unchanged. `immutable` means that `freeze`
+    need not record whether two references share one instance.
     """
 
     name: str

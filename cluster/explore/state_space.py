@@ -54,11 +54,12 @@ Event = tuple[str, int, int]
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """The limits of an exploration.
+    """The limits of the model checker's search.
 
-    `in_flight` limits the messages on one link. These are totals per trace: `timeouts` (of elections), `crashes`,
-    `losses` (of messages), `beats` (heartbeats), `requests`, `leases` (expiries), `gone` (client disconnections) and
-    `patience` (wait timeouts). With `wait`, acquires queue. With `slow_disks`, completing a write is a separate event.
+    `in_flight` is the maximum number of messages on one link. With `wait`, an acquire waits for a held lock. With
+    `slow_disks`, a disk write completes in a separate event. The following fields limit how often an event may occur in
+    one trace: `timeouts` (election timeouts), `crashes`, `losses` (lost messages), `beats` (heartbeats), `requests`,
+    `leases` (lease expiries), `gone` (client disconnections) and `patience` (acquire timeouts).
     """
 
     nodes: int = 3
@@ -231,8 +232,8 @@ class Space:
     def _asked_to_vote(self, state: State, node: int) -> bool:
         """Return whether the next message on some link to `node` is a vote request.
 
-        Only then does it matter whether the node has recently heard from its leader, so modelling that only then loses
-        no states.
+        Whether a node has recently heard from its leader affects only its answer to a vote request. The explorer can
+        therefore ignore that question in all other states without missing any behaviour.
         """
         for other in range(self.bounds.nodes):
             waiting = self.waiting(state, other, node) if other != node else ()
@@ -272,10 +273,10 @@ class Space:
         return tuple(after)
 
     def _nothing_orphaned(self, state: Sequence[int]) -> None:
-        """Check that a quiescent cluster holds no lock that no client knows about. Raises InvariantError.
+        """Check that every lock held in a quiescent cluster is known to some client. Raises InvariantError.
 
-        Grants to clients of a node that has since died are exempt, unless that node was the granting leader: only that
-        leader knows whether they were acknowledged, and it may have died too.
+        A grant is exempt if the client's node forwarded the request to a leader and has died since. Only that leader
+        knows whether the grant was acknowledged, and it may have died too.
         """
         if any(state[at] != self._empty for at in self._link.values()):
             return

@@ -73,7 +73,7 @@ class FaultyFiles(Files):
         super().close(file)
 
     def _delay_sync(self, order: Order) -> Order:
-        """Delay a sync for as long as the requested disk fault demands. Return the request in effect afterwards."""
+        """Delay a sync for as long as the disk fault `order` requires. Return the disk fault in effect afterwards."""
         began = time.monotonic()
         while (left_s := order.sync_left_s(began, self._unsynced_bytes())) > 0:
             time.sleep(min(WAIT_POLL_S, left_s))

@@ -50,7 +50,7 @@ class TwoGrantsInFlight(Core):
 
 
 class BelievedUnconfirmed(Core):
-    """Confirms a grant when announcing it, without waiting for the acknowledgement."""
+    """Confirms a grant to the client at once, without waiting for the client's `Ack`."""
 
     class handler_type(RequestHandler):
         def _granted(self, now: int, caller: Caller | None, entry: Entry, result: Result) -> None:
@@ -135,7 +135,7 @@ class NumbersAsText(Core):
 
 
 class WakesWhoLeaves(Core):
-    """Offers a freed lock only to the first waiter, even if that waiter has just timed out."""
+    """Offers a freed lock only to the first waiter. If that waiter has just timed out, the others keep waiting."""
 
     class handler_type(RequestHandler):
         def _serve_queue(self, now: int, key: str) -> None:

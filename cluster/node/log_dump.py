@@ -30,7 +30,10 @@ def read(folder: Path) -> Contents:
 
 
 def log_lines(contents: Contents) -> Iterator[dict[str, Any]]:
-    """Yield each entry's index, term, command with its fields, result, token (null unless one was granted)."""
+    """Yield a dictionary for each log entry: its index, term, command, the command's fields, result and token.
+
+    The token is the one that the entry granted or that its command names, or else None.
+    """
     table, known_from = LockTable(), contents.base.index
     if contents.snapshot is not None:
         table, _ = unpack_state(contents.snapshot.data, LockTable)

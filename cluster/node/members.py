@@ -18,8 +18,11 @@ from cluster.node.message_base import Message
 
 
 class Member(Message, frozen=True):
-    """One server. `address` is its "HOST:PORT" for peers that have none configured, and may be empty if all have.
-    `instance_id` is set for voters, and is 0 for an initial member."""
+    """One server of the cluster.
+
+    `address` is its "HOST:PORT". Peers use it unless their own configuration gives an address for this server; if all
+    of them have one, it may be empty. `instance_id` is set for voters, and is 0 for an initial member.
+    """
 
     id: str
     address: str
@@ -58,8 +61,11 @@ class Members(Message, frozen=True, dict=True, gc=True):
         return len(self.voters) // 2 + 1
 
     def majority(self, reached: Mapping[str, int]) -> int:
-        """Return the largest value that a majority of voters has reached; missing voters count as 0. Return 0 if there
-        are no voters, as on a node that has not joined yet."""
+        """Return the largest number that a majority of voters has reached, such as a replicated log index.
+
+        `reached` has each voter's number; a missing voter counts as 0. Return 0 if there are no voters, as on a node
+        that has not joined yet.
+        """
         numbers = sorted([reached.get(voter, 0) for voter in self.voters])
         return numbers[-self.quorum] if numbers else 0
 

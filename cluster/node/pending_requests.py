@@ -51,11 +51,11 @@ DISOWN_EVERY = 500 * MS
 
 @dataclass(slots=True)
 class PendingRequest:
-    """A pending request.
+    """A client's request that has not been answered yet.
 
-    `term` is the term of the leader that received it. `result` is set once its entry is applied here. `token` is the
-    grant announced to the client, which must acknowledge it to this node by `deadline`. `unsure` means that an
-    installed snapshot may have covered its entry.
+    `term` is the term of the leader that received it. `result` is set once this node has applied the request's log
+    entry. `token` is the token that was announced to the client, which must acknowledge it to this node by `deadline`.
+    `unsure` means that this node installed a snapshot that may include the entry, so it may never see the result.
     """
 
     request: LockRequest
@@ -132,7 +132,10 @@ class Sessions:
             self._finish(client, answer)
 
     def fail_untracked_requests(self, term: int) -> None:
-        """Finish the requests from earlier terms whose outcome the log will not identify."""
+        """Fail the requests that were sent before `term`, except acquires and releases.
+
+        The log will show the outcome of those two. An inspect is refused; any other request gets an unknown outcome.
+        """
         for client, id, asked in self._asked(before=term):
             if not isinstance(asked.request, Acquire | ReleaseToken):
                 lost = Refused if isinstance(asked.request, Inspect) else Unknown
@@ -150,7 +153,10 @@ class Sessions:
     # ---- outcomes from the log
 
     def applied(self, entry: Entry, result: Result, ended: int | None) -> None:
-        """Track an applied entry. `ended` is the token of the lock that it removed, if any."""
+        """Record the result of an applied log entry, if a client of this node requested it.
+
+        `ended` is the token of the grant that the entry released or expired, if any.
+        """
         if ended is not None:
             self._told.discard(ended)
             self.disowned.pop(ended, None)
@@ -206,7 +212,10 @@ class Sessions:
                     self._finish(client, Refused(id, "not-held"))
 
     def acknowledge(self, client: Client, ack: Ack, table: LockTable) -> bool:
-        """Handle a client's `Ack` of an earlier leader's grant. Return False if the current leader must handle it."""
+        """Answer a client's `Ack` if the grant was made by a previous leader, and return True.
+
+        Otherwise return False: the current leader must answer it.
+        """
         asked = client.asked[ack.id]
         if asked.deadline is None:
             return False
@@ -218,7 +227,7 @@ class Sessions:
     # ---- time
 
     def tick(self, now: int, table: LockTable) -> bool:
-        """Process timeouts. Return whether to ask the leader now to release grants that no client will receive."""
+        """Time out unacknowledged grants. Return whether it is time to ask the leader to release orphaned grants."""
         if self.deadline is None or now < self.deadline:
             return False
         for client, id, asked in self._asked():

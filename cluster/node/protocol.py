@@ -125,7 +125,10 @@ class Done(Message, frozen=True):
 
 
 class Holder(Message, frozen=True):
-    """The reply to `Inspect`: the token that holds the key, or None. `local`: from this node's possibly stale table."""
+    """The reply to `Inspect`: the token that holds the key, or None if the key is free.
+
+    `local` means that the node answered from its own lock table, which may be stale.
+    """
 
     id: int
     token: int | None

@@ -126,7 +126,7 @@ class Server:
         return (self.environment.program(name) if self.environment else None) or name
 
     def version_to_provide(self) -> str | None:
-        """Return the version that must still be found or installed before local nodes can start."""
+        """Return the server version to find or install before local nodes can start, or None if nothing is needed."""
         if self.provided:
             return None
         return self.wanted or (self.default_version if self.default_version and self._absent() else None)
@@ -154,12 +154,12 @@ class Server:
         return program_here(self.program)
 
     def found(self, version: str) -> str | None:
-        """Return the path of the installed program if it has that version."""
+        """Return the path of the installed server program, or None if it is missing or does not match `version`."""
         known = self.installed() is not None and is_of(version, self.version())
         return self.installed() if known else None
 
     def take(self, program: str) -> None:
-        """Make nodes run the program at this path."""
+        """Set the path of the server program that the nodes run."""
         self.program = program
 
     def version(self) -> str:
@@ -304,7 +304,10 @@ def members(node: NodeView, port: str | None = None) -> dict[str, Address]:
 
 
 async def hangs_up(address: Address, timeout: float, invalid: bytes) -> bool:
-    """Probe a port that answers only its peers: return whether it closes the connection on an invalid message."""
+    """Send the bytes `invalid`, and return whether the server closes the connection within `timeout` seconds.
+
+    This probes a port that would reply only to other servers of the cluster.
+    """
     try:
         async with asyncio.timeout(timeout):
             reader, writer = await asyncio.open_connection(address.host, address.port)
@@ -325,8 +328,10 @@ class Handshake(NamedTuple):
 async def ask(
     address: Address, timeout: float, says: bytes | None, *, until: bytes | None = None, tls: Handshake | None = None
 ) -> bytes:
-    """Send `says` over a new connection, and return the reply up to `until` or the end of the stream. With None, only
-    connect. Raises NodeUnreachable."""
+    """Send `says` over a new connection, and return the reply up to `until` or the end of the stream.
+
+    If `says` is None, only connect. Raises NodeUnreachable.
+    """
     writer, answer, error = None, b"", "the connection was closed without a reply"
     try:
         async with asyncio.timeout(timeout):

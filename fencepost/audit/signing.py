@@ -56,9 +56,9 @@ def signer(folder: Path, signers: Path | None, identity: str | None) -> str | No
         try:
             envelope = msgspec.json.decode((folder / ENVELOPE).read_bytes(), type=_Envelope)
         except (msgspec.DecodeError, UnicodeError) as problem:
-            raise UserError(f"{ENVELOPE}: is not a DSSE envelope: {problem}") from None
+            raise UserError(f"{ENVELOPE} is not a DSSE envelope: {problem}") from None
         if (envelope.payload_type, envelope.payload) != (PAYLOAD_TYPE, statement) or not envelope.signatures:
-            raise UserError(f"{ENVELOPE}: is not a signed copy of {STATEMENT}")
+            raise UserError(f"{ENVELOPE} is not a signed copy of {STATEMENT}")
         for one in envelope.signatures:
             keys |= {one.keyid, _verify(ENVELOPE, _pre_authentication_encoding(statement), one.sig, signers, identity)}
     if len(keys) > 1:

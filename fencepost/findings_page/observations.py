@@ -58,9 +58,10 @@ class LockTestSummary(Versions, frozen=True):
 
 
 def of(file: Path, store: Path, runs: Iterable[index.Run]) -> RunCounts | None:
-    """Count the finished runs that match the scenario in `file`, or return None if there are none.
+    """Count the finished runs of the scenario in `file`, or return None if there are none.
 
-    `runs` are newest first. Only those with the same library and server versions as the newest match are counted.
+    `runs` must be sorted newest first. The scenario's newest run sets the library and server versions; runs with other
+    versions are not counted.
     """
     scenario = load(file)
     found: list[tuple[Versions, bool]] = []
@@ -77,7 +78,10 @@ def of(file: Path, store: Path, runs: Iterable[index.Run]) -> RunCounts | None:
 
 
 def tested(adapter: str, store: Path, runs: Iterable[index.Run]) -> LockTestSummary | None:
-    """Summarize the newest complete `fencepost test` of an adapter on its own server. `runs` are newest first."""
+    """Summarize the newest complete `fencepost test` of an adapter against the adapter's default server.
+
+    `runs` must be sorted newest first.
+    """
     for folder in (RunFolder(store / run.folder) for run in runs if run.scenario.startswith("test-")):
         done = result.read(folder.path)
         if done is None or done.library != adapter or done.problems:

@@ -40,9 +40,9 @@ class Suspect(NamedTuple):
 class Case:
     """One test case: a scripted scenario, and how to report it.
 
-    `row` is the case's row in the table of guarantees, and `request` the request that its fault is aimed at. If the
-    lock has not `promised` to survive the case, a violation is only an observation. Cases with the same `event` are
-    variations, whose violations form one failure.
+    `row` is the case's row in the table of guarantees, and `request` is the request that its fault targets. `promised`
+    is whether the lock promises to survive the case; if not, a violation is reported but is not a failure. Cases with
+    the same `event` label are variations of one test, and their violations are reported as one failure.
     """
 
     row: str
@@ -185,9 +185,10 @@ class Script:
         self.join(*(id + HEALED for id in ids))
 
     def case(self, name: str, row: str, title: str, *, nodes: int | None = None, **fields: Any) -> Case:
-        """Return the finished case, with last steps that check that the lock becomes free and the victim still works.
+        """Add two closing checks and return the finished case.
 
-        The run's final phase follows those steps. With `nodes`, the case starts its own servers.
+        The checks are that the rival client can acquire the lock, and then that the victim client can. The run's final
+        phase follows them. With `nodes`, the case starts that many servers of its own.
         """
         self.probe("free-again", RIVAL, retry_s=self.expiry_s + STUCK_S)
         self.probe("works-again", VICTIM, retry_s=1)

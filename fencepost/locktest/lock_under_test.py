@@ -73,6 +73,6 @@ def subject_of(scenario: Scenario) -> LockUnderTest:
 
 
 def with_nodes(scenario: Scenario, nodes: int) -> Scenario:
-    """Return the scenario with `nodes` nodes, using network namespaces only if those nodes need them."""
+    """Return the scenario with its node count set to `nodes`. It uses proxies unless it needs network namespaces."""
     sized = replace(scenario, nodes=nodes)
     return replace(sized, network=None if needs_namespaces(sized) else PROXIES)

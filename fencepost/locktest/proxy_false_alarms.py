@@ -1,7 +1,7 @@
 """Changes a violation to `unknown` if delays in the proxy that records client traffic may have caused it.
 
-Every message passes through the harness's event loop. On a busy machine that adds tens of milliseconds to each round
-trip: too little to be recorded as CPU starvation, but enough to make a call of many requests miss its time limit.
+The proxy runs in the harness's event loop. On a busy machine that adds tens of milliseconds to each round trip: too
+little to be recorded as CPU starvation, but a library call that sends many requests may then miss its time limit.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Lays out the intervals in which clients held locks as a timeline, with one lane per key.
 
-A bar is the time in which a client certainly held the lock, and its tail the time in which it may still have relied on
-it. A bar is red if it is part of an overlap, repeats a token, or is cited by a violation.
+Each grant is drawn as a bar, which spans the time in which the client certainly held the lock. A tail after the bar
+spans the time in which the client may still have relied on the lock. A bar is red if it is part of an overlap, repeats
+a token, or is cited by a violation.
 """
 
 from __future__ import annotations

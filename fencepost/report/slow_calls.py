@@ -1,6 +1,7 @@
-"""Finds a late or slow call that may have caused a violation, since the finding itself seldom cites it.
+"""Finds a late or slow client call that may have caused a violation. The checker's finding seldom cites that call.
 
-The descriptions state only what the history shows. `fencepost.report.request_diagram` shows what the call sent.
+The call is described only by what the history shows. `fencepost.report.request_diagram` shows the requests that it
+sent.
 """
 
 from __future__ import annotations
@@ -18,7 +19,10 @@ DELAYED_NS = 1_000_000_000
 
 
 class Cause(NamedTuple):
-    """A call that may have caused a violation, and the sentence that describes it in the explanation."""
+    """A call that may have caused a violation.
+
+    `what` and `more` are the headline and the continuation of the step that describes the call in the report.
+    """
 
     call: Call
     time: int
@@ -60,7 +64,8 @@ def of_two_holders(first: Grant, second: Grant, calls: Sequence[Call], grants: I
 def of_a_lock_without_holder(refused: Call, calls: Sequence[Call]) -> Cause | None:
     """Find a call that may have left the key locked with no holder, which would explain the `refused` acquire.
 
-    That is the first acquire since the key's last grant that was delayed and then failed or gave up.
+    The suspects are the acquires that ended after the key's last grant. Return the first of them that was delayed and
+    then failed or gave up.
     """
     earlier = [
         call

@@ -1,9 +1,10 @@
 """The final phase of a run: every client, and then a fresh one, acquires and releases every key.
 
 Clients take turns on each key, so a healthy lock is never contended and the phase takes a few round trips. A client
-whose acquire fails or whose release raises retries until `checker.claims.reacquire_after_heal` can tell a slow lock
-from a broken one; if it still fails, the phase ends. A slow handover between clients soon after a fault is repeated
-once that fault can no longer explain it.
+whose acquire fails or whose release raises retries for long enough that `checker.claims.reacquire_after_heal` can
+distinguish a slow lock from a broken one. If it still fails, the phase ends. If a released key is slow to reach the
+next client, an earlier fault may be the cause, so the phase waits for the fault's effects to expire and tries that
+handover again.
 """
 
 from __future__ import annotations
@@ -146,9 +147,9 @@ class FinalPhase:
     async def _repeat_if_slow(
         self, clients: Interpreter, keys: Sequence[str], threads: Sequence[int], shift: int
     ) -> bool:
-        """Repeat a slow handover between clients, once all grants of unknown outcome must have expired.
+        """If a released key was slow to reach the next client, run those two rounds again, at most once per run.
 
-        Return whether the phase should continue.
+        First wait until every grant of unknown outcome must have expired. Return whether the phase should continue.
         """
         if not (self._slow and self._may_repeat) or self._spec.lease_ms > kinds.OUTLASTED_MS_MAX:
             return True
@@ -173,9 +174,9 @@ class FinalPhase:
             )
 
     async def _round(self, clients: Interpreter, takers: Mapping[str, int], *, released: bool = True) -> bool:
-        """Acquire and release each key once, on the client thread that `takers` gives for it.
+        """Acquire and release each key once. `takers` maps each key to the client thread that does so.
 
-        Return whether to run further rounds.
+        Return whether the final phase should continue.
         """
         time = asyncio.get_running_loop().time
         began, pending = time(), dict(takers)

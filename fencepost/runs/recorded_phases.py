@@ -226,7 +226,10 @@ class RecordedPhases:
             limit.cancel()
 
     async def _end_of(self, task: asyncio.Task[None], budget_s: float, complaint: str) -> None:
-        """Await the task and record its failure or timeout. After a second signal, cancel it first."""
+        """Wait up to `budget_s` for the task, and record a problem if it fails or times out.
+
+        If the user has interrupted the run twice, cancel the task first.
+        """
         if self._interrupts.hurried:
             task.cancel()
         try:

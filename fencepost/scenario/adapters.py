@@ -149,7 +149,10 @@ def replayed_directory(scenario: Scenario) -> RunFolder | None:
 
 
 def substitute(scenario: Scenario) -> str | None:
-    """Return the path of the Python package that `--subject` names, or named in the run being repeated."""
+    """Return the path of the Python package given with `--subject`, or None.
+
+    A replay without that option uses the package of the original run.
+    """
     if scenario.subject is not None:
         path = Path(scenario.subject)
         project = any((path / name).is_file() for name in ("pyproject.toml", "setup.py"))
@@ -160,7 +163,10 @@ def substitute(scenario: Scenario) -> str | None:
 
 
 def uses_stored_code(scenario: Scenario) -> bool:
-    """Return whether the library comes from a run directory instead of a working copy. Raises UnknownNameError."""
+    """Return whether the library's code is a copy stored by an earlier run, rather than the user's current files.
+
+    Raises UnknownNameError.
+    """
     found = for_scenario(scenario)
     if found is None or scenario.subject is not None:
         return False
@@ -201,14 +207,14 @@ def find(name: str, scenario: Path | None) -> Adapter:
 
 
 def add_system_folder(name: str | None, scenario: Path | None) -> None:
-    """Let Python import a system module that the adapter names as its `server` from the adapter's directory."""
+    """Add the adapter's directory to the import path if the adapter's `server` names a user's system module."""
     with contextlib.suppress(UnknownNameError):  # validation reports it
         if name is not None and is_own((found := find(name, scenario)).server or ""):
             extend_import_path(found.root)
 
 
 def moved(scenario: Scenario, target: Path) -> Scenario:
-    """Return the scenario with its adapter path rewritten, so that it can be saved at `target` and still load."""
+    """Return a copy of the scenario to save at `target`, with its adapter path made relative to that location."""
     found, folder = for_scenario(scenario), target.resolve().parent
     if found is None or found.root == SHIPPED.resolve():
         return scenario

@@ -21,7 +21,10 @@ METAVAR = "PATH|IMAGE|NAME@sha256:SUM"
 
 
 def identify(text: str) -> tuple[Subject, str]:
-    """Return the artefact's identity, and the reference to pass to `substituted`. Raises UserError."""
+    """Resolve the value of `--subject`. Return the artefact's identity, and its absolute path or its name.
+
+    Raises UserError.
+    """
     path = Path(os.path.abspath(os.path.expanduser(text)))
     try:
         if text and os.path.isdir(path):
@@ -40,9 +43,8 @@ def identify(text: str) -> tuple[Subject, str]:
 def substituted(scenario: Scenario, reference: str | None) -> Scenario:
     """Return the scenario with the artefact `reference` as its code under test.
 
-    It also replaces the server, if it names the same image or program.
-
-    Client code is substituted in `fencepost.scenario.adapters` instead.
+    If the artefact is a version of the scenario's server image or program, the nodes run it instead.
+    `fencepost.scenario.adapters` handles an artefact that is a client library.
     """
     if reference is None:
         return scenario

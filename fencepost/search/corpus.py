@@ -1,12 +1,12 @@
 """The fuzzing corpus: a few scenarios that together reach most of the coverage of thousands of runs.
 
-It is saved for the next search. Most bugs show within a few dozen runs, before a guided search has learned anything.
-But a node with a new bug behaves like the correct one until it hits the bug, so a run that reached a rare state before
-will reach it again.
+The corpus is saved so that the next search starts from it. Most bugs show within a few dozen runs, too soon for a
+coverage-guided search to learn anything by itself. A saved scenario helps at once: a node with a new bug behaves like
+the correct one until it hits the bug, so a scenario that once reached a rare state will reach it again.
 
-Runs are chosen by greedy set cover, by coverage added per unit of cost, and are replayed in that order. An edge's value
-decays with each chosen run that has it, but never to zero, because reaching a bug does not always expose it. Only valid
-runs of the unmodified node are used, so the corpus is not tuned to any mutant.
+Runs are chosen by greedy set cover, by coverage added per unit of cost, and are replayed in that order. A coverage
+edge's value decays with each chosen run that reaches it, but never to zero, because reaching a bug does not always
+expose it. Only valid runs of the unmodified node are used, so the corpus is not tuned to any mutant.
 
 On disk the corpus is a directory of scenarios. If a change to the node alters their histories, they remain valid
 scenarios but are no longer an optimal selection.

@@ -90,7 +90,10 @@ class Disks(ProcessFaults):
         return True
 
     async def _lose(self, fault: Fault, targets: Sequence[str]) -> str:
-        """Kill all targets concurrently. One that stops writing because the others died is killed anyway."""
+        """Kill all targets concurrently, each while it has unsynced data if possible. Return the fault's evidence.
+
+        A target may stop writing because the others have died. It is killed anyway.
+        """
         disks, slow_ms = _capable(self._place), fault.explicit.span_ms("slow")[1]
         await all_of(disks.break_disk(node, MODES[self.kind], slow_ms) for node in targets)
         begun = asyncio.Event()

@@ -149,7 +149,10 @@ class ShapedLinks:
         return {link: effect(count) for link, count in zip(links, counts, strict=True)}
 
     async def _grown(self, before: dict[Link, int], effect: Callable[[LinkCounts], int]) -> dict[Link, int]:
-        """Wait until `effect` exceeds `before` on any link, and return the increases. Raises Skipped on timeout."""
+        """Wait until a counter increases on any link, and return the increase per link. Raises Skipped on timeout.
+
+        `effect` selects the counter, and `before` has its earlier value for each link.
+        """
         clock = asyncio.get_running_loop().time
         deadline = clock() + TRAFFIC_BUDGET_S
         while True:

@@ -99,7 +99,10 @@ class ProcessFaults(ABC):
         return ", ".join(summaries)
 
     async def _drive_to_state(self, fault: Fault, step: Callable[[str], Awaitable[None]], state: ProcessState) -> None:
-        """Claim all targets for the fault and apply `step` to each. Raises Skipped unless all then have `state`."""
+        """Make the fault the owner of its target processes, and call `step` on each node.
+
+        Raises Skipped unless all the processes are then in `state`.
+        """
         for node in fault.targets:
             self._holds.take(node, fault)
         await all_of(map(step, fault.targets))
@@ -166,8 +169,10 @@ class Stops(ProcessFaults):
 
 
 class CrashLoops(Kills):
-    """Kills and restarts each node repeatedly on its own random schedule, possibly before it is ready. Only the first
-    kill is verified."""
+    """Kills and restarts each target node repeatedly, at random intervals that differ between nodes.
+
+    A node may be killed again before it is ready. Only the first kill is verified.
+    """
 
     kind = CRASH_LOOP
 

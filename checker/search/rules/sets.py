@@ -47,7 +47,7 @@ def decide(calls: Sequence[Call], _: Model) -> bool | Contradiction | None:
 
 
 def _late(block: Sequence[Call], latest: Call | None, *witnesses: Call | None) -> Contradiction | None:
-    """Return the contradiction if a call of `block` ended before `latest`, which must precede it, started."""
+    """Return a contradiction if any call in `block` ended before `latest` started. `latest` must precede them all."""
     for call in block:
         if latest is not None and call.end < latest.start:
             reason = f"the values show that {latest.brief()} came first, but it began after {call.brief()} ended"

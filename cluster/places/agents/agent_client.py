@@ -84,7 +84,7 @@ class Agents:
         await self._apply()
 
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
-        """Replace the per-port cuts, which apply in addition to whole-link cuts. Raises PlaceError."""
+        """Block exactly these ports on their links, in addition to fully cut links. Raises PlaceError."""
         self._cuts.set_ports(cuts)
         await self._apply()
 
@@ -123,7 +123,10 @@ class Agents:
         }
 
     async def shape_links(self, shapings: Mapping[Link, Shaping]) -> None:
-        """Shape exactly these links. The receiver's filter drops packets; proxies do the rest. Raises PlaceError."""
+        """Replace the traffic shaping of all links with `shapings`. Raises PlaceError.
+
+        The receiving node's packet filter implements packet loss. The agents' proxies implement the other effects.
+        """
         losses = {link: shaping.loss for link, shaping in shapings.items() if shaping.loss}
         self._cuts.set_losses(losses)
         self._lossy = self._lossy or bool(losses)
@@ -138,7 +141,10 @@ class Agents:
         return sum(counts)
 
     async def link_counts(self, link: Link) -> LinkCounts:
-        """Sum the counts of both ends' agents, since each proxies its own node's connections. Raises PlaceError."""
+        """Return the link's traffic counters. Raises PlaceError.
+
+        Each agent proxies only its own node's connections, so the counters of the agents at both ends are added.
+        """
         counts = await all_of(self._ask(name, {"do": "counts", "link": list(link)}) for name in link)
         both = LinkCounts(*map(sum, zip(*counts, strict=True)))
         if not self._lossy:
@@ -153,7 +159,7 @@ class Agents:
             await asyncio.wait({renewal})
 
     async def _renew(self) -> None:
-        """Renew the cuts at each agent independently, so that an unreachable one does not let the others' expire."""
+        """Keep renewing the cuts, with one task per agent, so that an unreachable agent does not delay the others."""
         await asyncio.gather(*map(self._renew_at, self._agents))
 
     async def _renew_at(self, name: str) -> None:
@@ -162,7 +168,7 @@ class Agents:
             try:
                 await self._block(name, renew=True)
             except Exception as problem:
-                logger.error("a cut could not be renewed: %s", problem)
+                logger.error("could not renew the network partition on %s: %s", name, problem)
 
     async def _block(self, name: str, *, renew: bool = False) -> None:
         """Update the addresses that the named agent blocks to match the current cuts."""
@@ -183,7 +189,10 @@ class Agents:
         return relay(partial(self._dial, link, port, target))
 
     def route_from_inside(self, name: str) -> AbstractAsyncContextManager[Address]:
-        """Return an address on this machine that reaches the node from its own network, whatever is cut."""
+        """Open a local relay to the node, and yield its address.
+
+        The relay connects through the node's own agent, so no partition affects it.
+        """
         return relay(partial(self._dial, Link(name, name), MAIN_PORT, self._agents[name].ports[MAIN_PORT]))
 
     def ping(self) -> bytes:
@@ -191,7 +200,7 @@ class Agents:
         return self._line({"do": "blocked"})
 
     async def _dial(self, link: Link, port: str, target: Address) -> Streams:
-        """Connect through the source's agent. Raises OSError."""
+        """Connect to `target` through the agent of the node `link.source`. Raises OSError."""
         control = self._agents[link.source].control
         reader, writer = await asyncio.open_connection(control.host, control.port)
         asked = {"do": "connect", "host": target.host, "port": target.port, "link": list(link), "named": port}

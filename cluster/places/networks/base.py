@@ -25,10 +25,10 @@ class Network(Protocol):
         """Create a host for a client process. Return the address at which it reaches each node."""
 
     def port(self, node: str, name: str = MAIN_PORT) -> Port:
-        """Return the node's listening address for this port, and its addresses for the same port of its peers."""
+        """Return the node's listening address for the port `name`, and where it reaches that port on each peer."""
 
     def address(self, node: str) -> Address:
-        """Return the address that the testbed uses, which client partitions do not affect."""
+        """Return the address at which the harness reaches the node. Client partitions do not affect it."""
 
     def client_address(self, node: str) -> Address: ...
 
@@ -36,9 +36,9 @@ class Network(Protocol):
         """Start a process on the host; `options` are those of `subprocess.Popen`."""
 
     async def mounter(self, host: str, *argv: str, **options: Any) -> PipedProcess:
-        """Start a process that mounts a file system on the host.
+        """Start the command `argv`, which mounts a file system on the node's host, and return its process.
 
-        When its stdin closes, it restores the files and exits.
+        When its stdin closes, the process restores the host's files and exits.
         """
 
     async def do(self, host: str, work: Callable[P, T], *arguments: P.args, **options: P.kwargs) -> T:

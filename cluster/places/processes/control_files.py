@@ -34,7 +34,7 @@ def names(capabilities: Collection[Capability]) -> tuple[str, ...]:
 
 
 def paths(wanted: Collection[str], seen_as: PurePath) -> ControlPaths:
-    """Return the paths for a node that sees its directory as `seen_as`."""
+    """Return the paths of the `wanted` control files as the node sees them. `seen_as` is its path to its directory."""
     clock, disk = (Path(seen_as / name) if name in wanted else None for name in (CLOCK_NAME, DISK_NAME))
     return ControlPaths(clock, disk)
 

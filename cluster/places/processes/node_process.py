@@ -35,10 +35,11 @@ STATE_POLL_S = 0.002
 
 
 class NodeProcess:
-    """A restartable node process that writes to `log`.
+    """A restartable node process whose output goes to `log`.
 
-    `wall` skews its wall clock instead of vDSO patching. `start` spawns it with `options`, such as user, group and
-    working directory. Methods that change its state are idempotent and raise PlaceError.
+    If `wall` is given, the wall clock is skewed with libfaketime instead of by patching the vDSO. `start` is the
+    function that spawns the process; it receives `options`, such as user, group and working directory. Methods that
+    change the process's state are idempotent and raise PlaceError.
     """
 
     def __init__(
@@ -78,8 +79,10 @@ class NodeProcess:
         environment: Mapping[str, str],
         started: Callable[[psutil.Process], object] | None = None,
     ) -> None:
-        """Start the node if it is dead, with the command from `launch()`, and pass the process to `started`. It gets
-        only `environment` and the command's own variables."""
+        """Start the node with the command from `launch()`, unless it is running. Call `started` with the new process.
+
+        The process inherits no environment variables: it gets `environment` and those that the command defines.
+        """
         async with self._lock:
             if self._terminating:
                 # A stop was interrupted. Finish it, so that a dying process is not mistaken for a running one.
@@ -221,7 +224,10 @@ class NodeProcess:
             await patching(partial(self._wall.shift, setting.step_ns, setting.rate))
 
     async def wall_clock_offset(self) -> ClockOffset | None:
-        """Read the offset back from the process tree. Return None with libfaketime, which a program may bypass."""
+        """Return the wall-clock offset that is in effect in the node's processes.
+
+        Return None if libfaketime skews the clock: a program may bypass it, so the offset cannot be verified.
+        """
         async with self._lock:
             if self._process is None or self.state() is ProcessState.DEAD:
                 raise PlaceError(f"cannot access the clock of {self._node}: it is not running")
@@ -249,7 +255,7 @@ class NodeProcess:
                 self._quota.start()
 
     def abandon(self) -> None:
-        """Stop throttling after the node's last process has exited."""
+        """Stop enforcing the CPU quota. Call this once the node has been killed and will not be restarted."""
         if self._quota is not None:
             self._quota.abandon()
 

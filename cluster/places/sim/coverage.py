@@ -1,11 +1,12 @@
 """The behavioural coverage of the simulated lockd nodes in a run, which guides fuzzing.
 
-- A *transition* is what a message of one kind, heartbeats excluded, did to a node: the role before and after, whether
-  its log and commit index grew or shrank, and whether the message was out of date.
+- A *transition* is the effect of one message, other than a heartbeat, on a node: the message type, the role before and
+  after, whether its log and commit index grew or shrank, and whether the message was out of date.
 - A *succession* is two transitions of one node, one after the other.
-- *States* are the roles in which a node continued from a snapshot, by its size, and what it applied in one batch.
+- A *state* is either a node's role after it restored a snapshot, together with the snapshot's approximate size, or the
+  types of two consecutive commands that it applied in one batch.
 
-None of this depends on how Python runs the code, so the same seed reaches the same edges on every version.
+None of this depends on how Python runs the code, so the same seed gives the same coverage on every Python version.
 """
 
 from __future__ import annotations

@@ -129,7 +129,7 @@ class RemoteHost:
         return found
 
     def end(self, run: str) -> list[str]:
-        """Stop the run's processes and remove its filter rules. Return the failures."""
+        """Stop the run's processes on the host and remove its packet filter rules. Return any error messages."""
         return self._problems("end", run)
 
     def collect(self, folder: str, home: Path) -> None:
@@ -163,7 +163,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
         for member in members:
             path = (root / member.name).resolve()
             if not path.is_relative_to(root):
-                raise PlaceError(f"a host's archive contains {member.name!r}, which is outside of its folder")
+                raise PlaceError(f"cannot extract {member.name!r} from a host's archive: it is outside {root}")
             if member.isdir():
                 path.mkdir(parents=True, exist_ok=True)
             elif member.isfile() and (content := members.extractfile(member)) is not None:

@@ -4,11 +4,11 @@ The agent extends the one in Docker (`cluster.places.agents.agent`). It listens 
 over SSH. Nodes connect to each other directly, and so do clients if the network allows it. Otherwise clients are
 tunnelled over SSH and cannot be partitioned.
 
-In a run with client partitions, `address` bypasses them over SSH: a host's packet filter blocks this machine from the
-node's port, but never from sshd.
+To partition clients, a host's packet filter blocks this machine from the node's port, but never from sshd. In such a
+run, `SshPlace.address` returns an SSH tunnel, so that the harness can still reach the node.
 
-A lost SSH connection is restored and the run continues; this is logged and reported for the history (`tell_to`). Cuts
-expire unless renewed, so they end on a host that stays unreachable for longer.
+A lost SSH connection is restored and the run continues; this is logged and reported for the history (`tell_to`). A
+host's partitions expire unless the harness renews them, so they heal by themselves during a long disconnection.
 """
 
 from __future__ import annotations
@@ -141,7 +141,7 @@ class SshPlace(LinkDelegation):
         self._equipment = usable({*capabilities, *(self.capabilities & {Capability.MOUNT_DISKS})}, self.system)
 
     def tell_to(self, tell: Callable[[str], object]) -> None:
-        """Report reconnects to `tell`, in the event loop's thread."""
+        """Register a callback that gets a message for each SSH reconnect. It is called in the event loop's thread."""
         self._tell = tell
 
     @staticmethod
@@ -150,7 +150,7 @@ class SshPlace(LinkDelegation):
         preflight.prepare(hosts, say, accept_new=accept_new)
 
     def system_version(self) -> str | None:
-        """Return a placeholder, because the hosts' servers are not checked until they start."""
+        """Return a fixed description instead of a version, which is unknown until the servers start on the hosts."""
         return f"{self.system.name}, as installed on the hosts" if packages(self.system) else None
 
     async def start(self) -> None:
@@ -206,7 +206,7 @@ class SshPlace(LinkDelegation):
             raise PlaceError("; ".join(problems))
 
     def _upload(self, node: _Node, archive: Path) -> int:
-        """Upload the wheel and start the agent. Return its loopback port."""
+        """Upload Fencepost's wheel to the node's host and start the agent there. Return the agent's loopback port."""
         host, own = node.remote.host, f"{node.folder}/{self.run}"
         mark = {"harness": str(self._resources.harness), "folder": str(self._folder), "node": node.name}
         node.modules = node.remote.lay_out(self.run, node.folder, mark, archive)

@@ -1,4 +1,7 @@
-"""A Consul key, acquired through py-consul by a session whose TTL is the lease. Consul ends it within twice the TTL."""
+"""A lock on a Consul key, through py-consul.
+
+The lease is the TTL of a Consul session. Consul may take up to twice the TTL to expire a session.
+"""
 
 import json
 import math

@@ -27,7 +27,7 @@ class Common:
 
 
 class Portalocker(Common):
-    """Uses the lock with its fencing tokens."""
+    """Uses portalocker's Redis lock with fencing tokens enabled."""
 
     promises = {"lease": "session", "survives": [], "tokens": "per-key"}
     options = {"fencing": True, "interrupt_on_lost": False}

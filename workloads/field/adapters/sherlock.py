@@ -53,6 +53,6 @@ class Patient(Sherlock):
 
 
 class Eager(Patient):
-    """Polls 200 times as often as the default."""
+    """Retries a blocked acquire every 0.5 ms, instead of sherlock's default of 100 ms."""
 
     retry_s = 0.0005

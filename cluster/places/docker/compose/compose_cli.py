@@ -46,7 +46,10 @@ def run(arguments: Sequence[str], document: Document | None = None) -> bytes:
 
 
 async def up(project: str, document: Document, option: str, variables: Mapping[str, str]) -> None:
-    """Run `compose up` with one option. If cancelled, stop Compose first, so that it creates nothing after clean-up."""
+    """Run `docker compose up` with the command-line flag `option`.
+
+    If cancelled, kill Compose before returning, so that it cannot create containers after the clean-up.
+    """
     process = await asyncio.create_subprocess_exec(
         *(*command(), "-p", project, "-f", "-", "up", "--no-build", "--no-recreate", option),
         stdin=subprocess.PIPE,
