@@ -130,7 +130,10 @@ def _reduced(
 
 
 def _with_helpers_of_each(operations: Sequence[Operation], kept: Sequence[Operation]) -> list[Operation]:
-    """Apply `_with_helpers` to each key separately, because a grant of one key explains nothing on another."""
+    """Return `kept` plus the operations that could explain its results, in invocation order.
+
+    Each key is handled separately, because a grant of one key explains nothing on another.
+    """
     kept_of = _by_key(kept)
     found = [one for key, of_key in _by_key(operations).items() for one in _with_helpers(of_key, kept_of.get(key, ()))]
     return sorted(found, key=lambda one: one.index)

@@ -91,7 +91,10 @@ class Promises:
 
 
 def seen_in(operations: Iterable[Operation]) -> Promises:
-    """Infer the promises of a lock that declares none: tokens if any grant has one, and survival of every fault."""
+    """Infer the promises of a lock that declares none from its operations.
+
+    The lock is assumed to survive every server fault, and to issue tokens unless all of its grants lack one.
+    """
     grants = [one for one in operations if one.f == "acquire" and one.outcome == "ok"]
     bare = bool(grants) and all(grant.token is None for grant in grants)
     return Promises(tokens="none" if bare else "per-key", survives=EVERYTHING, shared=any(map(is_shared, grants)))

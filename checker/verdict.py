@@ -58,7 +58,7 @@ class CitedOperation:
 
     `index` and `end` are the history positions of its invoke and completion (`end` is None if it never completed).
     `invoked_s` and `completed_s` are seconds since the start of the run. `type` is its outcome, "info" if it is open.
-    `token` is the token that it was granted, named or saw. `role` describes its part in the finding.
+    `token` is the fencing token in its request or reply. `role` describes its part in the finding.
     """
 
     index: int
@@ -82,10 +82,12 @@ class CitedOperation:
 class Fault:
     """A fault of the nemesis, active from its injection until its healing is complete.
 
-    `end_s` is None if it was never healed. `took_effect` requires evidence, which a skipped fault lacks. `breaks` names
-    the declared assumptions that it violated ("clock_error"). `slows`: its clocks can only have run slow, and so ended
-    no lease early, until `healing` (at `healing_s`) made them jump forward to the correct time. `cuts` are the affected
-    links as (source, target).
+    `end_s` is None if it was never healed. `took_effect` is true if the nemesis recorded evidence of its effect, so it
+    is false for a skipped fault. `breaks` names the declared assumptions that it violated ("clock_error"). `cuts` are
+    the affected links as (source, target).
+
+    `slows` is true if the fault only slowed lease clocks. Such a fault cannot end a lease early until it is healed and
+    the clocks jump forward. Healing begins at the history position `healing`, at `healing_s` seconds.
     """
 
     id: str

@@ -39,7 +39,7 @@ def for_command(command: str, options: dict[str, str]) -> dict[str, Any]:
 def warn_of_typos(names: Collection[str], all_names: Callable[[], Collection[str]]) -> None:
     """Warn about unknown top-level settings in `fencepost.toml` that look like misspellings of one of `names`.
 
-    `all_names` returns all valid names. It imports every command, which is slow, so it is called only for a suspect.
+    `all_names` returns the option names of all commands. That is slow, so it is called only to confirm a likely typo.
     """
     for name in _file():
         option = name.replace("_", "-")

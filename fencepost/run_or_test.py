@@ -1,4 +1,4 @@
-"""Runs whatever a scenario file describes: one run, or the cases of `fencepost test`."""
+"""Runs a scenario file as a single run or, if it has a `test` field, as the cases of `fencepost test`."""
 
 from __future__ import annotations
 

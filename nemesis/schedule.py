@@ -1,8 +1,8 @@
 """Turns fault specs into planned injections, deterministically for a given seed.
 
-Each spec has its own random stream, derived from the seed and the spec's contents rather than its position. Each
-injection's stream adds its number within the spec. Removing a spec or skipping an injection therefore changes no other
-random choice, which makes shrinking possible.
+Each spec has its own random generator, seeded from the run's seed and the spec's contents rather than its position.
+Each injection has one too, whose seed also includes the injection's number within the spec. Removing a spec or skipping
+an injection therefore changes no other random choice, which makes shrinking possible.
 """
 
 from __future__ import annotations

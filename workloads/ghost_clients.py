@@ -40,7 +40,7 @@ class Ghost:
     def react(self, seed: Seed, agenda: Agenda, event: Event) -> Agenda:
         """Return the client's next steps.
 
-        An acquire that completed before the planned disconnect is handled normally.
+        If the acquire completed before the client could disconnect, the client continues as in the `mutex` workload.
         """
         return self._calm().react(seed, agenda, event)
 

@@ -1,8 +1,8 @@
 """The workload `guarded-resource`, which shows what fencing tokens prevent.
 
-A holder writes with its token to a resource that checks tokens, and then writes the same to a twin that does not. A
-share of the holders (`overrun`) sleeps past its lease before writing, like a paused client. The guard must refuse the
-stale writes, and the twin shows the updates that would have been lost.
+A holder writes with its token to a resource that checks tokens, and then writes the same value to a second, unguarded
+resource. A fraction of the holders (`overrun`) sleep past their leases before writing, like a paused client. The
+guarded resource must refuse the stale writes, and the unguarded one shows the updates that would have been lost.
 
 The resource belongs to the testbed (`workloads.protected_register`); only the lock is under test.
 """
@@ -57,7 +57,7 @@ class GuardedResource:
         return self._hold(seed, left, grant)
 
     def _hold(self, seed: Seed, work: Agenda, grant: dict[str, Any]) -> Agenda:
-        """Return the steps in `work`, tagged with the grant's identifiers and with pauses added.
+        """Return `work`, the steps that a lock holder performs, with pauses and the grant's identifiers added.
 
         The hold time is split at random into a pause before the writes and a pause after them.
         """

@@ -4,7 +4,8 @@ After a timeout, a client reconnects and repeats its acquire or, more importantl
 first request may have taken effect or may still be in flight. Another client may hold the lock by then, and the second
 release must not release that grant.
 
-Every second client hedges the releases of the one before it; see `workloads.hedged_releases`.
+Clients also work in pairs: one sends a duplicate of each of the other's releases, without waiting for a timeout. See
+`workloads.hedged_releases`.
 """
 
 from __future__ import annotations

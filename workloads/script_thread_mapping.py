@@ -1,8 +1,9 @@
-"""Maps the threads and forked children that steps name to the interpreter's threads.
+"""Assigns each step of a scripted workload to one of the workload interpreter's threads.
 
-Lane 0 of a client is its main thread, and each other thread or child has a further lane. Lane `l` of client `c` is
-interpreter thread `c + l * clients`. It therefore has process numbers of its own, so that the checker sees a separate
-owner, while `process % clients` still identifies the client that faults act on.
+A step may name a thread or a forked child of its client. Each of those gets a number, its *lane*; lane 0 is the
+client's main thread. Lane `l` of client `c` runs on interpreter thread `c + l * clients`. Each lane therefore has its
+own process numbers, so that the checker sees a separate owner, while `process % clients` still identifies the client
+that faults act on.
 """
 
 from __future__ import annotations
@@ -13,9 +14,9 @@ from workloads.spec import Step, WorkloadSpec
 
 
 def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
-    """Return the steps with `client` set to the interpreter's thread.
+    """Return the script's steps, with `client` replaced by the number of the workload thread that runs the step.
 
-    How each step uses the lock (thread, forked child, lock instance and so on) is added to its `value`.
+    Each step's `value` also gets the options for the call, such as the thread, forked child or lock instance to use.
     """
     lanes = {(0, 0): 0}
     acquired_by: dict[tuple[int, str | None], tuple[int, int]] = {}

@@ -40,7 +40,7 @@ UNPROVABLE = {
 
 @dataclass(frozen=True)
 class _Case:
-    """The input of the check. The history is read again only if a proof needs all of it."""
+    """The history file and check options to write a certificate for. The file is read only if a proof needs it."""
 
     path: str | os.PathLike[str]
     options: Options
@@ -51,7 +51,7 @@ class _Case:
 
     @cached_property
     def judged(self) -> History:
-        """The history to judge: unknown outcomes are resolved from the nodes' log where possible."""
+        """The history to check, with unknown outcomes resolved from the nodes' applied log entries where possible."""
         if not settles(self.options):
             return self.recorded
         assert self.options.evidence is not None
@@ -81,7 +81,7 @@ def certify(path: str | os.PathLike[str], results: Results, options: Options) ->
 
 
 def _settled(case: _Case) -> list[Settled]:
-    """Return the outcomes that the nodes' log gives to operations of unknown outcome."""
+    """Return the actual outcomes of indeterminate operations, as far as the nodes' applied log entries show them."""
     if not settles(case.options):
         return []
     return [

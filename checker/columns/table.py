@@ -175,8 +175,10 @@ class Columns:
     `index` and `end` are as in `Operation`. `f`, `outcome`, `error` and `has` (the kind of token) use this module's
     codes. `lease` is in nanoseconds, or NO_LEASE. `invoked` and `completed` are times in nanoseconds, and `completion`
     is the completion's position; an open operation has `completed` 0 and `completion` -1. `node` numbers the nodes,
-    with 0 for unknown. `key` indexes the sorted `keys`. `others` are the non-client events. For concatenated keys,
-    `over` is the last gap in which each operation's key can be held.
+    with 0 for unknown. `key` indexes the sorted `keys`. `others` are the non-client events.
+
+    `over` is set only if the keys' histories are laid end to end, to be checked in one pass. It has, for each
+    operation, the history position at which its key's part ends.
     """
 
     events: int
@@ -223,8 +225,10 @@ class Columns:
         return found
 
     def outlines(self, rows: Ints) -> list[Operation]:
-        """Build the operations in these rows from the columns alone: enough for decisions, but without text, nodes or
-        data."""
+        """Return the operations in these rows without reading the history file.
+
+        They have the fields that a verdict depends on, but no text, node names or other data.
+        """
         parts: list[npt.NDArray[Any]] = [self.index, self.end, self.process, self.f, self.outcome, self.key, self.has]
         parts += [self.token, self.error, self.lease, self.invoked, self.completed, self.completion]
         found = []

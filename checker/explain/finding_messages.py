@@ -37,9 +37,9 @@ class FindingBuilder:
         key: str | None = None,
         data: Mapping[str, Any] | None = None,
     ) -> Finding:
-        """Build a finding with one line per operation.
+        """Build a finding whose message is `headline`, followed by one line per operation.
 
-        Each operation is paired with a phrase that explains its role.
+        `operations` pairs each operation with a phrase that explains its role in the finding.
         """
         cited = tuple(cite(operation, role) for operation, role in operations)
         lines = [

@@ -81,7 +81,7 @@ def _bar(operation: CitedOperation, y: int, places: dict[int, float]) -> list[st
 
 
 def _constraints(operations: Sequence[CitedOperation], places: dict[int, float]) -> list[str]:
-    """Return an arrow from the end of each operation to the first one that begins after it."""
+    """Return SVG arrows for real-time order, from each operation's end to the next operation that starts after it."""
     parts = [
         '<defs><marker id="tip" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">'
         '<path d="M0 0 L8 4 L0 8 z" fill="#444"/></marker></defs>'

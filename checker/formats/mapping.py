@@ -88,7 +88,10 @@ class Names:
 
 
 def numbered(records: Sequence[Record]) -> tuple[list[Record], list[str]]:
-    """Number the clients that have names. Return the records and a warning that lists the numbers."""
+    """Replace client names with process numbers.
+
+    Return the new records and, if any name was replaced, a warning that shows which name got which number.
+    """
     numbers: dict[str, int] = {}
     free = max((record.process for record in records if isinstance(record.process, int)), default=-1) + 1
     found = []

@@ -1,6 +1,7 @@
-"""Detects two simultaneous holders online, by comparing each operation that shows a token with the earlier grants.
+"""Detects two simultaneous lock holders while the history is still being written.
 
-It compares two operations at a time and counts each lease from the invoke of its acquire, so it finds a subset of what
+Each operation that returns or uses a token is compared with the earlier grants. The check compares only two operations
+at a time and counts each lease from the invocation of its acquire, so it finds a subset of what
 `checker.claims.mutual_exclusion` finds.
 """
 
@@ -30,7 +31,10 @@ class RunningMaximum:
         return self.before(operation.index) > operation.token
 
     def before(self, index: int) -> int:
-        """Return the largest token that completed before position `index`; less than any token if there is none."""
+        """Return the largest token of the operations that completed before the history position `index`.
+
+        If there are none, return a number smaller than any token.
+        """
         place = bisect_left(self._ends, index)
         return self._largest[place - 1] if place else -(1 << 63)
 
@@ -90,7 +94,10 @@ class Leases:
             of_token[operation.index] = change._replace(gives_up=True)
 
     def violated(self, proof: Operation, time: int) -> bool:
-        """Return whether the call `proof`, completed at `time` (ns), shows a new holder within an earlier lease."""
+        """Return whether `proof` shows that its token was granted while an earlier grant's lease was still valid.
+
+        `proof` is an operation that returned or used a token, and `time` is when it completed, in ns.
+        """
         assert proof.token is not None
         if proof.f == "acquire" and self._shown.before(proof.index) >= proof.token:
             self._in_order = False  # tokens no longer give the order of the grants
@@ -115,10 +122,10 @@ class Leases:
 
 
 def _in_force_until(grant_end: int, until: int, proof_end: int, changes: Sequence[_LeaseChange]) -> int:
-    """Return until when (ns) a grant is certainly in force, given its renewals and releases.
+    """Return the time (ns) until which a grant is certainly valid, given `changes`, its renewals and releases.
 
-    Only those invoked before the history position `proof_end` count. `until` is the end of the original lease. A
-    renewal replaces the earlier leases if it succeeded and was concurrent with no other change.
+    `until` is the end of the original lease. Changes invoked at or after the history position `proof_end` are ignored.
+    A renewal replaces the earlier leases if it succeeded and was concurrent with no other change.
     """
     busy_until = grant_end
     for change in changes:

@@ -12,7 +12,10 @@ from checker.operations import OPEN, Operation
 
 
 class Exit(NamedTuple):
-    """The last history position at which a lock state (free or held) can end, and the operation that limits it."""
+    """The deadline for a key to leave its current state (free or held).
+
+    `gap` is the last history position after which the state can end. `by` is the operation that sets this deadline.
+    """
 
     gap: int
     by: Operation | None
@@ -22,7 +25,7 @@ NEVER_LEFT = Exit(OPEN, None)
 
 
 class Observations:
-    """The operations whose results contradict one lock state, such as inspects that found a held lock free.
+    """The operations that rule out one lock state. For example, an inspect that saw a free lock rules out "held".
 
     They are indexed to find the earliest completion among those invoked after a given history position.
     """
@@ -42,7 +45,7 @@ class Observations:
         self._exits = exits
 
     def leave(self, entered: int) -> Exit:
-        """Return the last position at which the lock state can end, if it began after the event at `entered`."""
+        """Return the deadline for leaving the lock state, if it was entered after the history position `entered`."""
         first = bisect_right(self._invokes, entered)
         return self._exits[first] if first < len(self._exits) else NEVER_LEFT
 
@@ -50,8 +53,9 @@ class Observations:
 class TokenEvidence(msgspec.Struct):
     """What the history shows about one token.
 
-    `first_shown` is the earliest-completed proof of its grant, and `last_held` the latest-invoked proof that it still
-    held the key. `refusals` are the operations that found it not holding the key.
+    `first_shown` is the first operation to complete that proves that the token was granted. `last_held` is the last
+    operation to be invoked that proves that the token still held the lock. `refusals` are the operations that found
+    that it did not hold the lock.
     """
 
     token: int
@@ -92,9 +96,10 @@ class Duplicate(msgspec.Struct, frozen=True):
 class OperationIndex(msgspec.Struct, frozen=True):
     """The operations of one key, grouped by what they reveal about the lock's state.
 
-    `token_evidence` covers the shown tokens, in token order. `saw_held` are the acquires refused because the lock was
-    held, `saw_free` the inspects that found it free, and `unknown` the acquires of unknown outcome, each in invocation
-    order. `refused` has the "not-held" failures of tokens that were never shown.
+    `token_evidence` has an entry for each token that a successful operation returned or used, in token order.
+    `saw_held` are the acquires refused because the lock was held, `saw_free` the inspects that found it free, and
+    `unknown` the acquires of unknown outcome, each in invocation order. `refused` maps every other token to the
+    operations that used it and failed with "not-held".
     """
 
     token_evidence: list[TokenEvidence]

@@ -62,7 +62,10 @@ def is_exact(holds: Sequence[Hold]) -> bool:
 
 
 def token_violations(grants: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
-    """Yield (earlier, later) for each grant that repeats a token or follows a larger one, in the order of `grants`."""
+    """Yield each pair of grants (earlier, later) in which the later grant's token is not larger.
+
+    Each later grant is yielded once, in the order of `grants`.
+    """
     import networkx as nx
 
     graph = build(token_groups=[grants])
@@ -84,7 +87,10 @@ def token_violations(grants: Sequence[Operation]) -> Iterator[tuple[Operation, O
 
 
 def overlaps(operations: Sequence[Operation], holds: Sequence[Hold]) -> list[Overlap]:
-    """Return the definite overlaps among ordered `holds`: each with the nearest later grant that closes a cycle."""
+    """Return the pairs of holds that definitely overlap. `holds` must be in grant order.
+
+    Each hold is paired with the nearest later grant that took effect while it was certainly still held.
+    """
     import networkx as nx
 
     graph = build(successions=[(operations, holds)])

@@ -44,7 +44,10 @@ class Pair(NamedTuple):
 
 
 def pairs(done: Sequence[WorkInterval], recording: Recording, apart_ns: int | None) -> Iterator[Pair]:
-    """For each grant made while other clients worked under the lock, yield the overlap that is most certain."""
+    """Yield one overlapping pair for each grant that was made while other clients were still using the lock.
+
+    An overlap that is longer than the possible difference between the two clocks is preferred.
+    """
     active: list[WorkInterval] = []
     for one in done:
         active = [other for other in active if other.end > one.start]
@@ -145,7 +148,10 @@ def _finding(key: str, pair: Pair, joined: MergedRecording, narrator: FindingBui
 
 
 def _cause(pair: Pair, clock_error: float) -> str:
-    """Describe the first of two overlapping grants, blaming the lock or its holder if the times show which."""
+    """Describe what the earlier of two overlapping holders did.
+
+    If the times allow, also say whether the lock admitted a second client or the holder outlived its lease.
+    """
     lease_ns, asked = pair.first.grant.lease_ns, pair.first.grant.invoke.time
     if lease_ns is None:
         return "acquired the lock and had not released it"

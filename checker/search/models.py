@@ -50,7 +50,7 @@ class Model:
     looks: ClassVar[frozenset[str]] = frozenset()
 
     def only_looks(self, call: Call) -> bool:
-        """Return whether the call is read-only in every state."""
+        """Return whether the call never changes the object's state."""
         return call.f in self.looks
 
     def step(self, state: Any, call: Call) -> Iterable[Hashable]:
@@ -92,8 +92,8 @@ class Unread(Enum):
 class Register(Model):
     """A read-write register: `write v`, `read` -> v.
 
-    `first` is the initial value. Without it, a read of the initial value must return one of `BLANK`. A read of None
-    means that the register is empty or, with `nil_is_unknown`, that the result is unknown.
+    `first` is the initial value. If it is not given, the initial value may be None, 0, "" or False (`BLANK`). A read of
+    None means that the register is empty or, with `nil_is_unknown`, that the result is unknown.
     """
 
     initial: Hashable = Unread.UNREAD

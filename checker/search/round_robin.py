@@ -21,7 +21,10 @@ STEPS_PER_CHECK = 1 << 6
 
 
 class ProgressReport(NamedTuple):
-    """The progress of the search of key `number`. `found` is None if the search ran out of memory and was aborted."""
+    """The state of the linearizability search for the key with index `number`.
+
+    `found` is the result so far, or None if the search ran out of memory and was aborted.
+    """
 
     number: int
     found: SearchResult | None

@@ -2,12 +2,14 @@
 
 A certificate lets a reader confirm a verdict without trusting the checker. It has a proof for each claim:
 
-- `linearizable`: the intervals in which each key was held, which are replayed (`witness`); or a precedence cycle, which
-  is verified edge by edge (`cycles`, `joint_cycles`). If it depends on the number of unknown acquires, the count is
-  repeated (`reference_sweep`), case by case if necessary (`case_splits`).
+- `linearizable`: if valid, the intervals in which each key was held, which are replayed (`witness`). If invalid, a
+  precedence cycle, which is verified edge by edge (`cycles`, `cross_key_cycles`). If the proof depends on how many
+  acquires had an unknown outcome, they are counted again (`reference_sweep`), case by case if necessary
+  (`case_splits`).
 - `leases`: the same, with times (`lease_timing`); or two operations that show how long a lock outlived its lease.
-- `fencing`, `resource`, `mutual-exclusion`, `ghosts`: a few operations that break a rule; or nothing, because one pass
-  confirms that none do (`token_order`, `mutual_exclusion`, `ghost_locks`).
+- `fencing`, `resource`, `mutual-exclusion`, `ghosts`: if invalid, a few operations that break a rule. If valid, the
+  proof is empty, because the verifier can check the whole history in one pass (`token_order`, `mutual_exclusion`,
+  `ghost_locks`).
 
 One digest binds the certificate to its history and another seals it, so any change to either file is detected, even one
 that would turn a proof into another valid proof.
@@ -105,7 +107,7 @@ def verify_claims(history: History, certificate: Certificate) -> None:
 
 
 def _settled(history: History, facts: Sequence[Settled]) -> History:
-    """Return the history with the certificate's outcomes for operations of unknown outcome."""
+    """Return the history with unknown outcomes replaced by the actual outcomes that the certificate states."""
     by_index = {one.index: one for one in history.operations}
     for fact in facts:
         if fact.operation not in by_index:

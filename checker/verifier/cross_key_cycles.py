@@ -3,13 +3,13 @@
 The rules of `checker.verifier.cycles` apply to each key. Two rules are added, and three are extended:
 
 - `grants`: a larger token was granted later, whatever its key.
-- `gaps`: with consecutive tokens, a token was shown before enough unknown acquires had been invoked to account for the
-  smaller tokens that have no successful acquire.
+- `gaps`: if tokens are consecutive, each one that no successful acquire returned needs an acquire of unknown outcome. A
+  token is therefore granted only after enough of those were invoked to account for all tokens up to it.
 - `order`: applies to operations of any keys.
 - `once`: also applies to one token granted on two keys.
-- `counted`: holds for a key when the moments of all other keys are as late as possible.
+- `counted`: is checked for one key, assuming that the grants and releases of all other keys are as late as possible.
 
-`leave` and `nobody` edges stay within one key, but their supporting edges may pass through others.
+Edges of the rules `leave` and `nobody` stay within one key, but the edges that justify them may involve other keys.
 """
 
 from __future__ import annotations
@@ -112,7 +112,10 @@ class EdgeVerifier:
         return shown and one.token == other.token and one.key != other.key
 
     def _concerned(self, step: Step) -> str:
-        """Return the key that an edge belongs to: its operation's for `leave` and `effect`, otherwise its token's."""
+        """Return the lock key that an edge belongs to.
+
+        For the rules `leave` and `effect`, prefer the key of the edge's operation; otherwise, the key of its token.
+        """
         points = (step.before, step.after)
         moments = [self._key_of.get(of) for what, of in points if what in ("enter", "exit")]
         events = [self._by_index[of].key for what, of in points if what in ("invoke", "end") and of in self._by_index]

@@ -1,7 +1,7 @@
 """Verifies proofs about `linearizable`: whether each key's history is linearizable as a fenced lease lock.
 
-`valid` comes with a witness: for every key, the intervals in which it was held, with their acquires and gaps. `invalid`
-comes with a precedence cycle or, across keys, with a set of cases that are all impossible.
+The proof of `valid` is a witness: for every key, the intervals of history positions in which it was held, each with its
+acquire. The proof of `invalid` is a precedence cycle or, across keys, a set of cases that are all impossible.
 """
 
 from __future__ import annotations

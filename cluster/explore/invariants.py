@@ -1,8 +1,9 @@
 """The safety invariants, and the history variables that are needed to check them.
 
-The explorer carries these along with the nodes' states, so that an invariant about two moments ("the same entry is
-applied everywhere", "a token is confirmed, and later gone") becomes a check of one step. The invariants are those of
-Raft (Ongaro 2014, figure 3.2) and of the lock:
+History variables record facts about the past, such as the leader of each term. The model checker stores them with the
+nodes' states, so that an invariant about two moments ("the same entry is applied everywhere", "a token is confirmed,
+and later gone") becomes a check of one step. The invariants are those of Raft (Ongaro 2014, figure 3.2) and of the
+lock:
 
 election safety        a term has one leader
 log matching           logs that agree on an entry's index and term agree on everything before it
@@ -12,7 +13,7 @@ state machine safety   all nodes apply the same commands in the same order, with
 causes                 a confirmed grant ends by its client's release, or by the end of its lease
 acknowledged grants    every grant reported to a client is in the applied log
 one holder             no two clients believe that they hold the key at the same time
-no orphans             once the cluster is quiescent, a client was told of each grant that holds a lock
+no orphans             once the cluster is quiescent, every held lock's grant has been reported to a client
 reads                  a reply about the lock was true at some moment between the request and the reply
 """
 
@@ -58,7 +59,10 @@ class HistoryVariables(NamedTuple):
 
 
 class InvariantChecker:
-    """Checks the invariants at each step, and interns each distinct value of the history variables as a number."""
+    """Checks the invariants at each step of the model checker.
+
+    Each distinct `HistoryVariables` value is stored once, and methods refer to it by its `number`.
+    """
 
     def __init__(self, key: str) -> None:
         self._key = key
@@ -170,7 +174,10 @@ class InvariantChecker:
         return self.number(promises._replace(over=promises.over | {token}))
 
     def released(self, number: int, token: int) -> None:
-        """Raise InvariantError if the acknowledged release of `token` had no effect in ledger state `number`."""
+        """Raise InvariantError if the release of `token` was reported as successful but did not take effect.
+
+        `number` identifies the history variables to check against.
+        """
         holders = self.holders(number)
         if holders[-1] == token or token not in holders:
             raise InvariantError(
@@ -179,9 +186,10 @@ class InvariantChecker:
             )
 
     def read(self, number: int, since: int, answer: str, holder: int | None) -> None:
-        """Raise InvariantError unless a read's reply was true at some time after `since` entries were applied.
+        """Raise InvariantError unless a read's reply was true at some moment after the first `since` log entries.
 
-        `answer` is "holder", "held", or "not" (token `holder` does not hold the key).
+        `answer` is what the reply said: "holder" (the token `holder` holds the key), "held" (some token holds it) or
+        "not" (the token `holder` does not hold it). `number` identifies the history variables.
         """
         possible = self.holders(number)[since:]
         true = {

@@ -1,11 +1,11 @@
 """Single-node states and memoized steps for the model checker.
 
 One node state occurs in many cluster states, and the effect of an input depends on nothing else. Node states are
-therefore numbered, and each step (state, input) -> (state, outputs) is cached. Cores are copied and compared, which is
-slow, once per node step instead of once per cluster state.
+therefore numbered, and each step (state, input) -> (state, outputs) is cached. Copying and comparing a node's state
+machine is slow; this way it happens once per distinct step instead of once per cluster state.
 
-A node's clock stays at 0. The explorer chooses when a timeout fires, so all that matters is whether a deadline is in
-the future. A timer event moves its own deadline into the past (`_silence` and the functions after it) and leaves the
+A node's clock stays at 0. The model checker chooses when a timeout fires, so all that matters is whether a deadline is
+in the future. A timer event moves its own deadline into the past (`_silence` and the functions after it) and leaves the
 others alone, as if they had been renewed meanwhile.
 """
 
@@ -52,7 +52,10 @@ class Step(NamedTuple):
 
 
 class HeldLock(NamedTuple):
-    """A held lock's token and its client's node. `direct` is set if that node was the granting leader."""
+    """A held lock: its token, and the node that its client is connected to.
+
+    `direct` is true if that node was also the leader that granted the lock.
+    """
 
     token: int
     node: str
@@ -150,7 +153,7 @@ class Nodes:
         return self._input(state, ("gone", number), lambda core: core.gone(NOW, number))
 
     def silence(self, state: int) -> Step:
-        """Advance the node past the point at which it has heard from no leader for long enough to grant votes."""
+        """Make the node's last contact with a leader so old that the node will vote for another candidate."""
         return self._input(state, "silence", _silence)
 
     def timeout(self, state: int) -> Step:

@@ -17,7 +17,10 @@ Key = tuple[int, int]
 
 @dataclass(frozen=True, slots=True)
 class _UndoRecord:
-    """An undo record: the old bytes at `offset`, the old file size, and the number of bytes `written`."""
+    """The data needed to undo one write.
+
+    `before` has the bytes that it overwrote at `offset`, `size` is the earlier file size, and `written` is its length.
+    """
 
     offset: int
     before: bytes
@@ -93,7 +96,7 @@ class UndoLog:
 
 
 def _undo(file: _File, survives: int) -> int:
-    """Undo all but the first `survives` written bytes. Return the number undone."""
+    """Undo the file's unsynced writes, except for the first `survives` bytes written. Return the bytes lost."""
     ends: list[int] = []
     for note in file.notes:
         ends.append((ends[-1] if ends else 0) + note.written)

@@ -35,7 +35,7 @@ class ClientProtocol(Protocol):
     uses_stdio: bool
 
     def encode(self, call: Message) -> bytes | Message:
-        """Return the bytes to send for a call, or its answer if that is known without asking the process."""
+        """Return the bytes that send a call to the process, or the call's answer if nothing needs to be sent."""
 
     def decode(self, data: bytes, log: Callable[[bytes], object]) -> Iterator[Message]:
         """Yield the messages that `data` completes, and pass all other output to `log`."""
@@ -60,7 +60,10 @@ class JsonProtocol:
 
 
 class LineProtocol:
-    """The line protocol of programs, one call at a time (`fencepost docs programs`). `calls` are those supported."""
+    """The line-based protocol for clients in other languages (`fencepost docs programs`).
+
+    Only one call is open at a time. `calls` names the calls that the client program supports.
+    """
 
     uses_stdio = True
 

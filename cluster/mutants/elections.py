@@ -19,7 +19,7 @@ class VoteNotPersisted(Core):
 
 
 class TermNotPersisted(Core):
-    """Always persists the term that it started with, so a restart reverts to that term."""
+    """Never persists a new term, so after a restart the node is back in the term that it had at start-up."""
 
     class raft_type(Raft):
         def __init__(self, *parts: Any, **named: Any) -> None:

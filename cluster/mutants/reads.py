@@ -34,7 +34,7 @@ class HeldFromMemory(Core):
 
 
 class NotHeldFromProjection(Core):
-    """Replies "not-held" on the basis of an uncommitted expiry."""
+    """Replies "not-held" once a lock's expiry is in the log, without waiting for that entry to commit."""
 
     class handler_type(RequestHandler):
         def _refuse(self, caller: Caller, error: str) -> None:

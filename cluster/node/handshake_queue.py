@@ -1,10 +1,11 @@
 """Limits the handshakes per event-loop iteration, so that new connections do not starve established ones.
 
-Thousands of clients may connect at once, and authenticating each takes two replies and some hashing. In arrival order,
-all of that would precede the next request of an established client.
+Thousands of clients may connect at once, and authenticating each takes two replies and some hashing. If work were done
+in arrival order, an established client's next request would wait for all those handshakes.
 
-Half of each batch comes from the front of the queue, so that every connection is eventually served. The other half
-comes from the back, so that a client that arrives after a burst does not wait for all of it.
+Each iteration therefore runs a limited batch. Half of it comes from the front of the queue, so that every connection is
+eventually served. The other half comes from the back, so that a client that arrives after a burst does not wait for the
+whole burst.
 """
 
 from __future__ import annotations

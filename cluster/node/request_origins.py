@@ -11,8 +11,10 @@ from cluster.node.message_base import Message
 
 
 class Session(Message, frozen=True):
-    """Uniquely identifies a client connection by its node, the node's incarnation (random at every start) and a
-    number."""
+    """The unique ID of a client connection.
+
+    `incarnation` is a random number that `node` chooses at every start, and `number` distinguishes its connections.
+    """
 
     node: str
     incarnation: int
@@ -20,8 +22,11 @@ class Session(Message, frozen=True):
 
 
 class Origin(Message, frozen=True):
-    """The request that caused an entry. `direct` means that the client is connected to the leader itself, so a grant's
-    confirmation must be logged (`Confirm`) to survive the leader."""
+    """The client request that caused a log entry.
+
+    `direct` is true if the client is connected to the leader itself. Only the leader then knows that the client
+    acknowledged a grant, so it logs a `Confirm` entry for the next leader.
+    """
 
     session: Session
     id: int
@@ -29,7 +34,10 @@ class Origin(Message, frozen=True):
 
 
 class Owned(NamedTuple):
-    """A held lock and the request that acquired it. `open` means that the grant awaits a `Confirm` entry."""
+    """A held lock and the request that acquired it.
+
+    `open` is true until a `Confirm` log entry records that the client has acknowledged the grant.
+    """
 
     key: str
     origin: Origin

@@ -61,7 +61,7 @@ def add_serve(to: typer.Typer, core_type: type[Core] = Core, storage_type: type[
             bool, typer.Option(help="Run without authentication. Requires a loopback address.")
         ] = False,
         secluded: Annotated[
-            bool, typer.Option(help="For tests: no other machine can reach this address, so it counts as loopback.")
+            bool, typer.Option(help="For tests: treat an isolated --listen address as a loopback address.")
         ] = False,
         log_level: Annotated[str, typer.Option(help="debug, info, warning or error.")] = "info",
     ) -> None:

@@ -54,7 +54,7 @@ class PreparesSystem(Protocol):
 
 @runtime_checkable
 class OfServers(Protocol):
-    """The factory of a place whose nodes are already running."""
+    """A place factory that connects to servers that are already running, instead of starting nodes."""
 
     takes_servers: bool
 
@@ -66,7 +66,10 @@ class OnHosts(Protocol):
     """The factory of a place that runs on the user's hosts."""
 
     def prepare_hosts(self, hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: bool) -> None:
-        """Check that the hosts meet a run's requirements. `accept_new` trusts unknown host keys. Raises PlaceError."""
+        """Check that the SSH hosts meet a run's requirements. Raises PlaceError.
+
+        If `accept_new` is true, unknown host keys are trusted.
+        """
 
     def __call__(self, system: System, nodes: Sequence[str], folder: Path, *, hosts: Sequence[Host]) -> Place: ...
 
@@ -135,7 +138,10 @@ def needs_hosts(name: str) -> bool:
 
 
 def network(name: str, wanted: str | None) -> str | None:
-    """Describe the place's network, or return None if it offers no choice. Raises UnknownNameError, PlaceError."""
+    """Describe how the place `name` will connect its nodes, if the user asks for the network type `wanted`.
+
+    Return None if the place has only one network type. Raises UnknownNameError, PlaceError.
+    """
     factory = load(name)
     return factory.network_words(wanted) if isinstance(factory, ChoosesNetwork) else None
 

@@ -110,7 +110,10 @@ class Contract:
 
 
 async def call_third_party(call: str, theirs: Callable[..., Awaitable[T]], *args: Any, **named: Any) -> T:  # noqa: ARG001
-    """Await the system module's function `theirs`, recording the name `call` on the stack for `calling` to find."""
+    """Await `theirs`, a function of the system module.
+
+    Its name, `call`, stays in this stack frame so that `calling` can report which call is blocking the event loop.
+    """
     try:
         return await theirs(*args, **named)
     except (Stalled, SystemExit) as end:  # neither of which may end the event loop

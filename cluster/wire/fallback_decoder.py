@@ -28,7 +28,7 @@ class Opaque:
         yield Message(_label(chunk), channel=self._count)
 
     def replies(self, chunk: bytes) -> Iterator[Message]:
-        """Yield the chunk as a reply to the latest request, because earlier requests may never get one."""
+        """Yield the received bytes as a reply to the latest request. Earlier requests may never be answered."""
         yield Message(_label(chunk), channel=self._count)
 
 

@@ -1,4 +1,4 @@
-"""Labels for HTTP/1 and for HTTP/2, which carries gRPC."""
+"""Decodes HTTP/1 and HTTP/2 traffic, including gRPC, into requests and replies with short labels."""
 
 from __future__ import annotations
 
@@ -109,7 +109,10 @@ class _Frames:
         self._block = b""
 
     def feed(self, chunk: bytes) -> Iterator[tuple[int, int, dict[str, str] | None]]:
-        """Yield offset, stream and headers of each header block; the headers are None for a DATA frame."""
+        """Parse more bytes, and yield (byte offset, stream ID, headers) for each complete header block or DATA frame.
+
+        For a DATA frame, the headers are None.
+        """
         for offset, frame in self._buffer.feed(chunk):
             kind, flags, stream, payload = frame[3], frame[4], int.from_bytes(frame[5:9]), frame[9:]
             if kind == _DATA and payload:

@@ -141,9 +141,9 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
 
 
 def _legacy_result(stated: _Predicate, runs: list[index.Run], entries: Mapping[str, Entry], found: Verification) -> str:
-    """Return the result under the rules of the first audit format, in which WARNED meant inconclusive.
+    """Return an audit's result under the rules of the first audit format, in which WARNED meant inconclusive.
 
-    A run that fails only under today's rules, such as newer coverage minimums, adds a note to `found`.
+    A run that fails only under current rules, such as newer coverage minimums, is recorded as a note in `found`.
     """
     for run in runs:
         entry = entries[run.folder]
@@ -190,7 +190,7 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
 def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verification) -> Status:
     """Check each case of a `fencepost test` again, and return the status of the whole test.
 
-    Verdicts that differ from the stored ones are added to `found`.
+    Each verdict that differs from the stored one is recorded in `found`, the result of the verification.
     """
     states = set()
     for case in test.cases:

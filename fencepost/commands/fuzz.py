@@ -204,7 +204,10 @@ class _Reporter:
         self._last = 0.0
 
     def observe(self, tally: Tally, ran: JobResult) -> None:
-        """Report one finished run. Raises KeyboardInterrupt if repeating a finding was interrupted."""
+        """Report one finished run.
+
+        A run with a finding is rerun to store it. Raises KeyboardInterrupt if that rerun is interrupted.
+        """
         if time.monotonic() - self._last >= PROGRESS_S:
             self.line(tally)
         if ran.finding:

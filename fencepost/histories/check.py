@@ -75,7 +75,7 @@ def _refuse_lock_test(path: Path) -> None:
 
     if (test := result.read(path)) is not None:
         case = next((failure.folder for failure in test.failures if failure.folder), "cases/CASE")
-        raise UserError(f"{path}: found a `fencepost test`, which has many runs; expected one, such as {path / case}")
+        raise UserError(f"{path}: found a `fencepost test` directory; expected one run, such as {path / case}")
 
 
 def of_recording(recorded: recordings.RecordingCheck, claims: Sequence[str] | None) -> Request:
@@ -136,7 +136,7 @@ def _check(request: Request, events_wanted: bool) -> tuple[checker.Results, Sequ
 
 
 def about(request: Request) -> report.RunInfo:
-    """Return the title, facts and notices for the top of the HTML report on this check."""
+    """Return the header of a check's HTML report: its title, details such as the seed, and any warnings."""
     from fencepost import report
 
     path = request.name or request.path

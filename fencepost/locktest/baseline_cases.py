@@ -42,7 +42,7 @@ class Situation:
         return self.wait_s == WAIT_S
 
     def start(self, subject: LockUnderTest, lease_s: float = 0) -> Script:
-        """Return a script in which the call has just started."""
+        """Return a script that sets up this lock state and starts the call under test, without awaiting it."""
         script = Script(subject, lease_s, warm=self.warm)
         if self.contended:
             script.acquire(BLOCKER, RIVAL)

@@ -21,8 +21,9 @@ _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JU
 class Cause(NamedTuple):
     """The key by which violating cases are grouped into one failure.
 
-    `origin` is the client call that sent the suspected request, because a race or a half-finished call involves several
-    requests. If no request can be named, `origin` identifies the case, and `late` is None.
+    `origin` is the client call that sent the request blamed for the violation. Cases are grouped by call because one
+    bug, such as a race, can involve several of its requests. `late` is true if the request was delayed rather than
+    lost. If no request can be blamed, `origin` identifies the case, and `late` is None.
     """
 
     claim: str

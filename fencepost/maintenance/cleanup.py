@@ -79,7 +79,7 @@ def clean(say: Notify, *, everything: bool = False, images: bool = False, hosts:
     """Remove the leftovers of killed runs.
 
     `everything` also removes resources whose run is alive or cannot be checked. `images` also removes outdated node
-    images. On `hosts`, the leftovers of any machine's runs are removed too.
+    images. The SSH hosts in `hosts` are cleaned too, including leftovers of runs that other machines started.
     """
     report = Report()
     found, without_docker = leftovers.find()

@@ -28,9 +28,9 @@ SIGNAL = getattr(signal, "SIGURG", signal.SIGABRT)  # Windows runs only simulati
 
 
 class StallDetector:
-    """Interrupts third-party calls that block the event loop, while it is entered on the main thread.
+    """A context manager that interrupts third-party calls that block the event loop. Enter it on the main thread.
 
-    `stalled` receives a description of the first interrupted call.
+    The callback `stalled` receives a description of the first interrupted call.
     """
 
     def __init__(self, stalled: Callable[[str], None]) -> None:

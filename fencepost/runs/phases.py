@@ -39,9 +39,9 @@ from nemesis.spec import FaultSpec
 class Run:
     """Executes the phases of one run.
 
-    `observe` receives every event, and `enter` the names of phases that record no event. The history is written to a
-    file only if `keeps` is true. After `run` ends in any way, `resolved` holds the faults that actually ran, or the
-    planned ones if the cluster never started.
+    `observe` is called with every event. `enter` is called with a phase's name when a phase begins that the history
+    does not record. The history is written to a file only if `keeps` is true. Once `run` has returned or raised,
+    `resolved` holds the faults that actually ran, or the planned ones if the cluster never started.
     """
 
     def __init__(
@@ -66,7 +66,10 @@ class Run:
         self.origin_ns = 0
 
     async def run(self) -> None:
-        """Run all phases. Raises PhaseError. An interrupt before the cluster is ready leaves no history."""
+        """Run all phases. Raises PhaseError.
+
+        If the run is interrupted before the cluster is ready, no history is written.
+        """
         problems: list[str] = []
         self._enter("starting")
         try:

@@ -134,7 +134,10 @@ class Provenance:
         return {"subject": chosen.to_dict(), "components": listed, "locations": self._locations}
 
     def _watch_launches(self, system: Server) -> None:
-        """Wrap `system.launch` to forget the recorded server program if the user's module starts a different one."""
+        """Wrap `system.launch` to check which server executable it starts.
+
+        If that is not the executable recorded earlier, the record is dropped.
+        """
         launch, program = system.launch, Path(system.installed() or "")
 
         def watched(node: NodeView) -> Launch:

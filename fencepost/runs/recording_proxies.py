@@ -31,7 +31,7 @@ def are_needed(scenario: Scenario) -> bool:
 
 
 class RecordingProxies:
-    """A run's recording proxies, by client name, and their shared log. It has no proxies until `open` is called."""
+    """The proxies that record a run's client traffic, one per client, and their shared log. `open` starts them."""
 
     def __init__(self) -> None:
         self.log = WireLog()

@@ -37,9 +37,9 @@ def is_needed(scenario: Scenario) -> bool:
 
 
 def run(work: Callable[[], T]) -> T:
-    """Call `work` in a forked process, and return its result or raise its exception. Call it on the main thread.
+    """Call `work` in a forked process, and return its result or raise its exception.
 
-    Raises PlaceError if the process dies first.
+    This function must run on the main thread. Raises PlaceError if the forked process dies without a result.
     """
     ours, theirs = multiprocessing.Pipe(duplex=False)
     for stream in (sys.stdout, sys.stderr):

@@ -19,9 +19,9 @@ def versions(
 ) -> dict[str, Any]:
     """Return the content of a run's versions.json.
 
-    `system` and `library` give the name and version of each, and whatever else is needed to check the run where they
-    are not installed. `network` describes the network, if the place offers several. The key `harness` identifies this
-    process.
+    `system` and `library` describe the server and the client library: name, version, and whatever else is needed to
+    check the run on a machine that does not have them installed. `network` describes the network, if the place offers
+    several. The key `harness` identifies this process.
     """
     return {
         "fencepost": version.own(),

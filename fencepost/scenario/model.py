@@ -48,7 +48,7 @@ def _excusable(result: ClaimResult) -> bool:
 
 
 def addresses(written: Iterable[str]) -> tuple[Address, ...]:
-    """Parse addresses of the form HOST:PORT."""
+    """Parse addresses of the form HOST:PORT, skipping malformed ones."""
     return tuple(Address(*found) for found in map(split_address, written) if found is not None)
 
 
@@ -133,10 +133,10 @@ class Scenario:
         return {name: minimum for name, minimum in self.coverage.items() if minimum == 0}
 
     def as_regression_test(self, results: Results) -> Scenario:
-        """Return the scenario with its `contended` and `fault_kinds` coverage minimums lowered to those of `results`.
+        """Return the scenario with its coverage minimums lowered to what the violating run in `results` reached.
 
-        A violating run may miss them. The scenario could then not pass once the bug is fixed, and `--bisect` would skip
-        every good commit.
+        Only `contended` and `fault_kinds` are lowered. If they stayed out of reach, the scenario could not pass even
+        after the bug is fixed, and `--bisect` would skip every good commit.
         """
         findings = results.claims[COVERAGE].findings if results.violated and results.below_floor else ()
         missed = {one.data["demand"]: one.data["found"] for one in findings if one.data.get("kind") == BELOW_FLOOR}

@@ -1,8 +1,9 @@
 """Decides which copy of the code under test runs when a stored run or finding is reproduced.
 
-Their directories have a copy of the code that ran. A working copy takes precedence, so that a fix can be tested and
-`git bisect` works. It is looked for at the recorded location relative to the current directory or repository, never at
-its old absolute path, which may be another checkout. From inside the directory itself, the stored copy always runs.
+A run or finding directory stores a copy of the code that ran. The user's working copy takes precedence, so that a fix
+can be tested and `git bisect` works. The working copy is looked for at the recorded location relative to the current
+directory or repository, never at its old absolute path, which may be another checkout. If the current directory is
+inside the run or finding directory, the stored copy always runs.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ def source_folders(run: RunFolder, part: str) -> list[Path]:
 
 
 def run_containing(root: Path) -> RunFolder | None:
-    """Return the run or finding directory whose stored code is the directory `root`, or None if there is none."""
+    """If `root` is a stored copy of source code, return the run or finding directory that contains it; else None."""
     run = RunFolder(root.parent.parent)
     return run if root.parent == run.code and run.versions.is_file() else None
 

@@ -198,7 +198,7 @@ class Tally:
         )
 
     def _edges(self) -> str:
-        """Describe the number of coverage edges, and how many seeds ago that number last grew by 10%."""
+        """Format the number of code coverage edges reached, and the number of runs since it last grew by 10%."""
         since = f" (last grew by 10% {self.runs - self.grown[-1][0]:,} seeds ago)" if len(self.grown) > 1 else ""
         return f"{len(self.edges):,}{since}"
 
@@ -279,10 +279,10 @@ def fuzz(
     observe: Callable[[Tally, JobResult], None],
     clock: Callable[[], float] = time.monotonic,
 ) -> Tally:
-    """Run jobs until they run out, `for_s` seconds have passed or, unless `keep_going`, something is found.
+    """Run the planned fuzzing jobs for at most `for_s` seconds, and return the totals.
 
-    `workers` returns an executor's number of workers, and `observe` is called after each run. KeyboardInterrupt ends
-    the search and returns the totals so far.
+    The search stops at the first finding unless `keep_going` is true. `workers` returns an executor's number of
+    workers, and `observe` is called after each run. KeyboardInterrupt ends the search and returns the totals so far.
     """
     tally = Tally()
     started = clock()

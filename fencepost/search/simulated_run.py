@@ -32,7 +32,10 @@ RUN_STEPS, EVENT_STEPS = 100, 12
 
 @dataclass(frozen=True, slots=True)
 class SimulatedRun:
-    """The result of a run. After a harness `failure`, `results` is None. `resolved` are the faults that ran."""
+    """The result of one simulated run.
+
+    If the harness failed, `failure` says why and `results` is None. `resolved` lists the faults as they actually ran.
+    """
 
     scenario: Scenario
     events: Sequence[Event]

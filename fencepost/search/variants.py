@@ -48,7 +48,7 @@ SHORT_FROM = 2 * UNUSUAL_FROM
 
 
 def variant(scenario: Scenario, seed: int) -> Scenario:
-    """Return the seed's simulated variant of the scenario, which is the same on every machine.
+    """Return the simulated variant of the scenario for `seed`. A seed gives the same variant on every machine.
 
     Coverage minimums are dropped, because a single variant need not exercise everything.
     """
@@ -73,7 +73,10 @@ def variant(scenario: Scenario, seed: int) -> Scenario:
 
 
 def is_short(plan: Scenario) -> bool:
-    """Return whether the variant's seed makes it a short variant (`fencepost.search.short_variants`)."""
+    """Return whether `plan` is a variant with a short duration, which `fencepost.search.short_variants` generates.
+
+    Those have their own range of seeds.
+    """
     return SHORT_FROM <= plan.seed < SHORT_FROM + UNUSUAL_FROM and short_variants.applies_to(plan)
 
 
@@ -85,10 +88,10 @@ def all_seeds(first: int = 0) -> Iterator[int]:
 
 
 def _with_bounds_for(own: Sequence[FaultSpec], drawn: Scenario) -> Scenario:
-    """Drop the limits on leader changes and late lease expiry if the variant adds faults to the scenario's `own`.
+    """Return the variant `drawn`, without its limits on leader changes and late lease expiry if it has new faults.
 
-    Those limits hold only for the original faults: a lease cannot expire without a majority, and a restarted node
-    restarts its countdown.
+    Those limits hold only for the scenario's original faults, `own`: a lease cannot expire without a majority, and a
+    restarted node restarts its countdown.
     """
     if set(drawn.nemesis) <= set(own):
         return drawn
@@ -119,7 +122,10 @@ def mutate(scenario: Scenario, number: int) -> Scenario:
 
 
 def _workload(spec: WorkloadSpec, draws: random.Random) -> WorkloadSpec:
-    """Draw the workload's size, rate and timing. Its kind stays, because kinds have different assumptions."""
+    """Return the workload with a random size, rate and timing.
+
+    The workload type is not changed, because different types make different assumptions.
+    """
     factor = draws.choice((0.3, 0.5, 1.0, 1.0, 2.0))
     shortest_ms = max(200, 2 * spec.hold_ms[1])
     return replace(

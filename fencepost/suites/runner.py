@@ -29,9 +29,10 @@ def run(
     *,
     split_tests: bool = True,
 ) -> list[Entry]:
-    """Return an entry for every run of the plan, including resumed ones and those that did not run.
+    """Run the suite's plan, and return one result entry per planned run. Raises EngineError.
 
-    `jobs` runs execute in parallel locally; with an `engine`, one runs per worker. Raises EngineError.
+    The entries include runs that finished before a resume and runs that never started. `jobs` is the number of parallel
+    local runs. With an `engine`, each of its workers executes one run at a time.
     """
     entries = [done.entry for done in journal.done]
     for done in journal.done:

@@ -1,7 +1,8 @@
 """Resource starvation: limits on a node's CPU time or memory.
 
-The place enforces the limits. As evidence they are read back, and CPU usage is also measured before and after. A node
-may exit for lack of memory; healing restarts it, unless another fault holds its process by then.
+The place enforces the limits. To confirm that the fault took effect, the limits are read back, and CPU usage is
+measured before and after the injection. A node may exit for lack of memory; healing restarts it, unless another fault
+controls its process by then.
 """
 
 from __future__ import annotations

@@ -1,17 +1,17 @@
-"""Decides, for an object that holds one value at a time, whether each value can have had its own period.
+"""Decides, for an object that holds one value at a time, whether the values can have been held in disjoint periods.
 
-A *reign* lasts from one overwriting write, or the start of the history, to the next. It passes through versions: a cas
-or an append derives each from the previous one. The calls that read a version or produce the next belong to the reign.
-If every value is written once, all of this is known, and two conditions remain:
+A value's period, called a *reign* here, lasts from one overwriting write, or the start of the history, to the next. It
+passes through versions: a cas or an append derives each from the previous one. The calls that read a version or produce
+the next belong to the reign. If every value is written once, all of this is known, and two conditions remain:
 
 1. The versions of a reign are ordered. No call may end before the start of a call that precedes it in that order.
 2. Reigns do not overlap: two reigns cannot each have a call that ended before one of the other's started.
 
 These conditions suffice (Gibbons & Korach 1997, for registers, whose reigns have one version). Take the earliest end
-and the latest start among a reign's calls. Every call of the reign reaches into the span between the two, so all can
-take effect there, in any order that condition 1 allows. If the earliest end precedes the latest start, the reign must
-fill that span; otherwise it fits into a single moment between them. Disjoint spans can be sorted, and each single
-moment can be placed outside all spans unless its range lies within one.
+and the latest start among a reign's calls. Every call of the reign overlaps the span between the two, so all can take
+effect there, in any order that condition 1 allows. If the earliest end precedes the latest start, the reign must fill
+that span; otherwise it fits into a single moment between them. Disjoint spans can be sorted, and each single moment can
+be placed outside all spans unless its range lies within one.
 
 An append that no read shows must come after the last read of a reign, that is, at any moment outside the spans. It is
 therefore treated as a reign of its own.
@@ -32,11 +32,11 @@ START = -1
 
 @dataclass(slots=True)
 class ValuePeriod:
-    """The period from one overwriting write to the next.
+    """The period in which an object holds one value, from one overwriting write to the next.
 
-    `blocks` are its calls in order; the calls within a block are unordered. `initial`: it began with the history.
-    `witness` is a read that shows that the writes belong to this period, if they do not show it themselves. `unseen`:
-    it is a single write that no read shows.
+    `blocks` groups the period's calls: the groups are ordered, but the calls within a group are not. `initial` is true
+    if the period began at the start of the history. `witness` is a read that links the writes to this period, if their
+    own values do not. `unseen` is true if the period is a single write that no read observed.
     """
 
     name: str
@@ -46,7 +46,10 @@ class ValuePeriod:
     unseen: bool = False
 
     def shown(self, *calls: Call | None) -> list[Call | None]:
-        """Return the calls that a finding should cite, adding the read `witness` if any of them is a write."""
+        """Return the calls for a finding to cite.
+
+        If any is a write, add `witness`, the read that shows that the write belongs to this period.
+        """
         return [*calls, self.witness] if any(call and call.result is None for call in calls) else [*calls]
 
 
@@ -54,7 +57,7 @@ class ValuePeriod:
 class _Span:
     """The interval between the earliest end and the latest start of the calls in one value's period.
 
-    `fills` is set if that end precedes that start, so that the period must cover the whole interval.
+    `fills` is true if the earliest end precedes the latest start. The period must then cover the whole interval.
     """
 
     reign: ValuePeriod
@@ -106,7 +109,7 @@ def _disorder(reign: ValuePeriod) -> Contradiction | None:
 
 
 def _overlap(one: ValuePeriod, other: ValuePeriod) -> Contradiction:
-    """Return the contradiction for two values' periods that overlap, citing the fewest calls and preferring reads."""
+    """Explain why the periods of two values overlap. Cite as few calls as possible, and prefer reads."""
     if other.initial:
         one, other = other, one
     ones, others = ([call for block in reign.blocks for call in block] for reign in (one, other))

@@ -47,7 +47,10 @@ TABLE = "fencepost"
 
 
 def probe_ports(given: Iterable[tuple[int, int]]) -> range:
-    """Choose probe source ports outside the hosts' inclusive ephemeral ranges, `given`."""
+    """Return the source ports for connectivity probes, which must differ from every host's ephemeral ports.
+
+    `given` lists each host's ephemeral port range as (first, last), inclusive.
+    """
     meets = any(first < PROBE_PORTS.stop and PROBE_PORTS.start <= last for first, last in given)
     return ROOTS_PROBE_PORTS if meets else PROBE_PORTS
 
@@ -104,7 +107,10 @@ class Filter(Protocol):
         """Return idempotent steps that install the rules with nothing blocked."""
 
     def replace(self, blocked: Blocked, seconds: float | None) -> Sequence[Step]:
-        """Return steps that block exactly `blocked` for `seconds`, or until replaced if that is None."""
+        """Return the commands that replace all current blocks with `blocked`.
+
+        The blocks expire after `seconds`. If that is None, they last until they are replaced.
+        """
 
     def redirect(self, proxies: Mapping[str, int]) -> Sequence[Step]:
         """Redirect new TCP connections to each IPv4 address to a loopback port, except those of probes and proxies.
@@ -158,7 +164,9 @@ class Nft:
     def _loss_rules(self, thinned: Iterable[tuple[str, int]]) -> Iterator[str]:
         """Yield the nft rules that drop packets at random.
 
-        The sets select the addresses and hold the timeouts. Named counters survive when the chain is flushed.
+        `thinned` has (source address, loss rate out of `WHOLE`). These rules have no timeouts; packets reach them only
+        while their address is in an nft set, whose entries expire. Drops are counted in named counters, which keep
+        their values when the rules are replaced.
         """
         chain = f"inet {self._table} thin"
         yield f"flush chain {chain}"

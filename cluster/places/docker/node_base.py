@@ -59,7 +59,7 @@ class ContainerNode:
         return self._container
 
     async def follow_log(self) -> None:
-        """Record the output of the container's next start."""
+        """Copy the container's output to the node's log file, from the container's next start on."""
         assert self._container is not None
         await self.drain_log()
         self.log.begin()
@@ -157,7 +157,10 @@ class ContainerNode:
             await asyncio.sleep(STATE_POLL_S)
 
     async def _change(self, done: str, work: Callable[[Container], object]) -> None:
-        """Apply an operation to the container, tolerating that it has exited meanwhile."""
+        """Call `work` on the container, ignoring a failure if the container has exited.
+
+        `done` is the verb for the error message, such as "paused".
+        """
         assert self._container is not None
         try:
             await self._containers.engine.call(f"{self._name} could not be {done}", work, self._container)

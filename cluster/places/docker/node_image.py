@@ -22,7 +22,7 @@ from cluster.systems.server import Server
 
 
 def _wanted(system: System) -> tuple[str | None, str]:
-    """Return the named image, if any, and the Debian release to take packages from."""
+    """Return the custom image that the scenario or the system names (or None), and the Debian release for packages."""
     version = (system.wanted if isinstance(system, Server) else None) or image_build.DEBIAN
     if re.fullmatch(versions.NUMBER, version):
         return None, image_build.DEBIAN
@@ -66,7 +66,7 @@ def subject(reference: str, found: Image) -> Subject:
 
 
 def subjects(client: docker.DockerClient, system: System) -> list[Subject]:
-    """Identify the image that the scenario or the system names, if there is one."""
+    """Return the identity of the custom image that the scenario or the system names; empty if neither names one."""
     named, _ = _wanted(system)
     with explained(f"the image {named} could not be inspected"):
         return [] if named is None else [subject(named, client.images.get(named))]

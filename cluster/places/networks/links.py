@@ -24,9 +24,9 @@ OPENED_FROM = range(32_768, 61_000)
 
 
 class HostLinks:
-    """Cuts, shapes and probes the links between one run's namespaced hosts. Methods raise PlaceError.
+    """Cuts, degrades and probes the links between a run's hosts, each of which is a network namespace.
 
-    `node_port` is where nodes listen for clients.
+    `node_port` is the port on which nodes listen for clients. Methods raise PlaceError.
     """
 
     def __init__(self, hosts: Hosts, node_port: int) -> None:
@@ -50,17 +50,20 @@ class HostLinks:
         self._probes[name] = ProbePorts(self._hosts[name].socket)
 
     async def set_cuts(self, links: Iterable[Link]) -> None:
-        """Cut exactly these links, on all ports."""
+        """Cut the given links on all ports, replacing the previous set of whole-link cuts."""
         self._cuts.set_links(links)
         await self._apply()
 
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None:
-        """Replace the per-port cuts, which apply in addition to whole-link cuts."""
+        """Replace the set of cuts that block a single port of a link. Cuts of whole links are not affected."""
         self._cuts.set_ports(cuts)
         await self._apply()
 
     async def cut_clients(self, nodes: Collection[str], clients: Iterable[str] = ()) -> None:
-        """Cut exactly these nodes off from clients, which are in this process and on the hosts `clients`."""
+        """Cut these nodes off from all clients, replacing the previous set of client cuts.
+
+        This covers clients in the harness process and clients on the hosts named in `clients`.
+        """
         addresses = [GATEWAY, *(self._hosts[client].address for client in clients)]
         self._cuts.set_clients(dict.fromkeys(nodes, addresses))
         await self._apply()
@@ -85,7 +88,7 @@ class HostLinks:
         self._blocked[host.name] = blocked
 
     async def shape_links(self, shapings: Mapping[Link, Shaping]) -> None:
-        """Shape exactly these links."""
+        """Apply each link's traffic shaping, such as latency or loss, and remove the shaping from all other links."""
         self._cuts.set_losses({link: shaping.loss for link, shaping in shapings.items() if shaping.loss})
         await uncancellable(self._shape(shapings))
 

@@ -1,4 +1,4 @@
-"""The namespace network, in which each node has its own host and one address for all peers and clients."""
+"""A network in which each node has its own network namespace. Peers and clients reach a node at the same address."""
 
 from __future__ import annotations
 

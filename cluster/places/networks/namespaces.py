@@ -35,7 +35,7 @@ _SYS_PIDFD_OPEN = 434
 
 
 def leave(kinds: Kind) -> None:
-    """Move this thread into new namespaces, with unshare(2). Raises OSError."""
+    """Move this thread into a new Linux namespace of each of the `kinds`, with unshare(2). Raises OSError."""
     _call("unshare", kinds.value)
 
 
@@ -81,7 +81,7 @@ def clear_ambient_capabilities() -> None:
 
 @contextlib.contextmanager
 def mount_capabilities() -> Iterator[None]:
-    """Let processes that this thread starts in the context mount file systems. Raises OSError."""
+    """Allow child processes to mount file systems, if this thread starts them inside the block. Raises OSError."""
     if os.geteuid() != 0:
         for right in (_CAP_DAC_OVERRIDE, _CAP_SYS_ADMIN):
             _call("prctl", _PR_CAP_AMBIENT, _PR_CAP_AMBIENT_RAISE, right, 0, 0)

@@ -42,7 +42,7 @@ _USER_NAMESPACES = {
 
 
 def held() -> bool:
-    """Return whether this process currently has the required capabilities."""
+    """Return whether this process has the Linux capabilities needed to create network namespaces."""
     try:
         status = Path("/proc/thread-self/status").read_text()
     except OSError:  # not Linux

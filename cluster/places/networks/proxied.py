@@ -1,6 +1,7 @@
 """The proxy network: nodes on separate loopback ports, with a proxy for each directed link.
 
-This is the fallback when namespaces are unavailable. Cuts do not affect connections that bypass the proxies.
+This is the fallback when namespaces are unavailable. A partition does not affect nodes that connect to each other
+directly instead of through a proxy.
 """
 
 from __future__ import annotations

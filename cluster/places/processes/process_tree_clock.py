@@ -59,7 +59,7 @@ class TreeClock:
         self._apply(Skew())
 
     def offset(self) -> ClockOffset:
-        """Return the offset that is read back from the processes' memory; the largest, if they differ."""
+        """Return the wall clock's offset, read from each process's patched vDSO. If they differ, return the largest."""
         skews = [VdsoClock(self._pid, adopt=True).skew]
         for pid in descendants(self._pid):
             _unless_exited(pid, lambda clock: skews.append(clock.skew))

@@ -96,8 +96,11 @@ def supported() -> bool:
 
 @functools.cache
 def refusal() -> str | None:
-    """Try to patch a child process, and return the error or None. Opening its memory proves little, because newer
-    kernels may allow writes to data but not to code."""
+    """Return why vDSO patching fails on this machine, or None if it works.
+
+    This patches a real child process. Only opening its memory would not be enough, because newer kernels may allow
+    writes to data but not to code.
+    """
     waiting = "print(flush=True); input()"
     child = subprocess.Popen([sys.executable, "-I", "-c", waiting], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     assert child.stdout is not None
@@ -170,7 +173,11 @@ class VdsoClock:
         self.apply(Skew())
 
     def apply(self, skew: Skew) -> None:
-        """Replace the skew. Steps and healing do not stop the process, so they also work in a frozen container."""
+        """Replace the clock's skew.
+
+        Only a change that involves drift stops the process. Clock jumps and restoring the true time do not, so they
+        also work in a paused container.
+        """
         if skew == self.skew:
             return
         self._install()

@@ -36,7 +36,10 @@ class SimClock:
         return self._base + self._offset + int((now - self._base) * self._rate)
 
     def moment(self, reading: int, now: int) -> int:
-        """Return the virtual time at which the clock reaches `reading` at its current rate, or `now` if it has."""
+        """Return the virtual time at which the clock will show `reading`, assuming that its rate does not change.
+
+        Return `now` if the clock has already reached `reading`.
+        """
         if reading <= self.read(now):
             return now
         missing = reading - self._raw(now)

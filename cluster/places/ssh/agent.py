@@ -229,7 +229,7 @@ async def _hang_up(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> Non
 
 
 def _in_background(config: AgentConfig, status_fd: int) -> None:
-    """Detach and serve. Write the start-up result as one JSON line to the descriptor `status_fd`."""
+    """Run the agent as a daemon. Write its port or start-up error as one JSON line to the descriptor `status_fd`."""
     os.setsid()
     log = os.open(Path(config.home) / AGENT_LOG_NAME, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     for number, file in enumerate((os.open(os.devnull, os.O_RDONLY), log, log)):

@@ -31,7 +31,7 @@ THREADS = 32
 
 @dataclass(frozen=True, slots=True)
 class RunResources:
-    """The record of the hosts that one run uses, by node."""
+    """The clean-up record of one run. `hosts` maps each node's name to its SSH host."""
 
     run: str
     harness: Harness | None

@@ -1,4 +1,4 @@
-"""tooz's file lock, in a program that reuses one object per lock and releases it until it is no longer the owner."""
+"""tooz's file lock. The adapter reuses one lock object per key, and releases it until `is_still_owner` is false."""
 
 from tooz import coordination
 

@@ -26,7 +26,7 @@ class Walrus:
 
 
 class Blocking(Walrus):
-    """Waits for the lock without a time limit, as a `with` statement does."""
+    """Calls walrus's blocking acquire, which has no timeout, as `with lock:` does."""
 
     unpromised = ["timely"]
 
