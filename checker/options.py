@@ -39,12 +39,12 @@ class Options:
     - `late_s_max`: how many seconds a lock may outlive its lease. None: no limit.
     - `leader_changes_max`: how often the leader may change. None: no limit.
     - `progress_s_max`: for how many seconds a connected majority may serve no client.
-    - `overtaking_s_min`: how many seconds after a waiter a client must ask to count as overtaking it.
+    - `overtaking_s_min`: an acquire counts as overtaking a waiting one only if it began over this many seconds later.
     - `evidence`: the nodes' internal records.
     - `settle`: resolve operations of unknown outcome from `evidence` (`checker.unknown_outcomes`).
     - `promises`: what the lock promises. None: assume leases that expire, and tokens if the grants carry any.
     - `outlive`: the workload has holders that work past their lease. What they overwrite is not blamed on the lock.
-    - `plan`: the history comes from a run with this plan, and must reach `checker.claims.coverage_floor`.
+    - `plan`: what the run set out to do. If given, the minimums of `checker.claims.coverage_floor` apply too.
     """
 
     clock_error: float = 0.0

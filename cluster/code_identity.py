@@ -75,7 +75,7 @@ class Subject:
         return f"{self.release} ({self.revision})" if self.revision else self.release
 
     def same_code(self, other: Subject) -> bool:
-        """Return whether both are the same code, judged by the most precise identifier that both have."""
+        """Return whether `other` is the same code. Compare digests if both have one, or else names and versions."""
         if self.code_sha256 and other.code_sha256:
             return self.code_sha256 == other.code_sha256
         if self.sha256 and other.sha256:
@@ -123,9 +123,9 @@ def _is_source(name: str) -> bool:
 
 
 def commit_of(path: Path) -> tuple[str | None, bool]:
-    """Return the checked-out commit and whether `path` differs from it.
+    """Return the HEAD commit of the Git repository that tracks `path`, and whether `path` has uncommitted changes.
 
-    An untracked path has no commit: a wheel in dist/ may have been built from any revision.
+    The commit is None for an untracked path: a wheel in dist/ may have been built from any revision.
     """
     folder, name = (path, ".") if path.is_dir() else (path.parent, path.name)
     if not git(folder, "ls-files", "--", name) or not (commit := git(folder, "rev-parse", "HEAD")):

@@ -67,6 +67,6 @@ class StreamRedactor:
         return redact_bytes(data[:end])
 
     def finish(self) -> bytes:
-        """Return the masked rest at the end of the stream."""
+        """End the stream, and return the bytes that were still buffered, with secrets masked."""
         rest, self._pending = self._pending, b""
         return redact_bytes(rest)

@@ -129,7 +129,7 @@ class FaultSpec:
 
     @property
     def linked_clients(self) -> list[str]:
-        """The clients that `cuts` names."""
+        """The names of the clients at either end of a link in `cuts`."""
         return sorted({end for link in self.cuts or () for end in link if CLIENT.fullmatch(end)})
 
     @property
@@ -144,7 +144,7 @@ class FaultSpec:
         return {name: entry.default for name, entry in known.items() if entry.default is not None} | dict(self.options)
 
     def span_ms(self, name: str) -> tuple[int, int]:
-        """Return a SPAN option as (low, high) in ms."""
+        """Return the lower and upper limit, in ms, of an option whose value is a range of durations."""
         value = self.given()[name]
         assert isinstance(value, tuple)
         low, high = value

@@ -29,9 +29,10 @@ class UsageCase:
 
 
 def cases(usages: Collection[str], safe_for: Collection[str], key: str, lease_ms: int) -> Iterator[UsageCase]:
-    """Yield the usage cases that an adapter supports, given its `Adapter.usages` and `Adapter.safe_for`.
+    """Yield the usage cases to run on an adapter. The steps of each case run sequentially.
 
-    The steps of each case run sequentially.
+    `usages` are the kinds of call that the adapter supports, such as "thread" or "fork". `safe_for` are the patterns
+    that the library promises to handle, such as "nesting".
     """
 
     def acquire(grant: str, client: int = 0, wait_ms: int = 0, **usage: Any) -> Step:

@@ -53,7 +53,10 @@ UNCERTAIN_CAUSES = {
 
 
 class Threat(NamedTuple):
-    """A fault or other cause that can end a grant between `start` and `end` (ns). If `sure`, it ends every grant."""
+    """A fault or other event that may end a grant at some time from `start` to `end` (ns).
+
+    If `sure` is set, it certainly ends the grants that it affects. `doubt`, if set, says why it is unproven as a cause.
+    """
 
     start: int
     end: int
@@ -78,7 +81,10 @@ def lifetime_ns(promises: Promises, lease_ns: int | None) -> int:
 
 
 def broken_assumption(timeline: Timeline, start: int, end: int) -> Fault | None:
-    """Return a clock fault between two history positions that can have ended a lease early."""
+    """Return a clock fault that can have made a lease expire early between the history positions `start` and `end`.
+
+    Return None if there is none.
+    """
     for fault in timeline.active(start, end):
         if CLOCK_ERROR in fault.breaks and not (fault.slows and (fault.healing is None or end < fault.healing)):
             return fault
@@ -138,8 +144,8 @@ class Exemptions:
     def expires_by(self, last: Operation, since: int, life_ns: int) -> int:
         """Return the time (ns) by which a lease of `life_ns` that began at `since` has certainly expired.
 
-        `last` is the last call about the grant. An unanswered request may still be in flight, and a restarted server or
-        a new leader may restart all leases.
+        Two things can postpone it. If `last`, the holder's last acquire, renewal or release, got no reply, a fault may
+        deliver it late. And a restarted server or a new leader may restart all leases.
         """
         if last.outcome == "info":
             for one in self.impacts.affecting(last):
@@ -262,9 +268,10 @@ class Exemptions:
         return max(earliest, grant.invoke.time)
 
     def _bounded(self, threat: Threat, grant: Operation) -> Threat | None:
-        """Return `threat` if that fault can explain the grant's loss; None if the grant was still held long after it.
+        """Return `threat` if it can explain why the grant was lost; None if the grant was still held long afterwards.
 
-        If the loss was noticed too late to be certain of its cause, the returned threat has its `doubt` set.
+        If the history shows the loss only long after the threat, the cause is uncertain, and the result has `doubt`
+        set.
         """
         life = lifetime_ns(self.promises, grant.lease_ns) if self._connected else grant.lease_ns or 0
         bound = self.expires_by(grant, max(threat.end, _completed(grant)), life) + SETTLE_NS

@@ -45,9 +45,9 @@ QUIET_NS = 3_000_000_000
 
 
 class _Disruption(NamedTuple):
-    """A fault, a leader change, or a period in which only a majority served.
+    """A period (ns) in which the cluster was disturbed: a fault, a leader change, or some nodes not yet serving.
 
-    It records the start and end (ns), and the nodes that may have been down.
+    `down` names the nodes that may have been down during it.
     """
 
     start: float
@@ -106,7 +106,7 @@ def _stable_from(timeline: Timeline) -> float:
 
 
 def _disruptions(history: History, timeline: Timeline) -> list[_Disruption]:
-    """Return the disruptions of the run, sorted by start."""
+    """Return the run's faults, leader changes and periods in which only some nodes served, sorted by start."""
     events = history.events
     disruptions = [
         _Disruption(events[after.index].time, events[after.index].time) for _, after in timeline.leader_changes()
@@ -138,7 +138,10 @@ def _forgotten(operation: Operation, disruptions: Sequence[_Disruption]) -> bool
 def _may_be_held(
     operations: Sequence[Operation], last: Operation, calm: float, disruptions: Sequence[_Disruption]
 ) -> bool:
-    """Return whether a client may hold the key under an unexpired lease when the attempt `last` ends."""
+    """Return whether a client may still hold the key, under an unexpired lease, when the acquire `last` completes.
+
+    `calm` is the history position after the last fault and the last leader change.
+    """
     if last.completion is None:
         return False
     returned = {

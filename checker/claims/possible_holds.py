@@ -1,14 +1,15 @@
 """Computes the longest period in which each grant may have held its key, which the liveness claims need.
 
 - A grant lasts from the invoke of its acquire until its release is answered. Otherwise it lasts for its lifetime, plus
-  a grace period, after the last call about it. A lock that its client keeps alive lasts until that client lets it go.
-  A late release that finds the lock gone extends neither a fixed lease nor a grant whose loss was reported. Nor does
-  one of unknown outcome extend a fixed lease.
+  a grace period, after its last acquire, renewal or attempted release. A lock that its client keeps alive lasts until
+  that client stops doing so. A fixed lease is not extended by a release that returns `not-held` or has an unknown
+  outcome. Nor does a `not-held` release extend a grant that was already reported as lost.
 - An acquire of unknown outcome may have been granted until it ended or its wait was over, and lasts one lifetime from
   then. If the lock never expires, it gets only the grace period: no client could ever release it.
-- A waiter that gave up holds nothing. A cancelled one must not leave a lock behind in its live session.
-- A refused acquire may occupy the key while a fault holds up its client in the middle of the call: queue-based locks
-  and Redlock first take a place, and then give it up. If the fault outlasts the call, so may that place.
+- A waiter that gave up holds nothing. A cancelled acquire must not leave a lock behind, even if its session stays
+  alive.
+- A refused acquire may occupy the key while a fault delays its client in the middle of the call: queue-based locks and
+  Redlock first write an entry, and delete it on refusal. If the fault outlasts the call, the entry may too.
 """
 
 from __future__ import annotations

@@ -1,14 +1,15 @@
-"""The claim `answers`: the answer to a release, or to the question whether the lock is held, is true.
+"""The claim `answers`: releases and ownership checks report correctly whether the client still held the lock.
 
 Two answers violate it:
 
-- `not-held` or "lost" for a grant that had to be in force: it was lost early, or the release worked but denies it.
-- `ok` from a release after the lease, while another client's grant had to be in force.
+- `not-held` or "lost" while the grant should still have been valid. Either the lock was lost early, or a release
+  succeeded but reported failure.
+- `ok` from a release after the lease expired, while another client must have held the lock.
 
 A library may report a lock as lost out of caution, so that answer is exempt after any fault since the grant. A release
 is exempt only if a fault disturbed the call itself, and not if that fault merely delayed or lost a message: a library
-that retries must recognise its own work once it reaches the server. No answer is judged after another release that may
-have worked. Releasing a session lock may succeed although the session is over; `told` covers that case.
+that retries must recognise that its first attempt succeeded. No answer is judged after another release that may have
+worked. Releasing a session lock may succeed although the session is over; the claim `told` covers that case.
 """
 
 from __future__ import annotations
@@ -87,7 +88,7 @@ def _first_answer(own: Sequence[Operation]) -> Operation | None:
 
 
 def _may_have_worked(release: Operation, answer: Operation) -> bool:
-    """Return whether `release`, another release of the same grant, can have taken effect before the answer."""
+    """Return whether `release` is a call other than `answer` that may have released the grant before `answer` ended."""
     other = release.f == "release" and release is not answer and release.index < answer.end
     return other and (release.outcome != "fail" or release.error == "not-held")
 

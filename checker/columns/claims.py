@@ -158,10 +158,11 @@ def check_fencing(columns: Columns, narrator: FindingBuilder, *, tokens_span_key
     is_grant = (columns.f == ACQUIRE) & (columns.outcome == OK)
 
     def odd(columns: Columns, rows: Ints) -> tuple[Ints, Ints, Mask, Ints, Ints]:
-        """Return the grant rows, the indexes of those that violate fencing, and three arrays with one value per grant.
+        """Find the grants (successful acquires) among `rows` that violate fencing, and return five arrays.
 
-        The arrays have: whether its token is a duplicate, the first grant of that token, and the earlier grant with the
-        largest token.
+        The first has the rows of all grants, and the second the indexes of the violating ones. The others have one
+        value per grant: whether its token was granted before, the index of the first grant of that token, and the index
+        of the grant with the largest token that completed before it began.
         """
         grants = rows[is_grant[rows]]
         token = columns.token[grants]
@@ -199,7 +200,10 @@ def _may_be_nested(columns: Columns, grants: Ints) -> bool:
 
 
 def _largest_before(index: Ints, end: Ints, token: Ints) -> Ints:
-    """For each operation, return the index of the largest token that completed before it began, or -1."""
+    """For each operation, find the one with the largest token among those that completed before it began.
+
+    Return their array indexes, with -1 where no operation had completed.
+    """
     if not len(index):
         return index
     order = np.argsort(end)
@@ -250,7 +254,10 @@ def _nothing_stale_or_unissued(columns: Columns, rows: Ints, accepted: Mask) -> 
 
 
 def _has_unissued_tokens(columns: Columns, rows: Ints) -> bool | None:
-    """Return whether guarded writes carry tokens that the lock never showed; None if it showed none."""
+    """Return whether a write to the fenced resource carries a token that no successful lock operation returned.
+
+    Return None if no such operation returned a token.
+    """
     f, has_number = columns.f[rows], columns.has[rows] == NUMBER
     shown = columns.token[rows[(f < WRITE) & (f != RELEASE) & has_number & (columns.outcome[rows] == OK)]]
     written = columns.token[rows[(f == WRITE) & has_number & ~columns.unguarded[rows]]]

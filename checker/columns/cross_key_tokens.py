@@ -1,9 +1,10 @@
 """Checks that tokens increase across all keys: a numpy fast path for `checker.lock.cross_grant_constraints`.
 
-The upper bound of every grant is capped by those of all larger tokens, in one vectorised step. Each key is then swept.
-If its grants turn out earlier than their bounds, the bounds are capped again and the affected keys are swept again. If
-the grants end up in token order, they are a solution. Otherwise `checker.lock.cross_grant_constraints`, which considers
-every use of the unknown acquires, has to decide.
+A grant cannot start later than any grant with a larger token. One vectorised step lowers the latest start of every
+grant accordingly. Each key is then linearized on its own (`checker.columns.sweep`). That may move grants earlier, so
+both steps are repeated for the affected keys. If the grants end up in token order, the check has passed. Otherwise
+`checker.lock.cross_grant_constraints`, which considers every way to assign the acquires of unknown outcome to grants,
+has to decide.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ ROUNDS_MAX = 100
 class Locks:
     """Checks that the tokens of all keys in a history form one increasing sequence.
 
-    During a search, each key's bounds on its grants are temporarily tightened by those of the other keys.
+    The check modifies the given `locks`, one per key: it narrows the range in which each grant can start and end, using
+    the grants of the other keys. It restores them afterwards.
     """
 
     def __init__(self, locks: Sequence[Lock]) -> None:
@@ -45,13 +47,13 @@ class Locks:
         return self._found(lambda _: True) is not None
 
     def witness(self) -> list[list[column_sweep.Interval]] | None:
-        """Return each key's hold intervals; None if no solution was found."""
+        """Return, per key, the intervals in which it is held in a linearization of all keys; None if none was found."""
         return self._found(lambda verdicts: [column_sweep.intervals(verdict) for verdict in verdicts])
 
     def _found(self, made: Callable[[list[Linearization]], T]) -> T | None:
-        """Search for a joint linearization of all keys, and return the callback `made` applied to it, or None.
+        """Search for a linearization of all keys with one token order. Return `made(linearizations)`, or None.
 
-        `made` runs while each key's bounds are still tightened by those of the other keys.
+        The search narrows each key's bounds and restores them on return, so code that needs them runs in `made`.
         """
         if not self.unique:
             return None
@@ -89,9 +91,9 @@ class Locks:
         return None
 
     def impossible(self) -> list[Operation]:
-        """Return a few operations that rule out one token order across keys without a search; empty if none do.
+        """Return operations that prove that tokens do not increase across keys; empty if a quick check finds none.
 
-        They are the ones that `checker.lock.cross_grant_constraints` finds first.
+        The check does no search. It cites the same operations as `checker.lock.cross_grant_constraints` would.
         """
         if not self.unique:
             return self._granted_twice()
@@ -109,7 +111,10 @@ class Locks:
         return found + _with_owners(lock, number, lock.limit_row(2 * number))
 
     def _granted_twice(self) -> list[Operation]:
-        """Return the first operations that show the same token on two keys; empty if there are none."""
+        """Return the operations that prove that one token was granted on two keys; empty if no token was.
+
+        If several tokens were, only one is reported.
+        """
         tokens = self._joined([lock.tokens for lock in self._locks])
         twice = np.flatnonzero(tokens[1:] == tokens[:-1])
         if not len(twice):
@@ -143,10 +148,11 @@ class Locks:
 
 
 def _with_owners(lock: Lock, number: int, row: int) -> list[Operation]:
-    """Return the operations that a finding about two conflicting tokens cites.
+    """Return the operation in `row` and the operations that prove two grants, for a finding to cite.
 
-    These are the operation in `row`, and the acquire and first sighting of its token and of the key's `number`-th
-    token.
+    The grants are those of that operation's token and of the key's token at index `number`. The proof of a grant is its
+    acquire and the first operation that showed its token. The key's earliest acquires of unknown outcome are included
+    too.
     """
     numbers = {number, int(np.searchsorted(lock.tokens, lock.columns.token[lock.rows[row]]))}
     rows = {row, *(int(lock.first_shown[one]) for one in numbers), *(int(lock.grant[one]) for one in numbers)}
@@ -154,9 +160,9 @@ def _with_owners(lock: Lock, number: int, row: int) -> list[Operation]:
 
 
 def _limits(limits: Ints, enters: Ints) -> Ints:
-    """Return a key's upper bounds on grant starts and ends, after capping the starts at `enters`.
+    """Return a copy of `limits`, the latest positions of a key's grant starts and ends, with tighter values.
 
-    Each end is also capped at the start of the next grant.
+    No grant may start after its position in `enters`, or end after the next grant's start.
     """
     cut = limits.copy()
     cut[0:-1:2] = np.minimum(cut[0:-1:2], enters)

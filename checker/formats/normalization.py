@@ -115,7 +115,10 @@ def _paths(one: Mapping[Any, Any], prefix: str = "", levels: int = 4) -> Iterato
 
 
 def _split(objects: Objects) -> Objects:
-    """Return two events per operation, in order of time. As in Porcupine, operations that touch are concurrent."""
+    """Split each operation into an invoke and a completion event, and return the events sorted by time.
+
+    As in Porcupine, an operation that starts exactly when another ends is concurrent with it.
+    """
     events: list[tuple[float, bool, int, dict[str, Any]]] = []
     for number, (line, one) in enumerate(objects):
         flat = {path.lower(): value for path, value in _paths(one)}

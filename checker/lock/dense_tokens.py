@@ -1,19 +1,20 @@
 """Decides whether one key's history is linearizable as a lock with dense tokens: each grant takes the next number.
 
-Every token between two shown ones was granted to one of the key's acquires of unknown outcome. The sweep of
+A token is *shown* if a successful operation proves that it was granted; other grants are *unobserved*. Every token
+between two shown ones was granted to one of the key's acquires of unknown outcome ("unknown acquires"). The sweep of
 `checker.lock.sweep` applies, with three differences:
 
 * A token between two shown ones is treated like a shown token without a successful acquire: it needs an unknown
-  acquire. The only evidence about it is the refusals that name it.
+  acquire. The only evidence about it is the `not-held` failures that name it.
 * No unobserved grant lies between shown tokens, because no number is left for it.
 * The history need not start with the service, so any number m of unobserved grants may precede the first shown token t,
   with the tokens t - m to t - 1. Every m is tried until a larger one cannot delay `enter t` further. After the last
   shown token, unobserved grants follow as the sweep needs them; the k-th has the token last + k.
 
-A refusal that names a token now contradicts the unobserved grant with that number, which could otherwise have had
-another token. As in the sweep, later moments and fewer unknown acquires are never worse, so one latest moment per
-number of unknown acquires suffices, and the verdict is exact. It assumes that the history contains every acquire of the
-key: an unrecorded grant leaves a gap.
+Because an unobserved grant has a definite token here, a `not-held` failure for that token can contradict it. As in the
+sweep, later moments and fewer unknown acquires are never worse, so one latest moment per number of unknown acquires
+suffices, and the verdict is exact. It assumes that the history contains every acquire of the key: an unrecorded grant
+leaves a gap.
 """
 
 from __future__ import annotations
@@ -42,9 +43,10 @@ def sweep_of(facts: OperationIndex) -> Sweep:
 
 
 def _filled(facts: OperationIndex) -> Iterator[TokenEvidence]:
-    """Yield every token from the first shown one to the last.
+    """Yield the evidence for each token from the smallest to the largest in the history, including missing tokens.
 
-    Gaps are filled with at most one token more than there are unknown acquires, which is enough to refuse the history.
+    Each missing token needs its own acquire of unknown outcome. One missing token too many already proves a violation,
+    so no more than that are yielded.
     """
     left = len(facts.unknown) + 1
     for one, other in pairwise(facts.token_evidence):
@@ -85,7 +87,11 @@ class _Dense(Sweep):
         keep(candidates, advance(reach, 0, self._saw_held.leave(reach.latest), limit))
 
     def _after_all(self, reach: PartialLinearization, moment: int) -> Iterator[PartialLinearization]:
-        """Yield how late the lock's final free period can end, after 0, 1, 2, ... further unobserved grants."""
+        """Extend `reach` past the last observed grant, yielding one partial linearization per number of extra grants.
+
+        The extra grants (0, 1, 2, ...) are ones that no client observed. In each result, the lock then stays free for
+        as long as possible.
+        """
         token = self.token_evidence[-1].token
         entry: PartialLinearization | None = reach
         while entry is not None:
@@ -99,9 +105,10 @@ class _Dense(Sweep):
     def _numbered(
         self, reach: PartialLinearization, token: int, moment: int, limit: int
     ) -> PartialLinearization | None:
-        """Extend the partial linearization `reach` with an unobserved grant of `token`, placed as late as possible.
+        """Extend the partial linearization `reach` with a grant of `token` that no client observed.
 
-        Return None if no acquire of unknown outcome can have received that token.
+        The grant is placed as late as possible. Return None if no acquire of unknown outcome can have received that
+        token.
         """
         if reach.used + 1 >= len(self._unknown):
             return None

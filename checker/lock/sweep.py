@@ -106,10 +106,10 @@ NO_LIMIT = Bound(OPEN, None)
 
 
 class LaterBound(NamedTuple):
-    """The start or end of a later grant, as the source of an upper bound on an earlier start or end.
+    """The reason for an upper bound on a grant's start: it must precede a later start or end of a grant.
 
-    `reach` is its latest position in `sweep`. `lease` is the grant whose lease separates the two; None if they are
-    grants of different keys.
+    `reach` is the partial linearization, from `sweep`, that ends at that later start or end. `lease` is the grant whose
+    lease must elapse in between. It is None if the bound comes from the token order across keys.
     """
 
     sweep: Sweep
@@ -118,11 +118,15 @@ class LaterBound(NamedTuple):
 
 
 class PartialLinearization(NamedTuple):
-    """A partial linearization up to a grant's start or end: its `latest` position, and the step `before` it.
+    """A valid placement of a key's grants, up to one grant's start or end (a *moment*), as a linked list.
 
-    `used` counts the unknown acquires on the path. `moment` is the index in enter t1, exit t1, enter t2, ...; the two
-    moments of an `unobserved` grant share the index of the moment that they precede. `forced_by` is the observation
-    that limits it; None if the upper bound of this or a later moment does.
+    - `used`: how many acquires of unknown outcome it assumes to have been granted.
+    - `latest`: the last history position at which the moment can lie.
+    - `moment`: the moment's index in the sequence start of grant 1, end of grant 1, start of grant 2, ...
+    - `unobserved`: the moment belongs to a grant that no client saw. It then has the index of the next observed moment.
+    - `forced_by`: the operation whose result limits `latest`. None if the limit is the upper bound of this or a later
+      moment.
+    - `before`: the placement up to the previous moment.
     """
 
     used: int
@@ -134,7 +138,10 @@ class PartialLinearization(NamedTuple):
 
 
 class Frontier(NamedTuple):
-    """The partial linearizations up to one start or end of a grant, and the lower bound on all later ones."""
+    """The state of a sweep after a grant's start or end.
+
+    `reaches` are the partial linearizations up to there. No later start or end can precede `not_before`.
+    """
 
     reaches: tuple[PartialLinearization, ...]
     not_before: Bound
@@ -150,10 +157,12 @@ class UnknownAcquires(msgspec.Struct, frozen=True):
 class Refusal(msgspec.Struct, frozen=True):
     """Why a key is not linearizable: a grant's start or end fits at no position of the history.
 
-    `moment` is an index as in `PartialLinearization`. It is past the last token if the final free interval must be
-    exited although no grant follows. `not_before` is its lower bound, and `candidates` are the paths to it, all too
-    early. `token_evidence` may be a slice of the key's tokens; `starts` and `ends` say whether it includes the first
-    and the last. `owned` are the tokens of successful acquires.
+    `moment` identifies that start or end, as in `PartialLinearization`. It is past the last token if an operation saw
+    the lock held after the last grant must have ended. The moment cannot precede `not_before`, but each partial
+    linearization in `candidates` requires it to.
+
+    `token_evidence` may cover only some of the key's tokens. `starts` is set if it includes the first token, and `ends`
+    if it includes the last. `owned` are the tokens that successful acquires returned.
     """
 
     token_evidence: Sequence[TokenEvidence]
@@ -189,11 +198,11 @@ class Sweep:
         limits: Sequence[Bound] | None = None,
         floors: Sequence[Bound] | None = None,
     ) -> None:
-        """Prepare a sweep from the start of the history, or from `start`.
+        """Prepare a sweep from the start of the history, or from the saved state `start`.
 
-        With `start`, `unknown` has the invoke positions of all unknown acquires. `limits` and `floors` are upper and
-        lower bounds for each moment, already propagated between moments, for constraints beyond the key's own
-        operations.
+        With `start`, `unknown` must list the invoke positions of all acquires of unknown outcome. `limits` and `floors`
+        give the latest and earliest position of each grant's start and end. They add constraints from outside the key's
+        own operations, and the caller must already have propagated each bound to the other starts and ends.
         """
         self._facts = facts
         self._start = start or Frontier((PartialLinearization(0, START, -1, False, None, None),), NOT_BEFORE_START)
@@ -210,14 +219,14 @@ class Sweep:
         self.ended: PartialLinearization | None = None
 
     def again(self, limits: Sequence[Bound], first: int) -> Sweep:
-        """Return a copy with tighter `limits`, which keeps the results for the tokens before index `first`."""
+        """Return a copy of this sweep with the tighter upper bounds `limits`, to be resumed at token index `first`."""
         other = copy(self)
         other.limits = limits
         other.fronts, other.tops, other.ended = self.fronts[:first], self.tops[: 2 * first], None
         return other
 
     def run(self) -> Refusal | None:
-        """Continue the linearizability check from the last token in `fronts`. Return the violation, if any."""
+        """Check the tokens that have no entry in `fronts` yet. Return why the key is not linearizable, or None."""
         first = len(self.fronts)
         front = self.fronts[-1] if self.fronts else self._start
         reaches, self._not_before = list(front.reaches), front.not_before
@@ -298,9 +307,10 @@ class Sweep:
     def _unobserved(
         self, entry: PartialLinearization, end: PartialLinearization, moment: int, limit: int
     ) -> PartialLinearization | None:
-        """Insert a grant that no client observed, from the `end` of a free period until as late as possible.
+        """Extend the partial linearization `entry` with a grant that no client observed.
 
-        Return None if no acquire of unknown outcome can have received it.
+        The grant starts at `end`, where the lock can stay free no longer, and lasts as long as possible. Return None if
+        no acquire of unknown outcome was invoked early enough to have received it.
         """
         if self._unknown[entry.used + 1] > end.latest:
             return None
@@ -308,7 +318,7 @@ class Sweep:
         return advance(taken, moment, self._saw_free.leave(taken.latest), limit, unobserved=True)
 
     def _raise(self, operation: Operation) -> None:
-        """Require all further grant starts and ends to follow the invoke of `operation`."""
+        """Raise the lower bound on all remaining grant starts and ends to the invoke position of `operation`."""
         if operation.index > self._not_before.gap:
             self._not_before = Bound(operation.index, operation)
 

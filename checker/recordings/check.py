@@ -80,7 +80,10 @@ def _alone(joined: MergedRecording, recording: Recording, assumptions: Assumptio
 
 
 def _exclusion(joined: MergedRecording, recording: Recording, assumptions: Assumptions) -> ClaimResult:
-    """Judge `mutual-exclusion` per host, for the grants with a known lease. The claim `alone` compares hosts."""
+    """Check `mutual-exclusion` among the clients of each host, ignoring grants whose lease is unknown.
+
+    Overlaps between different hosts are checked by the claim `alone`.
+    """
     if assumptions.complete:
         joined = join(recording, abandoned=False)
     judged = [one for one in joined.history.operations if not _granted(one) or one.lease_ns is not None]

@@ -67,5 +67,5 @@ def _finding(key: Any, verdict: Verdict, message: str, data: dict[str, Any]) -> 
 
 
 def _of(key: Any) -> str:
-    """Return the prefix that names a message's key. Many histories have a single, unnamed object."""
+    """Return the prefix "key K: " for a message, or "" if the history has no keys."""
     return "" if key is None else f"key {key!r}: "

@@ -1,8 +1,8 @@
 """Verifies a proof by cases, for a violation that no single cycle shows.
 
-If a late moment on one key uses up an unknown acquire that is needed later, each assignment of the unknown acquires may
-fail for its own reason. The proof then splits: a moment is either no later than some gap, or after it. Each case must
-be impossible by counting, or split again.
+An acquire of unknown outcome can explain only one grant. Each way of assigning such acquires to grants may fail for a
+different reason. The proof then splits into two cases: a grant's start or end lies either at or before some history
+position, or after it. Each case is split again, or is refuted by counting the acquires that it needs.
 """
 
 from __future__ import annotations
@@ -52,7 +52,10 @@ class Cases:
         self._refute(split.later, latest, {**earliest, moment: max(earliest.get(moment, BEFORE_ALL), gap + 1)})
 
     def _short(self, found: Mapping[str, list[PositionBounds]]) -> bool:
-        """Return whether consecutive tokens need more unobserved grants than the unknown acquires can explain."""
+        """Return whether too few acquires of unknown outcome exist to account for all tokens.
+
+        Tokens are consecutive here, so each one that no successful acquire returned needs its own such acquire.
+        """
         asked = sorted(invoke for lock in self._locks.values() for invoke in lock.unknown)
         granted = sorted(
             (reach.moment[1], max(reach.latest.values()), reach.moment[1] in self._locks[name].owned)

@@ -1,19 +1,19 @@
 """Verifies, edge by edge, a cycle that shows that operations of one key contradict each other.
 
-The nodes are moments, at which a token's interval is entered or exited, and events, which are the ends of operations or
-times. Each edge states that one node precedes the next. No edge is trusted: it names the rule that justifies it, and
-the operations that the rule requires are looked up in the history.
+The graph has two kinds of node. A *moment* is the start ("enter") or the end ("exit") of a grant. An *event* is the
+invoke or completion of an operation, or a fixed time. Each edge states that one node precedes the next. No edge is
+trusted: it names the rule that justifies it, and the operations that the rule requires are looked up in the history.
 
 - `order`: an event, or a time in nanoseconds, precedes another.
 - `tokens`: tokens are held in order, and each is entered before it is exited.
 - `effect`: an operation that acquired, released or saw a token bounds that token's moments.
 - `once`: two operations cannot both have happened, so each would have to end before the other.
 - `nobody`: an operation showed a token before any acquire that can have received it was invoked.
-- `leave`: an observation contradicts a state. If the state was entered before it began (the edges in `since` prove
-  that), the state must be exited before it ends.
+- `leave`: an operation's result contradicts a state of the lock. If the state began before the operation's invoke (the
+  edges in `since` prove that), it must end before the operation's completion.
 - `lease`: a grant that ended before some event (the edges in `since` prove that) began at least a lease earlier,
   allowing for the declared clock error.
-- `last`: no token was shown after the last one, so the end of the last free interval follows everything.
+- `last`: the history shows no grant after the last token, so the lock then stays free beyond every other node.
 - `counted`: however the unknown acquires are assigned, a moment precedes or follows an event. This is recounted from
   the start of the history (`checker.verifier.reference_sweep`).
 """
@@ -52,10 +52,11 @@ class Step(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, froze
 
 
 class PositionBounds(NamedTuple):
-    """The history positions (gaps between events) at which a grant can start or end.
+    """The range of history positions at which `moment`, the start or end of a grant, can lie.
 
-    `latest` maps each number of unknown acquires used to the latest gap; it is empty if the moment cannot be placed.
-    The lower bound is the later of `earliest` and the invoke of the last unknown acquire used.
+    The range depends on how many acquires of unknown outcome are assumed to have been granted so far. `latest` maps
+    each such count to the last possible position; it is empty if no position is possible. The first possible position
+    is `earliest`, or the invoke of the last of those acquires if that is later.
     """
 
     moment: Point
@@ -64,10 +65,10 @@ class PositionBounds(NamedTuple):
 
 
 class Time(NamedTuple):
-    """The timing constraints of a key.
+    """The data needed to verify a key's `lease` edges.
 
-    `clock` numbers its operations, `leases` are the leases to honour by token, and `unreliable` has the ranges of
-    numbers in which the declared clock error was exceeded.
+    `clock` maps events and times to one numeric scale. `leases` has the leases of each token. `unreliable` lists the
+    ranges on that scale in which clocks were off by more than the declared error.
     """
 
     clock: Clock
@@ -87,8 +88,8 @@ def verify(
 ) -> None:
     """Raise InvalidEdgeError unless the cycle is closed and every edge holds.
 
-    `operations` are all of the key's, and `tokens` those that were certainly granted. Without `time`, leases may end at
-    any moment.
+    `operations` are all operations on the key. `tokens` are the tokens that were certainly granted. `time` has the
+    lease constraints; without it, a lease may end at any moment.
     """
     require_closed(cycle)
     key = Key(operations, tokens, count, time=time)
@@ -120,10 +121,10 @@ def describe_point(point: Point) -> str:
 
 
 class Key:
-    """Verifies the edges between one key's moments and events.
+    """Verifies the edges of a proof that concern one key.
 
-    The events belong to its own operations, or to any in `known`. `check` verifies supporting edges, which may belong
-    to other keys.
+    An edge may cite the key's `operations`, or those in `known` (by invoke position) if it is given. The callback
+    `check` verifies the edges that support another edge (`Step.since`), which may concern other keys.
     """
 
     def __init__(
@@ -246,7 +247,10 @@ class Key:
         return _contradicts(operation, entered) and not (operation.f == "acquire" and self._available(operation.end))
 
     def _next(self, entered: Point | None, left: Point) -> bool:
-        """Return whether `left` is the lock's next state change after `entered`, or its first if `entered` is None."""
+        """Return whether the state change `left` directly follows the state change `entered`.
+
+        A state change is the start or end of a grant. `entered` is None for the start of the history.
+        """
         if entered is None:
             return left == self._first
         if entered[0] == "enter":
@@ -289,7 +293,7 @@ class Key:
         return True
 
     def _available(self, end: int) -> bool:
-        """Return whether an acquire of unknown outcome was invoked before the position `end`."""
+        """Return whether an acquire of unknown outcome was invoked before the history position `end`."""
         return bool(self._unknown) and self._unknown[0] < end
 
 
@@ -304,9 +308,9 @@ def observes(operation: Operation) -> bool:
 
 
 def _contradicts(operation: Operation, entered: Point | None) -> bool:
-    """Return whether the operation cannot lie entirely in the state that begins at `entered`.
+    """Return whether the operation's result is impossible if the lock stays in one state throughout the operation.
 
-    That state is free at the start (None) and after an exit, and held after an enter.
+    `entered` gives the state: held after an "enter" moment, and free after an "exit" moment or if it is None.
     """
     held = entered is not None and entered[0] == "enter"
     if operation.f == "inspect":

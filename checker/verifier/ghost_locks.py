@@ -21,7 +21,7 @@ CLEAN_UP_NS = 3 * 10**9
 
 
 def verify(history: History, _: Promises, proof: Proof) -> None:
-    """Raise Rejected unless the verdict is proved."""
+    """Raise Rejected unless the history supports the proof's verdict on the claim `ghosts`."""
     phases = [event.index for event in history.events if event.process == NEMESIS and event.f == "phase"]
     final = [index for index in phases if (history.events[index].value or {}).get("name") == "final"]
     if not final:

@@ -54,7 +54,10 @@ def _accepted(one: Operation) -> bool:
 
 
 def _backwards(operations: Sequence[Operation], *, once: bool = False) -> Iterator[Pair]:
-    """Yield (earlier, later) where the later operation has a smaller token; with `once`, also where it has the same."""
+    """Yield pairs of operations in which the second began after the first had ended, but has a smaller token.
+
+    With `once`, also yield pairs that have the same token.
+    """
     ended = sorted(operations, key=lambda one: one.end)
     owner: dict[int, Operation] = {}
     place, largest = 0, None
@@ -72,7 +75,11 @@ def _backwards(operations: Sequence[Operation], *, once: bool = False) -> Iterat
 def _verify(
     history: History, proof: Proof, suspects: Iterator[Pair], conflicts: Callable[[Operation, Operation], bool]
 ) -> None:
-    """Raise Rejected unless no pair conflicts (for `valid`) or the cited pair does (for `invalid`)."""
+    """Raise Rejected unless the history supports the proof's verdict.
+
+    For `valid`, no pair of operations in `suspects` may conflict. For `invalid`, the two operations that the proof
+    cites must conflict.
+    """
     if proof.verdict == "valid":
         for one, other in suspects:
             if conflicts(one, other):

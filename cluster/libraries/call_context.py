@@ -19,7 +19,7 @@ class SupportsUsage(Protocol):
         """Apply `usage` to the next call, and return this client."""
 
     async def fork(self, key: str, token: int) -> Outcome:
-        """Fork a child that releases the grant and exits."""
+        """Fork the client's process. The child releases the lock that its parent holds, and exits."""
 
 
 def from_value(value: Mapping[str, Any] | None) -> dict[str, Any]:

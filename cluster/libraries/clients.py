@@ -63,7 +63,10 @@ class Server:
     access: Access = field(default_factory=Access)
 
     def plain(self, client: str, clients: Collection[str], run: Path) -> dict[str, Any]:
-        """Return the attributes of the adapter's `server` argument. `run` is the run directory."""
+        """Return the attributes of the `server` object that the adapter of `client` receives, as a JSON-ready dict.
+
+        `run` is the run directory.
+        """
         nodes = [
             {"name": name, "host": at.host, "port": at.port, "url": self.access.url(at)}
             for name, at in self.nodes.items()
@@ -212,12 +215,15 @@ class LibraryClients:
         return self._processes.get(name)
 
     def pids(self) -> list[int]:
-        """Return the PIDs of the working clients and their descendants."""
+        """Return the PIDs of the client processes that are ready for calls, and of their descendants."""
         return [pid for one in self._processes.values() if one.opened and not one.doomed for pid in one.pids()]
 
     @property
     def asynchronous(self) -> bool:
-        """Whether calls run in an event loop. For a factory of context managers, the first acquire decides that."""
+        """Whether the adapter's calls run in an event loop.
+
+        If the adapter is a function that returns a context manager, this is known only after the first acquire.
+        """
         return any(process.asynchronous for process in self._processes.values())
 
     async def kill(self, names: Collection[str]) -> None:
@@ -258,9 +264,10 @@ class LibraryClient:
     def __init__(
         self, process: ClientProcess, numbers: itertools.count[int], timeout: float, released: set[int] | None = None
     ) -> None:
-        """Create the client.
+        """Create a client that forwards calls to `process`.
 
-        If the library allows only one release per grant, `released` collects the grants that were already released.
+        `released` is the set of tokens that were already released, shared by all clients. It is given only for
+        libraries that do not allow a grant to be released twice.
         """
         self._released = released
         self._process = process

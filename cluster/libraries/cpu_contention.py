@@ -29,7 +29,10 @@ class RunQueueSamples:
         self._looks: deque[tuple[float, Mapping[int, float]]] = deque()
 
     def busy_s(self, now_s: float, waited_s: Mapping[int, float]) -> float:
-        """Add a sample of the threads' waits. Return the seconds of possible starvation that end now, or 0."""
+        """Record a sample, and return for how many seconds up to `now_s` a thread may have been starved of CPU, or 0.
+
+        `waited_s` maps each thread ID to the total time that the thread has waited for a CPU.
+        """
         looks = self._looks
         while len(looks) > 1 and looks[1][0] <= now_s - WITHIN_S:
             looks.popleft()

@@ -43,7 +43,10 @@ def send(pids: Iterable[int], number: signal.Signals) -> None:
 
 
 def running(root: int) -> list[int]:
-    """Return the members that are not stopped. A parent that waits in `vfork` for a stopped child cannot run either."""
+    """Return the PIDs in the process tree of `root` that are running or sleeping, and so have not been stopped.
+
+    Uninterruptible sleep counts as stopped, because a parent stays in it while `vfork` waits for a stopped child.
+    """
     found = []
     for pid in members(root):
         with contextlib.suppress(psutil.Error):
@@ -53,8 +56,11 @@ def running(root: int) -> list[int]:
 
 
 def reading_input(root: int, inode: int) -> list[bool]:
-    """Return, for each thread of the tree, whether it is blocked reading the pipe `inode` as its standard input.
-    A shell that only waits for its child is left out."""
+    """Return one flag per thread in the process tree of `root`: whether it is blocked reading standard input.
+
+    Standard input must be the pipe with this `inode`. Threads that wait for a child process, as a shell does, are
+    omitted.
+    """
     found = []
     for pid in members(root):
         with contextlib.suppress(OSError):

@@ -51,8 +51,10 @@ class Leases:
         return over
 
     def restart_due(self) -> None:
-        """Make `due` return expired lease timers again if their locks are still held. A new leader must repeat the
-        expiries that an earlier term failed to commit."""
+        """Make `due` report the expired timers again, for locks that are still held.
+
+        A new leader needs this to propose the expiries that were not committed in an earlier term.
+        """
         self._heap = sorted(self._running.values())
 
     def deadline(self) -> int | None:

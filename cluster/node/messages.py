@@ -57,10 +57,10 @@ class Append(Message, frozen=True):
 
 
 class AppendReply(Message, frozen=True):
-    """The reply to `Append`.
+    """A follower's reply to `Append`.
 
-    With `ok`, the log agrees with the leader's up to `index`. Otherwise the append after `rejected` was refused, and
-    the leader may try again after `index`.
+    If `ok`, its log matches the leader's up to `index`. Otherwise it refused the `Append` whose `prev_index` was
+    `rejected`, and the leader may retry with the entries after `index`.
     """
 
     term: int

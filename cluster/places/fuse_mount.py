@@ -72,8 +72,11 @@ def _privileges() -> dict[str, int]:
 
 
 class Mount:
-    """A FUSE mount over one node's data directory. Only the mounting user can access it, not even root. `start` spawns
-    its process with `options`, such as user and group. Raises PlaceError."""
+    """A FUSE mount over one node's data directory. Its methods raise PlaceError.
+
+    Only the user who mounted it has access; even root is refused. The argument `start` is the function that spawns the
+    FUSE process, and `options`, such as user and group, are passed to it.
+    """
 
     def __init__(
         self,
@@ -92,7 +95,7 @@ class Mount:
         self._lock = asyncio.Lock()
 
     async def start(self, run: Path) -> None:
-        """Mount, keeping the existing data visible. `run` is the run directory."""
+        """Mount the FUSE file system over the data directory, keeping its files. `run` is the run directory."""
         behind = self._data.parent / BACKING_DIRECTORY
         self._data.rename(behind)
         self._data.mkdir()
@@ -161,7 +164,7 @@ def restore(data: Path) -> None:
     if data in {mounted.point for mounted in mounts()}:
         unmount(data)
         if data in {mounted.point for mounted in mounts()}:
-            raise PlaceError(f"{data} could not be unmounted: fusermount3 -uz {data}, or umount -l as root")
+            raise PlaceError(f"{data} could not be unmounted: run `fusermount3 -uz {data}`, or `umount -l` as root")
     try:
         # Replace the empty mount point atomically, so that a kill never leaves it missing and concurrent restores are
         # safe.

@@ -14,7 +14,7 @@ class Links(Protocol):
     """The links of one run, with the methods of the protocols in `cluster.places.base`. All may raise PlaceError."""
 
     def probe_address(self, link: Link, port: str = MAIN_PORT) -> AbstractAsyncContextManager[Address]:
-        """Open a local address that reaches a port of the link's target through only this link."""
+        """Open a temporary local address that forwards to `port` of the link's target node, over this link only."""
 
     async def set_cuts(self, links: Iterable[Link]) -> None: ...
     async def cut_ports(self, cuts: Iterable[PortCut]) -> None: ...

@@ -37,7 +37,8 @@ PATH_VARIABLE = "FENCEPOST_LIBRARY_PATH"
 class Environment:
     """A Python environment for a library's clients.
 
-    `pins` are the exact requirements of all packages except `wheels`, which are keyed by their source's path.
+    `wheels` are the local packages, by the path that each came from. `pins` are the exact requirements of all other
+    packages.
     """
 
     python: Path
@@ -78,10 +79,11 @@ def build(
     pins: Sequence[str] = (),
     substitute: str | None = None,
 ) -> Environment:
-    """Return an environment with these packages, or Fencepost's own for `INSTALLED`. Raises InstallError.
+    """Return an environment with `packages`. Raises InstallError.
 
-    `pins` are the versions that an earlier run resolved. `substitute` is the path of a wheel, sdist or folder. It
-    replaces the direct or indirect requirement of the same name, and is left out if there is none.
+    If `packages` is just `INSTALLED`, return the environment that Fencepost itself runs in. `pins` are the versions
+    that an earlier run resolved. `substitute` is the path of a wheel, sdist or folder to install in place of the
+    package of the same name. It is ignored if that package is not required, directly or indirectly.
     """
     if tuple(packages) == (INSTALLED,):
         own = Path(sys.executable)

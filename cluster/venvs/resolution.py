@@ -31,10 +31,11 @@ def resolve(
     cache: Path,
     say: Callable[[str], object],
 ) -> tuple[str, ...]:
-    """Return exact requirements for everything to install. Raises InstallError, OSError.
+    """Resolve `requirements` and their dependencies to exact versions. Raises InstallError, OSError.
 
-    `pins` are kept unless a requirement excludes them. Unpinned `requirements` are looked up again by every command;
-    `implicit` ones are treated like indirect dependencies.
+    The versions in `pins` are kept unless a requirement excludes them. Results are cached, but a requirement without an
+    exact version is looked up again once per Fencepost command. `implicit` are extra packages to install; like indirect
+    dependencies, they do not trigger that lookup.
     """
     if not requirements:
         return ()
@@ -82,7 +83,10 @@ def _downloaded(requirement: str, python: Interpreter) -> str:
 
 
 def linked_files() -> list[Path]:
-    """Return the files in find-links directories. Unlike those of an index, they can change under the same name."""
+    """Return the package files in the local directories that UV_FIND_LINKS lists.
+
+    Unlike files on a package index, they can change while keeping their name.
+    """
     links = (link.removeprefix("file://") for link in index_settings().get("UV_FIND_LINKS", "").split(","))
     return sorted(file for link in links if os.path.isdir(link) for file in Path(link).iterdir() if file.is_file())
 

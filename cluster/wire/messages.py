@@ -20,10 +20,11 @@ class DecodeError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A request or reply, reported with the chunk of bytes that completes it.
+    """A decoded request or reply. A decoder returns it when it is fed the chunk with the message's last byte.
 
-    `offset` is where it starts in that chunk, or 0 if it started in an earlier one. A reply answers the oldest open
-    request of its `channel`; None marks a notification, or a request that gets no reply.
+    `offset` is where the message starts in that chunk, or 0 if it started in an earlier one. `channel` pairs messages:
+    a reply answers the oldest unanswered request with the same channel. It is None for a server notification, and for a
+    request that gets no reply.
     """
 
     label: str

@@ -1,4 +1,7 @@
-"""Labels for the Redis protocol, RESP2 and RESP3. Client libraries' parsers do not expose message boundaries."""
+"""Splits Redis traffic (RESP2 and RESP3) into messages, and labels each with its command or status.
+
+The parsers of client libraries cannot be used, because they do not expose message boundaries.
+"""
 
 from __future__ import annotations
 

@@ -20,8 +20,8 @@ PASSED, WARNED, FAILED = "PASSED", "WARNED", "FAILED"
 class AuditedRun:
     """One run of an audit.
 
-    `planted` means that the run's bug is deliberate, to show that the suite finds bugs. `tied` means that the run used
-    the audited artefact, as its recorded SHA-256 digest shows.
+    `planted` is set if the run tests a deliberately broken lock, to show that the suite finds bugs. `tied` is set if
+    the run recorded the SHA-256 digest of the audited artefact, which shows that it tested that artefact.
     """
 
     entry: Entry

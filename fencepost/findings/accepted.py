@@ -35,9 +35,10 @@ class Accepted:
     until: str | None = None
 
     def holds(self, today: date, version: str, server: str = "") -> bool:
-        """Return whether the acceptance still applies: the date `until` has not passed, or `version` is older than it.
+        """Return whether the acceptance has not expired.
 
-        If `until` names the server rather than the code under test, such as "etcd 3.6", it is compared with `server`.
+        If `until` is a date, it is the last valid day. If it is a version, the acceptance applies while `version`, that
+        of the code under test, is older. If it names the server, such as "etcd 3.6", `server` is compared instead.
         """
         if self.until is None:
             return True
@@ -68,7 +69,7 @@ def load(path: Path) -> Mapping[str, Accepted]:
 
 
 def of(findings: Iterable[Finding], accepted: Mapping[str, Accepted], today: date) -> set[str]:
-    """Return the IDs of the findings that still occur and are accepted today."""
+    """Return the IDs of the findings that were seen in their latest suite run and have an unexpired acceptance."""
     entries = matched(findings := list(findings), accepted)
     return {
         finding.id

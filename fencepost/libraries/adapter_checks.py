@@ -49,7 +49,7 @@ class CheckStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class CheckResult:
-    """The result of one check: what was tried, and what was observed, with any remedy."""
+    """The result of one adapter check. `tried` describes the check, and `found` what happened and how to fix it."""
 
     tried: str
     found: str

@@ -67,7 +67,8 @@ def scenario(
 ) -> dict[str, Any]:
     """Return a scenario in which clients contend for one lock while the faults occur in turn. Raises UserError.
 
-    Without `time_limit`, the run is just long enough for the faults that are given by name rather than as mappings.
+    Each of `faults` is a name, which is scheduled automatically, or a complete `nemesis` entry. The default
+    `time_limit` is just long enough for the named faults.
     """
     at_s = FAULT_FREE_S
     nemesis = []

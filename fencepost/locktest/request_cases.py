@@ -27,7 +27,7 @@ FAULT, SECOND = "fault", "second"
 
 
 class _Run:
-    """A case's script, built up to the moment at which the proxy has caught the targeted request or reply."""
+    """Builds the steps of a test case, up to the point where the proxy intercepts the targeted request or reply."""
 
     def __init__(self, subject: LockUnderTest, situation: Situation, request: Request, fault: RequestFault) -> None:
         self.situation = situation
@@ -78,9 +78,9 @@ def _lost(run: _Run) -> None:
 
 
 def _overtaken(run: _Run, faults: tuple[str, ...] = (FAULT,)) -> None:
-    """Add steps that deliver the delayed message only after the competing client has acquired the lock.
+    """Add steps in which the competing client acquires the lock, and only then is the delayed message delivered.
 
-    If that client already holds the lock, the message is delivered after it has released.
+    If the competing client holds the lock from the start, it releases the lock before the message is delivered.
     """
     script, situation = run.script, run.situation
     if run.blocked:
@@ -125,11 +125,11 @@ def _retry_overtaken(run: _Run) -> None:
 
 @dataclass(frozen=True, slots=True)
 class RequestFault:
-    """A fault to inject at each request of the protocol, or at its reply.
+    """A fault to inject at each request of the lock's protocol, or at its reply.
 
-    `row` is its row in the table of guarantees, and `title` a template for the case's title with a placeholder for the
-    request. `course` adds the steps that follow the fault. `then` is a second fault, aimed at the retry of that
-    request.
+    `row` is the label under which the result table lists the fault. `title` is a template for the test case's title,
+    with a placeholder for the request. `course` is a function that adds the steps after the fault to the case. `then`
+    is the kind of a second fault, injected when the client retries the request.
     """
 
     name: str

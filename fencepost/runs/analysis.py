@@ -75,7 +75,7 @@ def overload_warning(events: Sequence[Event]) -> tuple[str, ...]:
 
 
 def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
-    """Return a warning if the run used another version than its scenario names, since behaviour may differ."""
+    """Return a warning if the tested `version` differs from the one that the scenario was written for."""
     if version is None or scenario.version in (None, version):
         return ()
     return (f"the scenario targets {scenario.version}, but this run used {version}",)

@@ -19,9 +19,9 @@ NOTICE = "no client was served in namespaces; retrying on loopback (set `network
 
 
 def retry_of(outcome: Outcome) -> Scenario | None:
-    """Return the scenario to run again on loopback proxies, or None if no retry is called for.
+    """Return the scenario changed to run on loopback, if the run should be retried that way; otherwise None.
 
-    Only a user's own system module is retried, and only if its nodes served no client in network namespaces.
+    A run is retried only if it tested a user's own system module in network namespaces, and no operation succeeded.
     """
     scenario, results = outcome.scenario, outcome.results
     if scenario.place != "local" or scenario.network is not None or not registry.is_own(scenario.system):

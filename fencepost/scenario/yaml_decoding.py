@@ -62,7 +62,8 @@ def _expanded(text: str, width: int) -> str:
 def _meaning(text: str, *, wrapped: bool = True) -> str | None:
     """Return a string that is equal for equivalent YAML texts, or None for invalid YAML.
 
-    Unless `wrapped`, also return None if a list item is indented so far that it continues the previous item.
+    With `wrapped=False`, also return None if an over-indented `- item` line is parsed as more text of the value above
+    it.
     """
     try:
         events = list(yaml.parse(text, Loader=yaml.SafeLoader))

@@ -99,7 +99,7 @@ class ClientFaults:
         self._clients.freeze(threads)
 
     def _take(self, fault: Fault) -> str:
-        """Pause the fault's target clients, and return a phrase that says which of them held a lock."""
+        """Pause the fault's target clients. Return the evidence to record, such as "client-1 held a lock"."""
         threads = self._frozen[fault.id] = [client_number(name) for name in fault.targets]
         self._freeze(threads)
         holders = [client_name(thread) for thread in threads if thread in self._clients.holding()]

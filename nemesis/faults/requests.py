@@ -34,7 +34,10 @@ class _ProxyFaults(ClientFaults):
 
 
 class MessageFaults(_ProxyFaults):
-    """Drops or delays one request or reply. `prepare` waits for it, so the fault starts when it is intercepted."""
+    """Drops or delays one request or reply. The fault starts when a client's proxy intercepts that message.
+
+    `prepare` blocks until then.
+    """
 
     def __init__(self, kind: str, clients: ClientControl, proxies: Mapping[str, WireProxy], signals: Signals) -> None:
         super().__init__(clients, proxies)

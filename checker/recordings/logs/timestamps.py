@@ -82,7 +82,7 @@ class Timestamp(NamedTuple):
         return self._replace(moment=min(choices, key=lambda choice: abs(choice - reference)), missing=None)
 
     def nanoseconds(self, zone: tzinfo = UTC) -> int:
-        """Return the start of the interval since 1970. `zone` applies if the timestamp has none."""
+        """Return the timestamp in ns since 1970. If it has no time zone, assume `zone`."""
         since = (self.moment if self.moment.tzinfo else self.moment.replace(tzinfo=zone)) - _EPOCH
         return (since.days * 86_400 + since.seconds) * NANOSECONDS + self.fraction_ns
 

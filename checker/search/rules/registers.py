@@ -14,7 +14,8 @@ from checker.search.rules.value_periods import ValuePeriod, judge
 def decide(calls: Sequence[Call], model: Model) -> bool | Contradiction | None:
     """Return True if a register's calls are linearizable, a Contradiction if not, or None if a search is needed.
 
-    A value that may be the initial one and was also written is treated as written. A failure is then inconclusive.
+    This rule assumes that a read of a written value saw that write. If the register may also have started with that
+    value, a contradiction proves nothing, and the result is None.
     """
     assert isinstance(model, Register)
     makers: dict[Any, Call] = {}

@@ -36,7 +36,7 @@ def selected() -> dict[str, Any]:
 
 
 def _current(config: Path) -> str:
-    """Return the context's name. Like `docker`, ignore a missing or broken file."""
+    """Return the context selected in Docker's `config` file, or the default if the file is missing or invalid."""
     try:
         return str(json.loads(config.read_bytes()).get("currentContext") or DEFAULT)
     except (OSError, ValueError, AttributeError):

@@ -52,7 +52,10 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True)
 class NodeNetwork:
-    """Peers reach the node at `inner` and its other `ports`; this machine reaches it at `published`."""
+    """A node's agent container and addresses.
+
+    Other nodes use `inner` for the node's main port, and `ports` for its other ports. This machine uses `published`.
+    """
 
     container: Container
     inner: Address
@@ -84,11 +87,11 @@ async def lay_out(
     pool: Mapping[str, Any] | None = None,
     always_publish: bool = True,
 ) -> Networks:
-    """Create the networks and wait for every agent. Raises PlaceError.
+    """Create a run's Docker networks, start each node's agent container and wait for it. Raises PlaceError.
 
-    `pool` is an address pool in Compose's form. Besides the nodes' internal network there is one for published ports.
-    Without `always_publish`, nodes join it only if this machine needs it, because a server that detects its own address
-    could pick the wrong one.
+    `pool` is the address pool of the nodes' internal network, in Compose's format. A second network publishes ports.
+    With `always_publish=False`, it is created only if this machine cannot reach the containers directly: a server that
+    detects its own address could pick the one on the wrong network.
     """
     ipam = pool and IPAMConfig(pool_configs=[IPAMPool(pool["subnet"], pool.get("ip_range"), pool.get("gateway"))])
     inner, outer = await _create_network(containers, "nodes", internal=True, ipam=ipam), None
@@ -144,7 +147,10 @@ async def lay_out(
 
 
 def _gateway(pool: Mapping[str, str]) -> str:
-    """Return the bridge's address. For a pool that the user chose, the engine may omit the default."""
+    """Return the gateway of an address pool, or its subnet's first host address if Docker reports none.
+
+    Docker may report none for a subnet that the user configured.
+    """
     return pool.get("Gateway") or str(ipaddress.ip_network(pool["Subnet"])[1])
 
 

@@ -16,7 +16,7 @@ Fact = tuple[object, ...]
 
 
 class Family(IntEnum):
-    """The category of a coverage edge. Some are a hundred times larger than others, but no more important."""
+    """The category of a coverage edge. Categories are equally important, though their sizes differ a hundredfold."""
 
     TRANSITION = 0
     SUCCESSION = 1
@@ -34,7 +34,10 @@ def magnitude(number: int) -> int:
 
 
 def edges(family: Family, facts: Mapping[Fact, int]) -> Iterator[int]:
-    """Yield coverage edges for a mapping of observed facts to hit counts: up to three per fact, as its count grows."""
+    """Yield the coverage edge ids for `facts`, which maps each observed behaviour to how often it occurred.
+
+    A behaviour yields one id, a second from 4 occurrences, and a third from 16.
+    """
     for fact, times in facts.items():
         first = _number(fact) + family
         yield from range(first, first + FAMILIES * min(3, magnitude(times)), FAMILIES)

@@ -209,7 +209,10 @@ class SimPlace:
             wire.set_cut(link in cut)
 
     async def probe_link(self, link: Link, timeout: float) -> bool:
-        """Return whether a probe crosses the link in time. The reply is never cut; a dead or paused node sends none."""
+        """Return whether a probe sent over `link` is answered within `timeout` seconds.
+
+        Faults on the reverse link do not affect the answer. A dead or paused target does not answer.
+        """
         passed: asyncio.Future[bool] = self._loop.create_future()
         target = self._node(link.target)
 

@@ -17,12 +17,15 @@ RETRY_INTERVAL_S = 0.1
 
 
 class HostAgents(Agents):
-    """Retries a request if its reply is lost. All requests may be repeated."""
+    """The client for the agents on SSH hosts. It retries a request if the connection fails; all are safe to repeat."""
 
     _answer_max = ENCODED_BYTES_MAX
 
     async def unreached(self) -> list[str]:
-        """Describe each node port that a peer cannot reach. The agents must be listening on them. Raises PlaceError."""
+        """Test the connections between all nodes, and return a message for each node that some peer cannot reach.
+
+        Each agent must already be listening on its node's main port. Raises PlaceError.
+        """
         others = {
             name: (agent.ports[MAIN_PORT].host, agent.ports[MAIN_PORT].port) for name, agent in self._agents.items()
         }

@@ -122,7 +122,7 @@ class GetThenDelete(Correct):
 
 
 class SwallowsReleaseError(Correct):
-    """Broken: reports a release that never reached the server."""
+    """Broken: `release` returns success after a connection error, although the lock may still be held."""
 
     def release(self, lock):
         try:
@@ -139,7 +139,7 @@ class GetThenRenew(Correct):
 
 
 class LostWakeup(Correct):
-    """Broken: misses a release that happens before SUBSCRIBE."""
+    """Broken: a waiter is not woken if the holder releases just before the waiter's SUBSCRIBE."""
 
     def sleep(self, key, seconds):
         with self.redis.pubsub() as channel:
