@@ -97,7 +97,10 @@ def read_events(path: str | os.PathLike[str]) -> tuple[list[Event], list[str]]:
 
 @contextmanager
 def paused_collector() -> Iterator[None]:
-    """Suspend cyclic garbage collection. All that is read stays alive, and rescanning it would triple the time."""
+    """Disable cyclic garbage collection within the block.
+
+    Reading a history creates no garbage, and repeated scans of the new objects would triple the reading time.
+    """
     enabled = gc.isenabled()
     gc.disable()
     try:

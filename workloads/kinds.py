@@ -45,7 +45,10 @@ class Workload:
 
 @dataclass(frozen=True, slots=True)
 class _Kind:
-    """A workload kind. `leases` is the longest lease that its clients can leave behind, as a multiple of the spec's."""
+    """A workload kind.
+
+    `leases` is the longest lease that can be outstanding when its clients stop, as a multiple of the configured lease.
+    """
 
     behaviour: Callable[[WorkloadSpec, int], Behaviour]
     uses_resource: bool = False
@@ -145,7 +148,10 @@ def build(
 
 
 def _pair(threads: Sequence[int], one: Callable[[int], Generator], root: Seed) -> tuple[Sequence[int], Generator]:
-    """Return `threads` and their generator. The second thread, if any, repeats the releases of the first."""
+    """Return one or two `threads` with the generator that drives them.
+
+    The first thread runs the workload. The second, if any, sends duplicates of its releases (hedged requests).
+    """
     first = threads[0]
     if len(threads) == 1:
         return threads, one(first)

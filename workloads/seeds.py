@@ -34,7 +34,7 @@ class Seed(msgspec.Struct, frozen=True):
         return Seed(_mix((_mix(self.bits) + step) & _MASK))
 
     def fraction(self) -> float:
-        """Return a uniform number in [0, 1)."""
+        """Return a uniformly distributed number in [0, 1), determined by this seed."""
         return (_mix(self.bits ^ _GOLDEN) >> 11) * 2.0**-53
 
     def between(self, low: int, high: int) -> int:

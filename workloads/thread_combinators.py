@@ -15,7 +15,10 @@ NEVER = 1 << 63
 
 
 def each_thread(threads: Sequence[int], make: Callable[[int], Generator]) -> Generator:
-    """Run a separate generator on each thread, which sees only that thread. The longest idle thread goes first."""
+    """Run the generator `make(thread)` on each thread. Each generator sees only its own thread.
+
+    The thread that has been idle longest is polled first.
+    """
     return groups([((thread,), make(thread)) for thread in threads])
 
 
@@ -49,10 +52,11 @@ def groups(parts: Sequence[tuple[Sequence[int], Generator]]) -> Generator:
 
 
 class _Groups(msgspec.Struct, frozen=True):
-    """Parallel generators. `running` maps each group to its unexhausted generator and the time of its next poll.
+    """A generator that runs one child generator for each group of threads.
 
-    A waiting group of one thread is not polled again until that time or an event of its thread, so the cost of an op
-    does not grow with the number of idle clients.
+    `running` maps each unfinished group to its generator and the time at which to poll it next. If a single-thread
+    group is waiting, it is not polled until that time or until its thread has an event. The cost of an operation
+    therefore does not grow with the number of idle clients.
     """
 
     members: tuple[frozenset[int], ...]

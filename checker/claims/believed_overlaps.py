@@ -1,9 +1,9 @@
 """The claim `beliefs`: how often two clients believed at the same time that they held a key. It is never violated.
 
-A client believes from the completion of its successful acquire until it gives up the lock, as
-`checker.lock.grant_intervals` defines it. If it never does, it believes until its lease, counted from its invoke, is
-over. A client that writes under a grant still believes in it, even after a release. A correct service has two believers
-when a client overruns its lease and the key is granted to another: that is what fencing tokens are for.
+A client believes that it holds the key from the completion of its acquire until it gives up the lock (see
+`checker.lock.grant_intervals`). If it never gives it up, the belief ends with the lease, counted from the invocation of
+the acquire. A write under the grant extends the belief, even past a release. Beliefs also overlap with a correct
+service, when a client overruns its lease and another client is granted the key. Fencing tokens exist for that case.
 """
 
 from __future__ import annotations

@@ -91,7 +91,7 @@ def _ends_while_held(operations: Sequence[Operation], events: Sequence[Event]) -
 
 
 def _final_phase(events: Sequence[Event]) -> int:
-    """Return the position at which the final phase starts, or OPEN."""
+    """Return the index of the event that starts the final phase, or OPEN (beyond every index) if there is none."""
     phases = (event for event in reversed(events) if event.process == NEMESIS and event.f == "phase")
     return next((event.index for event in phases if (event.value or {}).get("name") == "final"), OPEN)
 

@@ -1,4 +1,4 @@
-"""Finds the client that certainly held a key during an operation, from the answers that clients received."""
+"""Uses the replies that clients received to find which client certainly held a key during an operation."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from checker.lock.ordered_exclusion import Hold
 
 
 class Holders:
-    """The periods in which clients held one key, in the order in which the clients learned of their grants.
+    """The periods in which clients held one key, sorted by when each grant was first observed.
 
-    `alone` is set for an exclusive lock, where each grant ends the previous one.
+    Set `alone` for an exclusive lock, where each grant ends the previous one.
     """
 
     def __init__(self, operations: Sequence[Operation], terms: LeaseTerms, *, alone: bool = True) -> None:
@@ -32,7 +32,10 @@ class Holders:
         return [one for one in own if not is_stray(one, grant, own)]
 
     def after(self, hold: Hold, during: Operation) -> Operation | None:
-        """Return another client's grant that followed the grant `hold` and spanned the whole call `during`, if any."""
+        """Return the acquire of another client that certainly held the lock throughout the call `during`, or None.
+
+        Only grants observed after `hold` count. The result is always None if the lock is not exclusive.
+        """
         if not self._alone:
             return None
         assert during.completion is not None
@@ -44,7 +47,10 @@ class Holders:
         return None
 
     def successor(self, hold: Hold, before: Operation) -> Operation | None:
-        """Return another client's grant, requested after the grant `hold` and answered before the call `before`."""
+        """Return another client's acquire that proves that `hold` had ended when the call `before` began, or None.
+
+        That acquire began after `hold` was observed, and its grant was observed before the call began.
+        """
         began = before.invoke.time, before.index
         later = self.holds[bisect_right(self._shown, hold.shown) : bisect_left(self._shown, began)]
         grants = (self.grant(other) for other in later if other.asked > hold.shown)

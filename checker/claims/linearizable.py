@@ -1,12 +1,13 @@
-"""The claim `linearizable`: each key's history is linearizable as a fenced lease lock, or a few operations show why
-not.
+"""The claim `linearizable`: each key's history is linearizable as a fenced lease lock.
 
-The sweep (`checker.lock.sweep`) rejects a history at a *moment*, the grant or the end of a token, whose upper bound
-lies before its lower bound. One operation explains the lower bound. The upper bound is explained by a chain: an
-observation forced the moment, because the previous state was entered too early for it to see anything else; another
-observation forced that entry; and so on, back to an operation that bounds a moment directly, or to the start of the
-history. Each link needs only "before the next observation was invoked", not the tightest bound, so the chain ends at
-the first operation that shows this.
+A violation is explained by a few operations. The algorithm (`checker.lock.sweep`) rejects a history when the start or
+end of some grant must come both before one position (its upper bound) and after a later one (its lower bound).
+
+One operation explains the lower bound. The upper bound may need a chain of operations. The lock had to change state by
+then, because some operation saw a result that the previous state does not allow, and that state began before the
+operation did. Another operation forced that state to begin so early, and so on. The chain ends at an operation that
+bounds a grant directly, or at the start of the history. Each link only has to show that the state began before the next
+operation was invoked, so the chain stops at the first operation that shows this, even if a tighter bound exists.
 """
 
 from __future__ import annotations
@@ -84,9 +85,10 @@ def _counted(key: str, reason: Duplicate | Refusal, narrator: FindingBuilder) ->
 def together_result(
     joint: together.Violation | together.Undecided, decided: Keys, keys: int, narrator: FindingBuilder
 ) -> ClaimResult:
-    """Return the result when each key is linearizable alone, but the check across keys failed or was undecided.
+    """Return the result for keys that are each linearizable, but fit no common token order or were undecided.
 
-    `decided` has the operations that were examined, which may cover fewer than all `keys`.
+    `decided` holds the operations that the cross-key check examined. `keys` is the total number of keys, which may be
+    more than it examined.
     """
     if isinstance(joint, together.Undecided):
         headline = (
@@ -127,10 +129,10 @@ def _together(joint: together.Violation, decided: Keys, narrator: FindingBuilder
 
 
 class _Step(msgspec.Struct, frozen=True):
-    """One operation in the explanation of a violation, with the bound that it puts on a grant's start or end.
+    """One operation in the explanation of a violation, with the time bound that it puts on a grant's start or end.
 
-    `says` is the kind of bound: "not-after", "must-leave", "lasts" or "not-before". `gap` is the bound's position in
-    the history, and `moments` are the tokens that it constrains.
+    `says` is the kind of bound: "not-after", "must-leave", "lasts" or "not-before". `gap` is the bound, as a position
+    in the history. `moments` lists the fencing tokens of the grants that the bound applies to.
     """
 
     operation: Operation
@@ -204,7 +206,10 @@ def _headline(refusal: Refusal) -> str:
 
 
 def _describe_unknown(refusal: Refusal, steps: list[_Step]) -> str:
-    """Return a note that the acquires of unknown outcome were ruled out, if any could have produced a grant."""
+    """Return a note saying that earlier acquires of unknown outcome cannot explain the violation.
+
+    Return "" if there are none, or if they have no bearing on this violation.
+    """
     candidate = _candidate(refusal)
     if candidate is not None and all(step.says != "must-leave" for step in steps):
         return ""
@@ -255,9 +260,9 @@ def _steps(refusal: Refusal) -> list[_Step]:
 
 
 def _upper(refusal: Refusal, reach: PartialLinearization, before: int) -> list[_Step]:
-    """Return the chain of operations, latest first, that forces a grant's start or end before position `before`.
+    """Return the operations that force a grant's start or end to precede the history position `before`.
 
-    `reach` is the partial linearization that ends with that start or end.
+    They are ordered latest first. `reach` is the partial linearization whose last step is that start or end.
     """
     steps: list[_Step] = []
     token_evidence, limits = refusal.token_evidence, refusal.limits

@@ -81,8 +81,10 @@ def grant_counts(history: History, terms: LeaseTerms) -> tuple[int, int]:
 
 
 class Tally:
-    """Collects the overlaps of each key into findings and counts. Other claims about concurrent holders pass
-    `claim`."""
+    """Collects the overlapping grants of all keys into the findings and counts of one claim.
+
+    `claim` is the name that the findings are reported under; the default is `mutual-exclusion`.
+    """
 
     def __init__(self, narrator: FindingBuilder, timeline: Timeline, terms: LeaseTerms, claim: str = CLAIM) -> None:
         self._claim = claim
@@ -99,7 +101,10 @@ class Tally:
         found: list[Overlap] | Undecided,
         whole: Callable[[int], Operation] | None = None,
     ) -> None:
-        """Record the overlaps `found` on a key. If `operations` lack details, `whole(index)` returns a full one."""
+        """Record the overlapping grants `found` on a key, or that its search was undecided.
+
+        If `operations` are only partly decoded, pass `whole`, which returns the fully decoded operation at an index.
+        """
         if isinstance(found, Undecided):
             self._undecided += 1
             headline = (
@@ -118,7 +123,7 @@ class Tally:
                 self._findings.append(finding(found_by, clash, broken, self._narrator, self._terms, self._claim))
 
     def result(self, grants: int, unmeasured: int) -> ClaimResult:
-        """Return the claim's result. `unmeasured` is the number of grants without a known lease."""
+        """Return the claim's result, given the total number of `grants`, of which `unmeasured` have no known lease."""
         doubts = self._exempt or self._undecided or unmeasured
         verdict = Verdict.INVALID if self._violations else Verdict.UNKNOWN if doubts else Verdict.VALID
         findings = self._findings

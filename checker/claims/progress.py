@@ -140,7 +140,7 @@ def _span(start_ns: int, end_ns: int, nodes: Sequence[str], active: Sequence[Fau
 
 
 def _silences(asked: Sequence[Operation], span: _Span) -> Iterator[tuple[int, int]]:
-    """Yield the intervals (ns) of the span in which no client got an answer."""
+    """Yield the (start, end) times in ns of each interval within `span` in which no client got an answer."""
     answers = sorted(
         one.completion.time
         for one in asked

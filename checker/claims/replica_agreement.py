@@ -62,7 +62,10 @@ def check(
 
 
 def _disagreements(evidence: Evidence, log: _Log, narrator: FindingBuilder) -> Iterator[Finding]:
-    """Yield a finding for each log entry that differs between nodes or was applied out of order. Fill in `log`."""
+    """Yield a finding for each log entry that differs between nodes or was applied out of order.
+
+    As a side effect, store the first entry seen at each index in `log`.
+    """
     for node, applied in evidence.applied.items():
         last: Applied | None = None
         for one in applied:

@@ -31,9 +31,9 @@ LARGEST = 1 << 60
 
 
 def suspects(columns: Columns, clear: Callable[[Columns, Ints], bool]) -> Iterator[tuple[str, Ints]]:
-    """Yield the keys, with their rows, that need a separate check because their batch failed the test `clear`.
+    """Yield (key, rows) for each key that a batch check could not prove correct, so that it is checked alone.
 
-    `clear` receives a batch of keys as if they were one key.
+    `clear` is the batch check. It receives several keys concatenated into one, and returns True if they pass.
     """
     count = len(columns.keys)
     order = stable_order(columns.key)

@@ -1,12 +1,13 @@
 """The linearizability check of `checker.lock.sweep`, vectorised. A *moment* is the start or the end of a grant.
 
-Nearly every moment can lie at its upper bound, because no observation forces it earlier. Whether it can, given that its
-predecessor does, depends on nothing else, so one vectorised lookup in the suffix minima answers this for all moments.
+Each moment has an upper bound: the latest history position that the operations allow for it. Nearly every moment can
+lie exactly there. If its predecessor lies at its own upper bound, no earlier moment affects whether it can. One
+vectorised lookup therefore answers this for all moments.
 
-That leaves the moments at which an observation forces an earlier exit, a shown token needs an unknown acquire, or a
-range becomes empty. From each of these the sweep proceeds step by step, by the rules of `checker.lock.sweep`, until it
-is back at an upper bound. That path dominates all others, which used more unknown acquires and got no further, so the
-sweep jumps to the next such moment.
+There are three exceptions: an operation's result forces the lock to change state earlier, a token can only have come
+from an acquire of unknown outcome, or no position is valid. From each exception the check proceeds step by step, by the
+rules of `checker.lock.sweep`, until a path reaches an upper bound again. Other paths used more acquires of unknown
+outcome and got no further, so they are dropped and the check jumps to the next exception.
 
 Operations are represented by their index among the key's rows. `explain_violation` decodes the few that a finding
 needs.
@@ -49,8 +50,9 @@ NO_ROW = -1
 class Step(NamedTuple):
     """One step of a partial linearization: the latest history position at which a grant can start or end.
 
-    The fields are those of `checker.lock.sweep.PartialLinearization`, but `forced_by` is a row, or NO_ROW if the upper
-    bound was the limit. If `before` is more than one moment back, all moments in between lie at their upper bounds.
+    The fields are those of `checker.lock.sweep.PartialLinearization`, except that `forced_by` is a row number, with
+    NO_ROW for None. The previous step, `before`, may skip some grant starts and ends. The skipped ones all lie at their
+    upper bounds.
     """
 
     used: int
@@ -77,7 +79,8 @@ class Interval(NamedTuple):
 class Violation:
     """Why a key is not linearizable. The function `explain_violation` adds the operations involved.
 
-    Either `moment`, the start or end of a grant, fits nowhere, or two rows are a `duplicate` grant or release.
+    If `duplicate` is set, it holds the rows of two grants, or two releases, of the same token. Otherwise `moment` is
+    the index of the grant start or end that has no valid position in the history.
     """
 
     lock: Lock
@@ -95,9 +98,9 @@ class Linearization:
 
 
 class _Observations:
-    """Finds the latest position at which a lock state (free or held) can end.
+    """The operations whose results rule out one lock state (free or held), sorted by invocation.
 
-    It is built from the operations whose results contradict that state, sorted by invocation.
+    The lock cannot stay in that state for the whole of such an operation, so they limit how long the state can last.
     """
 
     __slots__ = ("_gaps", "_invokes", "_listed", "_rows")
@@ -113,9 +116,9 @@ class _Observations:
         return np.append(self._gaps, OPEN)[first]
 
     def leave(self, entered: int) -> tuple[int, int]:
-        """Return the last history position at which a lock state that began at `entered` can end.
+        """Return the last history position at which the lock state can end, if it began at position `entered`.
 
-        Also return the index of the operation that sets this limit, which `row` converts to its row.
+        Also return a lookup index. Pass it to `row` to get the operation that sets this limit.
         """
         if self._listed is None:
             self._listed = self._invokes.tolist(), self._gaps.tolist()
@@ -124,7 +127,7 @@ class _Observations:
         return (gaps[first], first) if first < len(gaps) else (OPEN, NO_ROW)
 
     def row(self, place: int) -> int:
-        """Return the row of the observation that forces the end of the state, given the index from `leave`."""
+        """Return the row of the operation that limits how long the state lasts. `place` is the index from `leave`."""
         gap = self._gaps[place]
         last = int(np.searchsorted(self._gaps, gap, side="right")) - 1
         return int(self._rows[last])
@@ -185,7 +188,10 @@ class Lock:
         return _Observations(rows, self.index[rows], self.end[rows])
 
     def events(self) -> Ints:
-        """Return the indexes of the grant starts and ends that the vectorised pass cannot place, in order."""
+        """Return the sorted indexes of the grant starts and ends that need the step-by-step check.
+
+        All others can lie at their upper bounds, provided that their predecessors do.
+        """
         limits, count = self.limits, self.count
         entered = np.concatenate(([START], limits[:-1]))
         leave = np.empty(2 * count + 1, np.int64)
@@ -214,9 +220,9 @@ class Lock:
         return self.columns.operations(self.rows[list(places)])
 
     def limit_row(self, moment: int) -> int:
-        """Return the row of the operation that bounds a grant's start or end from above, or NO_ROW.
+        """Return the row of the operation that sets the upper bound of a grant's start or end, or NO_ROW if unbounded.
 
-        The bound is that of `moment` itself, or of the first later start or end with the same bound.
+        A start or end may inherit its bound from a later one. The row is then that of the later one's operation.
         """
         limit = self.limits[moment]
         if limit == OPEN:
@@ -238,7 +244,7 @@ _NONE: Ints = np.empty(0, np.int64)
 
 
 def _of_each(count: int, number: Ints, order: Ints, mask: npt.NDArray[np.bool_]) -> Ints:
-    """Return, for each token, the row of the first operation that shows it and that `mask` selects, or NO_ROW."""
+    """Return one row per token: the first operation selected by `mask` that proves the token's grant, or NO_ROW."""
     found = np.full(count, NO_ROW, np.int64)
     picked = mask[order]
     found[number[picked][::-1]] = order[picked][::-1]
@@ -246,7 +252,10 @@ def _of_each(count: int, number: Ints, order: Ints, mask: npt.NDArray[np.bool_])
 
 
 def _duplicate(order: Ints, number: Ints, f: npt.NDArray[np.int8]) -> tuple[int, int] | None:
-    """Return two grants or two releases of one token, choosing the pair whose second was invoked first; or None."""
+    """Return the rows of two grants, or two releases, of the same token; None if there are none.
+
+    Of several such pairs, return the one whose later operation was invoked earliest.
+    """
     best: tuple[int, int] | None = None
     for code in (ACQUIRE, RELEASE):
         places = np.flatnonzero(f[order] == code)
@@ -434,7 +443,10 @@ def intervals(fits: Linearization) -> list[Interval]:
 
 
 def explain_violation(refused: Violation) -> Duplicate | Refusal:
-    """Convert a violation to the result type of `checker.lock.sweep`, keeping only the tokens that explain it."""
+    """Convert a violation to the result type of `checker.lock.sweep`.
+
+    The result covers only the range of tokens involved in the violation.
+    """
     lock = refused.lock
     if refused.duplicate is not None:
         one, other = lock.operations(refused.duplicate)

@@ -1,8 +1,10 @@
-"""Explains, as a cycle, why the operations of several keys fit no common token order.
+"""Builds the precedence cycle that explains why the operations of several keys fit no common token order.
 
-One rule is added: a larger token was granted later, whatever its key. A counted edge holds however each key assigns its
-unknown acquires, with the moments of all other keys as late as possible. If the search had to split into cases across
-keys there is no single cycle, because each case has its own reason; see `checker.lock.cross_grant_constraints.Split`.
+The graph has the edges used for a single key, plus one rule: a larger token was granted later, whatever its key. Edges
+of the kind `counted` come from counting the acquires of unknown outcome. They hold whichever of those acquires
+succeeded, even if the grants of all other keys start and end as late as possible. If the search had to try several
+cases across keys, each case fails for its own reason and there is no single cycle; see
+`checker.lock.cross_grant_constraints.Split`.
 """
 
 from __future__ import annotations
@@ -31,8 +33,9 @@ def cycle_of(
 ) -> list[Edge]:
     """Return a cycle that explains why `keys` fit no common token order; empty if there is none.
 
-    `cited` are the operations of the explanation in logical order, and `tokens` those whose grants it concerns. Set
-    `by_bounds` if there are just two operations: an upper and then a lower bound on one grant's start or end.
+    `cited` lists the operations that the explanation cites, in the order of its argument. `tokens` identifies the
+    grants involved. Set `by_bounds` if only two operations are cited: the first sets an upper bound on a grant's start
+    or end, and the second a conflicting lower bound.
     """
     reason = joint.reason
     assert not isinstance(reason, AcquireShortage)
@@ -81,7 +84,10 @@ def _moment(refusal: Refusal) -> Node:
 def _windows(
     joint: Violation, keys: Mapping[str, Sequence[Operation]], cited: Sequence[Operation], tokens: Sequence[int]
 ) -> list[Window]:
-    """Return the cited operations of each key involved, with their context; empty if they span too many tokens."""
+    """Return an excerpt of each key involved: its `cited` operations and the tokens around them.
+
+    Return an empty list if the excerpts would hold more than TOKENS_MAX tokens in all.
+    """
     named = {*tokens, *(operation.token for operation in cited if operation.token is not None)}
     facts = {key: OperationIndex.of(operations) for key, operations in keys.items()}
     shown = {key: [evidence.token for evidence in of_key.token_evidence] for key, of_key in facts.items()}
@@ -100,16 +106,20 @@ def _windows(
 
 
 class _Paths:
-    """Builds graph paths between the starts and ends of grants, in token order. `key` is the key that failed."""
+    """Builds paths in the precedence graph, from the start or end of one grant to that of a later grant.
+
+    `key` is the key on which the violation was found, and `keys` maps every key to its operations.
+    """
 
     def __init__(self, key: str, keys: Mapping[str, Sequence[Operation]]) -> None:
         self._key = key
         self._keys = keys
 
     def between(self, moment: Node, upper: Operation, lower: Operation) -> list[Edge]:
-        """Return the cycle for a grant start or end that must lie before `upper` ends and after `lower` starts.
+        """Return the cycle that shows why `moment`, a grant's start or end, has no valid time.
 
-        That is impossible, because the operation `upper` ended before the operation `lower` began.
+        It must precede the completion of the operation `upper` and follow the invocation of `lower`. But `upper`
+        completed before `lower` was invoked.
         """
         low, high = _bounded(lower, last=True), _bounded(upper, last=False)
         end, begin = Node("end", upper.index), Node("invoke", lower.index)
@@ -159,7 +169,7 @@ class _Paths:
         ]
 
     def _path(self, start: Node, of_start: str, goal: Node, of_goal: str) -> list[Edge]:
-        """Return the edges from a grant's start or end on key `of_start` to a later one on key `of_goal`."""
+        """Return the edges from the node `start`, of key `of_start`, to the later node `goal`, of key `of_goal`."""
         if start == goal:
             return []
         if of_start == of_goal:
@@ -180,9 +190,10 @@ class _Paths:
 
 
 def _bounded(operation: Operation, *, last: bool) -> Node:
-    """Return the graph node, a grant's start or end, whose time the operation's result constrains.
+    """Return the graph node (a grant's start or end) whose time is constrained by the operation's result.
 
-    With `last`, it is the last one that the operation bounds from below; otherwise the first that it bounds from above.
+    With `last`, return the last node that cannot precede the operation's invocation. Otherwise return the first node
+    that cannot follow its completion.
     """
     assert operation.token is not None
     leaves = operation.f != "acquire" if last else operation.f == "release"

@@ -70,8 +70,11 @@ def _edn(history: History) -> Iterator[str]:
 
 
 class _Nemesis:
-    """Assigns processes to nemesis events. Jepsen pairs two events of a process as a call and its return, so only the
-    two events of a fault's step get `:nemesis`. Single events get a process of their own."""
+    """Chooses the Jepsen process name of each nemesis event.
+
+    Jepsen reads two consecutive events of a process as a call and its return. So `:nemesis` is used only for the pair
+    of events that begin and end a fault's injection or healing. Every other event gets a process of its own.
+    """
 
     #: The events that begin a step of a fault, with those that end it.
     STEPS: ClassVar[dict[str, tuple[str, ...]]] = {"inject": ("injected", "skipped"), "heal": ("healed",)}

@@ -92,7 +92,10 @@ def _name(path: Path) -> str:
 
 
 def _repaired(file: Path, name: str) -> bytes | None:
-    """Return the repaired content, or None if no repair is needed or possible."""
+    """Return the file's content with the conversions of `plain_text` applied.
+
+    Return None if they change nothing, or if the file is too large or unreadable.
+    """
     try:
         if file.stat().st_size > EDITED_BYTES_MAX:
             return None

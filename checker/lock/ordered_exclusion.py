@@ -1,16 +1,17 @@
 """Decides whether the grants of one key, in a known order, can have been in force one at a time.
 
-A grant began at some moment between the invoke of its acquire and the first event that shows it. It is in force until
-its lease, counted from that moment, expires or its client gives it up. Two grants overlap if both were in force at once
-for every choice of these moments.
+A grant began at some moment between the invocation of its acquire and the first event in which it was observed. Its
+lease starts at that moment. The grant is in force until the lease expires or the client gives up the lock. Two grants
+overlap if both were in force at once for every choice of these moments.
 
 A moment is a time plus the position of the event that it follows, so that it is ordered against every event, even those
 with the same time. An expiry precedes all events of its time.
 
 Increasing tokens give the order of the grants. Each grant is then taken to begin as early as possible: once it was
 requested and its predecessor has ended. This is best for all later grants, because a grant that begins earlier ends
-earlier. A grant that was shown before it can have begun is a violation; if there is none, the chosen moments are a
-valid schedule. One pass is therefore exact. It also starts a waiter's lease at its grant, not during its wait.
+earlier. A grant that was observed before it can have begun is a violation; if there is none, the chosen moments are a
+valid schedule. One pass is therefore exact. A waiter's lease is counted from its grant, so time spent waiting does not
+shorten it.
 
 `checker.lock.tokenless_exclusion` handles locks without tokens and locks with several holders.
 """
@@ -28,11 +29,12 @@ NEVER: Moment = (1 << 62, 0)
 
 
 class Hold(NamedTuple):
-    """One grant: requested at `asked`, first observed at `shown`, and no longer relied on from `given_up`.
+    """One grant: requested at `asked`, first observed at `shown`, and given up by its client at `given_up`.
 
-    `leases` has each lease that may have been the last, as (earliest start, length in ns); none starts before the
-    grant. Without leases, only `given_up` ends the hold. `grant` and `proof` are the caller's indexes of the acquire
-    (-1 if unknown) and of the operation that shows it. `shared` is set for a read lock.
+    `leases` lists the leases, from the acquire or a renewal, that may have been the last in effect. Each is (earliest
+    start, length in ns), and never starts before the grant. Without leases, only `given_up` ends the hold. `grant` and
+    `proof` index the caller's list of operations: the acquire (-1 if unknown), and the operation that proves the grant.
+    `shared` is set for a read lock.
     """
 
     asked: Moment
@@ -74,7 +76,10 @@ class Undecided(NamedTuple):
 
 
 def in_order(holds: Sequence[Hold]) -> Iterator[Overlap]:
-    """Yield the overlaps among grants that were made in this order. Each grant is `first` in at most one overlap."""
+    """Yield the overlaps among `holds`, assuming that they were granted in the given order.
+
+    A grant that overlaps several later ones is reported only with the first of them.
+    """
     free = since = START
     holders: list[Hold] = []  # the latest holder, preceded by those that it waited for
     for hold in holds:

@@ -21,7 +21,7 @@ class Slot(NamedTuple):
     since: Moment = START
 
     def then(self, hold: Hold) -> Slot:
-        """Return the slot after `hold` has taken it as early as possible."""
+        """Return this slot's new state after the grant `hold` occupies it at the earliest possible moment."""
         begun = max(hold.asked, self.free)
         over = hold.over(begun)
         return self if over == self.free else Slot(over, hold, begun)
@@ -35,10 +35,10 @@ class SharingPolicy(Protocol):
     def empty(self) -> Places: ...
 
     def enter(self, places: Places, hold: Hold) -> Iterator[tuple[Moment, Places]]:
-        """Yield each way in which the lock can have admitted this holder before its grant was observed.
+        """Yield each way to admit the grant `hold` no later than it was observed, given the holder slots `places`.
 
-        Each is a pair: the earliest end of the grant, and the lock's holder slots afterwards. A way is omitted if
-        another frees every slot at least as early.
+        Each result is a pair: the earliest end of the grant, and the slots afterwards. A result is omitted if another
+        one frees every slot at least as early.
         """
 
     def force(self, places: Places, hold: Hold) -> tuple[Overlap, Places]:
@@ -52,9 +52,9 @@ class Permits:
         self.empty: Places = (Slot(),) * count
 
     def enter(self, places: Places, hold: Hold) -> Iterator[tuple[Moment, Places]]:
-        """Yield each useful way to give the grant a permit, starting with the permit that becomes free last.
+        """Yield the ways to give the grant a permit, trying first the permit that becomes free last.
 
-        One that becomes free earlier is worth taking only if the grant then ends earlier.
+        A permit that becomes free earlier is used only if the grant then ends earlier too.
         """
         best: Moment | None = None
         for number in reversed(range(len(places))):
@@ -76,7 +76,11 @@ class Permits:
 
 
 class ReadersAndWriters:
-    """The sharing policy of a read-write lock. It tracks two slots: the last writer, and the holder that ends last."""
+    """The sharing policy of a read-write lock.
+
+    Its state has two slots. A new reader waits for the first, which holds the latest writer. A new writer waits for the
+    second, which holds the reader or writer whose grant ends last.
+    """
 
     empty: Places = (Slot(), Slot())
 

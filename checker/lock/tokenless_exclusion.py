@@ -5,10 +5,11 @@ arrives cannot precede a conflicting grant that was answered earlier, so nearly 
 exception is a waiter whose lease expired before its reply arrived: it may have come *early*, before grants that were
 answered first.
 
-For each set of early grants, the search keeps the *ways* to schedule all grants so far. A way is described by the
-moments at which the lock's slots become free (`checker.lock.sharing_policies`). Each grant begins as early as possible,
-because it then ends earliest. Usually there is one set, the empty one, with one way. In general this is scheduling with
-release times and deadlines, which is NP-hard, so the number of ways tried is limited.
+For each set of early grants, the search keeps the possible schedules of all grants so far. A schedule (`way` in the
+code) is described by the moments at which the lock's slots become free (`checker.lock.sharing_policies`). Each grant
+begins as early as possible, because it then ends earliest. Usually no grant is early and there is only one schedule. In
+general this is scheduling with release times and deadlines, which is NP-hard, so the number of schedules tried is
+limited.
 """
 
 from __future__ import annotations
@@ -69,7 +70,10 @@ class _Search:
         return clashes
 
     def _with_early(self, ways: States, waiting: Sequence[int], shown: Moment) -> States:
-        """Extend the partial schedules `ways` with every subset of the `waiting` grants that can end before `shown`."""
+        """Return the partial schedules `ways`, plus their extensions by any subset of the grants in `waiting`.
+
+        A grant is added only if it can end before the moment `shown`.
+        """
         reached: States = {}
         left = [(came, way) for came, several in ways.items() for way in several]
         while left:
@@ -99,9 +103,10 @@ class _Search:
 
 
 def _add(ways: States, came: frozenset[int], way: Places) -> bool:
-    """Record the partial schedule `way`, unless a known one frees the lock at least as early. Return whether it was.
+    """Add the partial schedule `way` to `ways`, and return whether it was added.
 
-    Schedules are compared slot by slot. Known ones that `way` dominates are dropped.
+    It is not added if a known schedule frees every slot at least as early. Known schedules that are no better than
+    `way` in any slot are dropped.
     """
     known = ways.setdefault(came, [])
     if any(no_later(one, way) for one in known):

@@ -14,8 +14,8 @@ Outcome = Literal["ok", "fail", "info"]
 class Call(msgspec.Struct, gc=False):
     """An `acquire` or a `release`, from `began` to `ended` in nanoseconds; `ended` is None if it never returned.
 
-    `writer` is the process and `by` its thread or task. `grant` names an acquire; in a release it names the acquire
-    that it ends. `lease_s` is None unless both the length and the start of the lease are known.
+    `writer` identifies the calling process and `by` its thread or task. `grant` is an ID that an acquire shares with
+    its release. `lease_s` is None unless both the length and the start of the lease are known.
     """
 
     writer: int
@@ -36,7 +36,7 @@ class Call(msgspec.Struct, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class Writer:
-    """A process that recorded calls: its description, its clock, and the times of its last call and its exit."""
+    """A process that recorded calls. `last` is the time of its last call, and `exited` that of its exit, if known."""
 
     description: str
     clock: str
@@ -46,7 +46,10 @@ class Writer:
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """A host's clock. Adding `to_wall` ns gives wall-clock time; that offset varied by `unsure` ns."""
+    """A host's clock. Add `to_wall` (ns) to its timestamps to get wall-clock time.
+
+    `unsure` is how much that offset varied during the recording, in ns.
+    """
 
     host: str
     to_wall: int = 0

@@ -34,7 +34,7 @@ class Preconditions:
     needed: frozenset[Hashable]
 
     def left(self, state: Hashable, after: Hashable) -> Iterable[Hashable]:
-        """Return the states that some call needs and that are lost when `state` changes to `after`."""
+        """Return the states that a change from `state` to `after` leaves behind, and that some call requires."""
         gone = BLANK if state is Unread.UNREAD else (state,)
         return [one for one in gone if one in self.needed and one != after]
 

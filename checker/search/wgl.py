@@ -40,9 +40,9 @@ AHEAD_MAX = 256
 class SearchResult:
     """The result or progress of a search.
 
-    `fits` is None while it is undecided. `order` has the call indexes of a valid order, or else of the longest valid
-    prefix found. `stuck` is the call that cannot be linearized after that prefix, and `state` the state there.
-    `configurations` is the size of the cache.
+    `fits` is whether the calls are linearizable, or None while that is undecided. `order` lists call indexes: a valid
+    order, or else the longest valid prefix found. `stuck` is the call that cannot be linearized after that prefix, and
+    `state` is the model's state after the prefix. `configurations` is the size of the cache.
     """
 
     fits: bool | None
@@ -73,8 +73,10 @@ class _Taken(NamedTuple):
 
 
 class _Arrival(NamedTuple):
-    """A configuration that the search has reached. `before` is the number of calls taken before the step that led to
-    it."""
+    """A point that the search has reached: the model's `state` and the calls linearized so far (`taken`).
+
+    Backtracking from here shortens the order to `before` calls.
+    """
 
     state: Hashable
     taken: _Taken
@@ -171,7 +173,7 @@ class Search:
             self._choices.append(_Choice(at, self._ways(state, order), entry - self._count))
 
     def _choose(self) -> None:
-        """Take the next step from the latest choice, or backtrack."""
+        """Try the next untried call at the latest backtracking point, or backtrack if none is left."""
         if not self._choices:
             self._best = replace(self._best, fits=False)
             return
@@ -249,7 +251,10 @@ class Search:
 
 
 def _kinds(calls: Sequence[Call], model: Model) -> list[Any]:
-    """Return an equivalence key for each call. Equal calls are interchangeable only if the model is anonymous."""
+    """Return a key for each call, such that calls with equal keys are interchangeable.
+
+    All keys differ if the model depends on which process made a call.
+    """
     if not model.anonymous:
         return list(range(len(calls)))
     return [

@@ -48,7 +48,10 @@ def _replay(operations: Sequence[Operation], witness: Witness) -> None:
 
 
 def _granted(operations: Sequence[Operation], witness: Witness) -> None:
-    """Raise Rejected unless each interval has its own acquire, which was open at its start and got no other token."""
+    """Raise Rejected unless each hold interval of the witness comes from a different acquire.
+
+    The acquire must be pending when the interval starts, and must not have failed or returned a different token.
+    """
     acquires = {one.index: one for one in operations if one.f == "acquire" and one.outcome != "fail"}
     if len(set(witness.acquire)) != len(witness.acquire):
         raise Rejected("the witness grants one acquire twice")
@@ -63,9 +66,10 @@ def _granted(operations: Sequence[Operation], witness: Witness) -> None:
 
 
 def _seen(operation: Operation, first: int, last: int, place: int | None, witness: Witness) -> bool:
-    """Return whether the operation's result is possible in the lock states numbered `first` to `last`.
+    """Return whether the operation's result is possible in one of the lock states numbered `first` to `last`.
 
-    Even states are free and odd ones held. `place` is the index of the hold interval of the operation's token.
+    The witness's states alternate: free (even numbers), held (odd numbers). `place` is the index of the hold interval
+    that has the operation's token, or None if there is no such interval.
     """
     held = None if place is None else 2 * place + 1
     if shows_token(operation):

@@ -40,7 +40,7 @@ class OnWallClock(Core):
         super().tick(now)
 
     def deadline(self) -> int:
-        """Return a deadline in the near future, so that the node polls: its leases expire by a different clock."""
+        """Return a wake-up time at most 20 ms after the last check: wall-clock expiry can only be found by polling."""
         return min(self.raft.deadline, self._looked + 20 * MS)
 
 
@@ -58,7 +58,7 @@ class RestartedByLeader(Core):
 
 
 class OnlyOfOwnGrants(Core):
-    """Times only the leases granted while it is the leader. Others never expire."""
+    """Starts lease timers only while it is the leader, so leases granted by an earlier leader never expire."""
 
     def _restore(self, now: int) -> None:
         super()._restore(now)
@@ -134,7 +134,10 @@ class ShortBehindLong(Core):
 
 
 class EndsByKey(Core):
-    """Cancels lease timers by key after a batch, which also cancels that of a new grant in the same batch."""
+    """Cancels lease timers by key instead of by token, after applying a batch of log entries.
+
+    If one batch releases a key and grants it again, the new lease never expires.
+    """
 
     def _catch_up(self, now: int) -> None:
         before = len(self._applied)

@@ -37,7 +37,7 @@ class Leads(msgspec.Struct, frozen=True, gc=False):
 
 
 class Proposal(msgspec.Struct, frozen=True, gc=False):
-    """A line that links the client request `tag` to the Raft entry at index `proposed` of `term`, if that commits."""
+    """The log line that records a proposal: the client request `tag` was proposed at index `proposed` in `term`."""
 
     proposed: int
     term: int

@@ -45,6 +45,9 @@ class Configurations:
             del self._all[0]
 
     def replace(self, index: int, members: Members, *, keep_later: bool) -> None:
-        """Adopt the members of the snapshot at `index`, optionally keeping later configurations."""
+        """Reset the configuration history to `members`, from a snapshot at log index `index`.
+
+        With `keep_later`, keep the configurations after that index.
+        """
         later = [one for one in self._all if one.index > index] if keep_later else []
         self._all = [ConfigurationEntry(index, members), *later]

@@ -1,31 +1,32 @@
 """Raft, as a pure state machine: elections, replication, commitment, snapshots, membership, leadership transfer.
 
-Problem. A handful of nodes have to agree on one log though any of them may crash, pause or be cut off, and messages may
-be lost, delayed, duplicated or reordered.
+Problem. A few nodes must agree on one log, although any of them may crash, pause or be partitioned, and messages may be
+lost, delayed, duplicated or reordered.
 
-Source. D. Ongaro, "Consensus: Bridging Theory and Practice" (2014); sections are cited at the line.
+Source. D. Ongaro, "Consensus: Bridging Theory and Practice" (2014); numbers in parentheses are its sections.
 
 How it is driven. Every input (`tick`, `receive`, `propose`, `persisted`, ...) takes the time in nanoseconds and changes
 the state; then
 
 - `take_restored` returns a snapshot that has replaced the state machine's state, and `take_committed` the entries to
   apply after it,
-- `collect` returns the outputs. `persist` has to be on disk before any message in `after_persist` is sent, in the order
-  of the batches. When it is, the driver calls `persisted`, which is also how a node counts itself in a quorum. A
-  leader's own appends may be sent before they are on its disk (10.2.1), since it counts itself only afterwards.
+- `collect` returns the outputs. The driver writes each batch's `persist` to disk, in order, before it sends the
+  messages in `after_persist`. It then calls `persisted`; only then does the node count itself in a quorum. A leader's
+  own appends may be sent before they are on its disk (10.2.1), since it counts itself only afterwards.
 
 Rules on top of the basic algorithm, and why:
 
 1. Pre-vote (9.6): a node asks whether it could win before it raises its term, so that one that was cut off doesn't
    depose a healthy leader when it comes back.
-2. A node that hears from a leader refuses to vote (4.2.3), for the same reason; unless that leader asked for it (3.10).
+2. For the same reason, a node that hears from a leader refuses to vote (4.2.3), except in a leadership transfer (3.10).
 3. Check-quorum (6.2): a leader that has not heard from a majority for an election timeout steps down, so that its
-   clients learn it. This is also what a leader does first after it was paused.
+   clients look for a new leader. A leader also makes this check first when it resumes from a pause.
 4. A leader commits by counting only entries of its own term (3.6.2); its first is a no-op (6.4).
 5. Read rounds (6.4): every append carries a round number and every answer returns it. When a majority has answered
    round r, this node was still the leader at some time after r began.
 6. Membership changes one server at a time, each committed before the next is proposed, and none before the leader has
-   committed an entry of its own term: without that, two leaders could each change a different base (the flaw of 2015).
+   committed an entry of its own term: without that, two leaders could commit conflicting changes (a bug in the thesis,
+   reported in 2015).
 7. A node that has lost its state is a different node, whatever its name: see `cluster.node.members`.
 """
 
@@ -258,7 +259,10 @@ class Raft:
             self._advance_commit()
 
     def take_restored(self) -> Snapshot | None:
-        """Return the newly restored snapshot, if any. Call this before `take_committed`."""
+        """Return, once, the snapshot that must replace the state machine's state; None if there is none.
+
+        Call this before `take_committed`, whose entries follow the snapshot.
+        """
         restored, self.restored = self.restored, None
         return restored
 
@@ -582,8 +586,11 @@ class Raft:
         }
 
     def _has_no_vote(self) -> bool:
-        """Return whether this leader's removal is committed; it leads until then (4.2.2). If it was added again
-        immediately, it is a learner that only another leader can promote."""
+        """Return whether a committed configuration has taken away this leader's vote (4.2.2).
+
+        A removed leader keeps leading until its removal is committed. If it was added back immediately, it is now a
+        learner, and only another leader can promote it to voter.
+        """
         return not self._votes_itself() and not self.changing
 
     def _votes_itself(self) -> bool:

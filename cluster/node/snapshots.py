@@ -69,5 +69,5 @@ class SnapshotAssembly:
         return len(self._data) == self._size
 
     def snapshot(self) -> Snapshot:
-        """Decode the complete snapshot. Raises msgspec.DecodeError if it is invalid."""
+        """Decode the snapshot once all its chunks have arrived. Raises msgspec.DecodeError if it is invalid."""
         return _snapshot_decoder.decode(self._data)

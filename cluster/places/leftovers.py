@@ -48,8 +48,11 @@ class Leftover:
 
 
 def find(folder: Path | None = None) -> tuple[list[Leftover], str | None]:
-    """Return the resources of all runs, including live ones, and any error from querying Docker. For SSH hosts, use the
-    records of this user's runs and of the run in `folder`."""
+    """Return the resources of all runs, including live ones, and any error from querying Docker.
+
+    Resources on SSH hosts are found from local records: those of this user's runs, and that in the run directory
+    `folder`.
+    """
     found = [*_processes(), *_mounts(), *map(_on_hosts, cleanup_records.find(folder))]
     try:
         found += _containers()

@@ -34,7 +34,7 @@ class Harness:
 
     @staticmethod
     def parse(text: str) -> Harness | None:
-        """Parse the result of `str`. Return None if the text is invalid."""
+        """Parse text produced by `str(harness)`. Return None if it is invalid."""
         pid, _, rest = text.partition(" ")
         started, _, machine = rest.partition(" ")
         return Harness(machine, int(pid), started) if pid.isdecimal() and is_start(started) else None

@@ -1,4 +1,7 @@
-"""The child process of `cluster.systems.conda`. Arguments: directory, prefix, channel and match specs."""
+"""Installs conda packages. `cluster.systems.conda` runs this module as a child process.
+
+Its arguments are the directory, the install prefix, the channel and the package specs.
+"""
 
 from __future__ import annotations
 

@@ -27,8 +27,9 @@ HANDSHAKE = ("CLIENT", "HELLO", "negotiate")
 class Request:
     """One request of a lock's protocol, as traced in a fault-free run.
 
-    It is the `nth` request with this label since the call started or, if `woken`, since the competing client released
-    the lock. `answered_late` means that its reply comes only after that release.
+    It is the `nth` request with this `label`, counted from the start of the client's call. If `woken` is set, the count
+    starts instead when a competing client releases the lock. `answered_late` means that the server replies only after
+    that release.
     """
 
     label: str

@@ -117,7 +117,7 @@ class Executor:
         return None
 
     async def basics(self) -> list[CheckResult]:
-        """Run the checks of `fencepost try`. Raises PhaseError, PlaceError."""
+        """Run the basic fault-free adapter checks, as `fencepost try` does. Raises PhaseError, PlaceError."""
         base, folder = self._subject.base, self._new_folder("try")
         workload = replace(base.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))
         async with started(self._shared(replace(base, workload=workload), folder), folder) as service:

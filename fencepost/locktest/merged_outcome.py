@@ -1,4 +1,4 @@
-"""Converts the result of a whole `fencepost test` to that of a single run, for the store, suites and audits."""
+"""Merges all cases of a `fencepost test` into one result, so that the store, suites and audits treat it as one run."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ _NOT_ADDITIVE = ("nodes_with_clients", "fault_kinds")
 
 
 def merged(test: LockTestResult, runs: Sequence[Results]) -> Results:
-    """Combine the results of a test's runs into one `Results`, in which `judged` and `exempted` count cases."""
+    """Combine the results of all runs of a `fencepost test` into one `Results`.
+
+    Each claim's `judged` and `exempted` figures count test cases.
+    """
     claims = {claim: _claim(test, claim) for claim in (*test.claims, BASICS)}
     data = {"kind": BELOW_FLOOR, "demand": "faults"}
     gaps = tuple(Finding(COVERAGE, Verdict.UNKNOWN, problem, data=data) for problem in test.problems)

@@ -65,7 +65,10 @@ class SubprocessMonitor:
         self._listener: threading.Thread | None = None
 
     def observe(self, event: Event) -> None:
-        """Start the subprocess at the first event, when there is an event loop to report to."""
+        """Start the checker subprocess on the first call, and ignore later calls: it reads events from the file.
+
+        It cannot start earlier, because it reports to the running event loop.
+        """
         if self._process is not None:
             return
         python = python_here()

@@ -12,7 +12,11 @@ _SCRIPTS = (".py", ".lua", ".sh", ".sql")
 
 
 def of_module(file: Path, root: Path, installed: Iterable[str] = ()) -> list[Path]:
-    """Return `file` and the files under `root` that it imports or names, except modules of `installed` packages."""
+    """Return `file` and the source files under `root` that it depends on, transitively.
+
+    A dependency is an import, or a script whose path appears in a string literal. Imports of the packages in
+    `installed` are not followed.
+    """
     shadowed = {name.replace("-", "_") for name in installed}
     found = [file]
     for current in found:

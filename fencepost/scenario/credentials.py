@@ -84,7 +84,7 @@ def read_server(item: Item) -> str:
 def resolve(servers: Sequence[str], auth: Auth, tls: Tls | None, system: object) -> tuple[list[Address], Access]:
     """Return the servers' addresses and the credentials, and register the password for redaction.
 
-    `auth` and `tls` take precedence over a URL. Raises CredentialError.
+    `auth` and `tls` override the credentials and TLS settings in the URLs of `servers`. Raises CredentialError.
     """
     server = system if isinstance(system, Server) else Server()
     parsed = [_server(text, f"servers[{position}]", server.usual_port) for position, text in enumerate(servers)]

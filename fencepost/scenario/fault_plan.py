@@ -31,7 +31,10 @@ def harness_capabilities(place: str, *, library: bool) -> frozenset[Capability]:
 
 
 def lacking_features(scenario: Scenario) -> Mapping[Capability, Feature]:
-    """Map each unusable fault capability to the feature that the system lacks for it. Raises UnknownNameError."""
+    """Return the fault capabilities that the place has but the system cannot use. Raises UnknownNameError.
+
+    Each maps to the system feature that it would require.
+    """
     system = systems.create(scenario.system, scenario.mutant)
     return lacking(places.capabilities(scenario.place, scenario.deployment), system)
 

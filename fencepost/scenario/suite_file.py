@@ -46,9 +46,9 @@ _SEEDS = f"a list of seeds, or {A_RANGE}"
 
 @dataclass(frozen=True, slots=True)
 class SuiteEntry:
-    """One scenario of a suite and its overrides; None keeps the file's value.
+    """One scenario of a suite and its overrides; None keeps the scenario file's value.
 
-    `version` is a library release that replaces the older one in the file. With a time budget, entries repeat in
+    `version` overrides the version of the library under test. If the suite has a time budget, entries repeat in
     proportion to `weight`.
     """
 

@@ -1,8 +1,8 @@
 """Fits a scenario into a shorter time limit.
 
-The result is a prefix of the full run: later faults are dropped, and faults start earlier only if none would
-remain. Coverage minimums are lowered and leases shortened. `Scenario.adjusted` lists the changes, so that the run is
-not mistaken for the full scenario.
+The result is a prefix of the full run: faults after the new limit are dropped. If that would drop all of them, they are
+moved earlier instead. Coverage minimums are lowered and leases shortened. `Scenario.adjusted` lists the changes, so
+that the run is not mistaken for the full scenario.
 """
 
 from __future__ import annotations
@@ -59,7 +59,10 @@ def _without_events_of(dropped: Collection[str | None], scenario: Scenario) -> S
 
 
 def _scaled(name: str, minimum: int, share: float) -> int:
-    """Scale a coverage minimum by the fraction `share`. It stays at least 1 if 0 would turn off a default minimum."""
+    """Multiply a coverage minimum by `share`, rounding down.
+
+    A positive minimum that overrides a default one stays at least 1, because 0 would turn that check off.
+    """
     if name in UNSCALED:
         return minimum
     waives_floor = name == "faults" or name in FAULT_KINDS or name in FLOOR_KEYS

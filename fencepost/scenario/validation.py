@@ -330,7 +330,10 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
 
 
 def _client_links(scenario: Scenario) -> Iterator[RuleViolation]:
-    """Reject faults on clients' links if the clients connect through the harness's proxies, which replace those."""
+    """Reject cuts of client links in a scenario that also uses wire faults, lost replies or `wire: true`.
+
+    Those route the clients through the harness's proxies, which bypass the links.
+    """
     linked = [position for position, spec in enumerate(scenario.nemesis) if spec.linked_clients]
     if not linked:
         return

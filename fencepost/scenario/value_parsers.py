@@ -27,7 +27,10 @@ def path(folder: Path) -> Callable[[Item], str]:
 
 
 def known(names: Iterable[str], remedy: str) -> Callable[[Item], str]:
-    """Return a parser that normalizes the spelling of one of `names`, and leaves other text to validation."""
+    """Return a parser that maps a variant spelling of one of `names` to the canonical one.
+
+    It returns any other text unchanged, for validation to check later.
+    """
     plain = [str(name) for name in names]  # YAML cannot serialize enum members
     return lambda item: match_name(item.text(remedy), plain) or item.text(remedy)
 

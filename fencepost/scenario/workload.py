@@ -50,7 +50,7 @@ LIBRARY_PLACEHOLDER = replace(PLACEHOLDER, reads=0.0, timeout_ms=20_000)
 
 
 def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER) -> WorkloadSpec:
-    """Read a workload, taking the defaults of `reads` and `timeout` from `usual`."""
+    """Parse a scenario's `workload` field. If it omits `reads` or `timeout`, use the values in `usual`."""
     fields = item.fields(WORKLOAD_FIELDS + RESOURCE_FIELDS)
     kind = fields.need("kind", one_of(kinds.names()), PLACEHOLDER.kind, f"one of {', '.join(kinds.names())}")
     if not item.document.broken(f"{item.path}.kind") and not kinds.uses_resource(kind):

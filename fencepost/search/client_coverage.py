@@ -1,7 +1,7 @@
 """Derives coverage for guided fuzzing from the clients' calls in a history.
 
-Coverage inside the nodes cannot show an abandoned call, a lease that expired while it was held, or the requested
-values.
+It complements coverage of the nodes, which cannot show that a client abandoned a call, that a lease expired while its
+client still used the lock, or which argument values clients sent.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ _LOCK_REFUSALS = ("held", "not-held")
 
 
 def call_edges(events: Iterable[Event], plan: Scenario) -> Iterator[int]:
-    """Yield a coverage edge for each call outcome paired with each circumstance, such as the lease or contention."""
+    """Yield integer coverage features for the clients' calls, which guide the fuzzer like code coverage edges.
+
+    Each identifies a call's outcome together with one circumstance, such as its lease length or the contention.
+    """
     facts: list[Fact] = []
     served: Counter[Fact] = Counter()
     begun: dict[object, Event] = {}

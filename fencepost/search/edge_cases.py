@@ -29,7 +29,7 @@ def with_edge_cases(scenario: Scenario, draws: random.Random) -> Scenario:
 
 
 def _names(scenario: Scenario, draws: random.Random) -> Scenario:
-    """Use at least two pairs of nearly equal key names."""
+    """Give the workload at least four keys, in pairs whose names are nearly equal."""
     spec = scenario.workload
     return replace(scenario, workload=replace(spec, names=ALIKE, keys=max(spec.keys, draws.choice((4, 8)))))
 
@@ -45,7 +45,7 @@ def _left(scenario: Scenario, draws: random.Random) -> Scenario:
 
 
 def _shared(scenario: Scenario, draws: random.Random) -> Scenario:
-    """Share each connection between several clients."""
+    """Make two or four clients share each connection to a node."""
     spec = scenario.workload
     shared = draws.choice((2, 4))
     return replace(scenario, workload=replace(spec, shared=shared, clients=max(spec.clients, shared * scenario.nodes)))

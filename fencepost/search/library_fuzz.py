@@ -5,11 +5,11 @@ minute:
 
 - Every run pauses the server for longer than the clients' timeout, which exposes the most bugs: clients time out and
   retry, and the resumed server executes both requests. The other faults rotate with the seed, so that a few seeds cover
-  every kind. With independent draws, half of the runs would expose nothing.
+  every kind. If all faults were chosen at random, half of the runs would expose no bug.
 - A quiet period follows each fault, and a longer one follows the last, so that a fault's after-effects can be judged.
-- Workloads rotate too, because each masks some bugs. With long leases, a few overrunning holders keep all keys for the
-  whole run and no fault hits an acquire or release. With short leases, whatever a long fault leaves behind expires
-  before it is judged.
+- Workloads rotate too, because each masks some bugs. With long leases, a few clients that overrun their leases keep all
+  keys for the whole run, so no fault hits an acquire or release. With short leases, whatever a long fault leaves behind
+  expires before it is judged.
 """
 
 from __future__ import annotations
@@ -149,9 +149,10 @@ class GeneratedEntry(SuiteEntry):
 
 
 class Search:
-    """Fuzzes library scenarios, each with one seed after another, until a violation or the time limit.
+    """A fuzzing search over library scenarios, which runs every scenario with each seed in turn.
 
-    Runs that have already started are allowed to finish.
+    It stops after `for_s` seconds or, unless `keep_going` is set, at the first violation or failure. Runs that have
+    already started are allowed to finish.
     """
 
     def __init__(

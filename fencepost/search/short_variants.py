@@ -1,12 +1,12 @@
 """Generates short variants of a scenario: runs of a few seconds with many edge cases and closely spaced faults.
 
-A run's cost grows with its operations, and those after the first few hundred reveal little. A bug that no scenario
-targets needs two or three conditions to coincide, and a claim that checks the result.
+A run's cost grows with its operations, and those after the first few hundred reveal little. Finding a bug that no
+scenario was written for takes two or three conditions that coincide, and a claim that detects the effect.
 
-So a short variant keeps at most its scenario's workload kind. Its workload, faults and node settings are three
-independently drawn *parts*, and each feature within a part is switched on independently (swarm testing, as in
-`fencepost.search.variants`). Any small combination then occurs within a few dozen runs. No draw weakens lockd's
-guarantees, so all applicable claims are checked, whichever the scenario lists.
+So a short variant is almost entirely random: of the original scenario's workload it keeps at most the kind. Its three
+*parts* (workload, faults and node settings) are drawn independently, and so is each feature within a part (swarm
+testing, as in `fencepost.search.variants`). Any small combination then occurs within a few dozen runs. lockd must keep
+its guarantees in every variant, so all applicable claims are checked, not only those that the scenario lists.
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ def _settings(plan: Scenario, draws: random.Random) -> Scenario:
 
 
 def _with_claims(plan: Scenario) -> Scenario:
-    """Return the scenario with every claim that applies to it."""
+    """Return the scenario with `checks` set to all the claims that its workload and faults allow checking."""
     claims = list(CLAIMS)
     if plan.workload.left <= FEW:
         claims.append("ghosts")

@@ -81,7 +81,10 @@ class Plan:
         self._count = max(self._count, number)
 
     def next(self, spent_s: float) -> Job | None:
-        """Return the next job after `spent_s` seconds, or None if none is left or none fits."""
+        """Return the next job, given that the suite has run for `spent_s` seconds.
+
+        Return None if no job is left, or none fits into the remaining time budget.
+        """
         left_s = float("inf") if self._budget_s is None else self._budget_s - spent_s
         fitting = next((place for place in self._first if self._needs_s(place) <= left_s), None)
         if fitting is not None:

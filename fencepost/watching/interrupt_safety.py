@@ -68,11 +68,11 @@ class _GuardedExit(itertools.chain[Any]):
 
 
 def guarded_exit(method: Callable[..., Any], begin: Callable[[], Call], later: Callable[..., Any]) -> Any:
-    """Return a recording `__exit__` for a lock written in C. Calls after the first go to `later`.
+    """Return an `__exit__` that records the release of a lock implemented in C, and that a signal cannot skip.
 
-    `with` always reaches such a lock's `__exit__`, but a Python function can be interrupted before its first `try`. So
-    this uses a generator that is already suspended inside `try`. That works because `with` looks `__exit__` up before
-    it acquires.
+    A `with` statement always runs a C `__exit__`, but a Python wrapper can be interrupted before it enters its first
+    `try`. So the wrapper is a generator that is already suspended inside `try`. It can be prepared in time because
+    `with` looks up `__exit__` before it acquires the lock. The generator serves one call; further calls go to `later`.
     """
     # The generator does not see the arguments. Thread locks ignore them; any other lock is called afterwards.
     direct = type(getattr(method, "__self__", None)).__module__ == "_thread"

@@ -46,7 +46,11 @@ CLOCK_ERROR = "clock_error"
 
 @dataclass(frozen=True, slots=True)
 class ClockBound:
-    """The scenario's bound on relative clock `error`, and the shortest lease that it applies to."""
+    """How much clock error the scenario allows.
+
+    A clock's rate may be off by the fraction `error`, and it may jump by that fraction of `lease_ns`, the shortest
+    lease.
+    """
 
     error: float = 0.0
     lease_ns: int = 0

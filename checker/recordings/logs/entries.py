@@ -45,7 +45,10 @@ class Fragment(Fields):
 
 
 def entries(file: Path, named: Collection[str]) -> Iterator[tuple[int, Fields]]:
-    """Yield each entry with its line number. `named` fields help to recognise a CSV header. Raises HistoryError."""
+    """Yield (line number, fields) for each entry of a log file. Raises HistoryError.
+
+    `named` lists extra column names by which a CSV header is recognised.
+    """
     try:
         with file.open(encoding="utf-8-sig", errors="replace") as text:
             head = text.read(1 << 16)
@@ -125,7 +128,7 @@ def _unpacked(entry: Any, line: int) -> Iterator[Fields]:
 
 
 def _listed(value: Any) -> list[Any]:
-    """Return the entries that an export wraps, or the value itself if it is an entry."""
+    """Return the list of log entries nested in a JSON export, or `[value]` if `value` is a single entry."""
     if isinstance(value, dict) and value.keys().isdisjoint(_MESSAGE_FIELDS):
         for name in _LIST_FIELDS:
             if isinstance(found := lookup(value, name), list):
@@ -134,7 +137,10 @@ def _listed(value: Any) -> list[Any]:
 
 
 def fields_of(line: str, *, nested: bool = False) -> Fields:
-    """Return the fields of a line. `text` is what precedes its named fields, without a leading timestamp."""
+    """Parse one log line into named fields.
+
+    The field `text` gets the free text before any JSON object or `key=value` pairs, minus a leading timestamp.
+    """
     line = (_COLOUR.sub("", line) if "\x1b" in line else line).strip()
     found: Fields = {}
     before = line
@@ -160,9 +166,10 @@ def fields_of(line: str, *, nested: bool = False) -> Fields:
 
 
 def _best_time(values: list[Any]) -> Any:
-    """Return the first value with a time of day: a field `date` or `time` may also hold a due date or a duration.
+    """Choose an entry's timestamp from the `values` of its time fields.
 
-    A time of day alone is joined with a date that has a field of its own.
+    Prefer the first that contains a time of day, because a field named `date` or `time` may also hold a due date or a
+    duration. If that value has no date and another value is only a date, join the two.
     """
     if len(values) == 1:
         return values[0]

@@ -30,8 +30,8 @@ def send(channel: socket.socket, message: Message) -> None:
 class Inbox:
     """The queue of calls for one thread.
 
-    Some libraries report a lost lock by interrupting the main thread. That exception is raised just as a wait ends, so
-    waiting and removing a call from the queue are separate steps.
+    Some libraries report a lost lock by raising KeyboardInterrupt in the main thread. It can arrive just as a blocking
+    `get` returns, which would lose the item. So the thread waits on one queue and takes its calls from another.
     """
 
     def __init__(self) -> None:
@@ -43,7 +43,7 @@ class Inbox:
         self._wakeups.put(None)
 
     def calls(self) -> Iterator[Message]:
-        """Yield calls until None is put."""
+        """Yield the queued calls, blocking while there are none. `put(None)` ends the iteration."""
         while True:
             try:
                 while not self._calls:

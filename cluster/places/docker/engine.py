@@ -154,7 +154,7 @@ def resources(client: docker.DockerClient, run: str | None = None) -> list[RunRe
 
 
 def alive(client: docker.DockerClient, run: str, role: str) -> set[str]:
-    """Return the nodes whose container of that role is running or paused. Raises PlaceError."""
+    """Return the names of the nodes that have a running or paused container labelled `role`. Raises PlaceError."""
     return {
         container.attrs["Labels"][NODE_LABEL]
         for left in resources(client, run)

@@ -76,7 +76,7 @@ class DockerNode(ContainerNode):
         )
 
     async def join_next(self) -> None:
-        """Make a stopped node start as a joining node from now on, waiting to be added to the cluster."""
+        """Configure this stopped node so that, on every later start, it waits to be added to an existing cluster."""
         async with self._lock:
             self._view = replace(self._view, join=True)
             if self._container is not None:

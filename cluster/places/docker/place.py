@@ -1,4 +1,7 @@
-"""The place `docker`, for systems that define their own launch command instead of a user's image or Compose project."""
+"""The place `docker`: runs each node in a container, using the launch command that the system defines.
+
+A user's own image or Compose project is run by other modules.
+"""
 
 from __future__ import annotations
 

@@ -80,7 +80,10 @@ class NodeLog:
         return "its log ends:\n" + "\n".join(f"  {line}" for line in lines[-TAIL_LINES:])
 
     def read(self, offset: int, bytes_max: int | None = None) -> tuple[bytes, int]:
-        """Return up to `bytes_max` bytes from `offset`, and the next offset. With -1, return only the end offset."""
+        """Return up to `bytes_max` bytes of the log from `offset`, and the offset at which to continue.
+
+        If `offset` is -1, return no bytes and the offset of the log's end.
+        """
         end = self._size()
         if offset < 0 or end <= offset:
             return b"", end

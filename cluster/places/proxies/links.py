@@ -102,7 +102,7 @@ class Links:
             gate.shape(wanted.get(link, PLAIN))
 
     def reset(self, links: Collection[Link]) -> int:
-        """Reset every connection that the links' sources opened, and return the count."""
+        """Reset the connections opened over `links`, each from its source to its target. Return how many there were."""
         opened = [self._listeners[link].connections for link in links if self._gates[link] and link in self._listeners]
         connections = [connection for one in opened for connection in tuple(one)]
         for connection in connections:
@@ -136,7 +136,10 @@ class Links:
 
     @contextlib.asynccontextmanager
     async def probe_address(self, link: Link, via: Address | None = None) -> AsyncIterator[Address]:
-        """Yield a temporary address that reaches the link's target, or `via`, through only this link."""
+        """Yield a temporary proxy address for probing `link`. The link's faults affect requests, but not replies.
+
+        The proxy forwards to the link's target node, or to the address `via` if given.
+        """
         target = via or self._targets[link.target]
         listener = ProxyListener(target, self._gates[link], Gate(random.Random(0)))
         try:

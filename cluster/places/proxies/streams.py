@@ -8,9 +8,9 @@ Rules.
 
 1. Node i reaches node j only through the listener of link i->j. On such a connection, data from i to j is subject to
    link i->j and data from j to i to link j->i, so a one-way cut is one-way on every connection.
-2. A cut link is not read. Unread data fills the kernel's bounded buffers and then blocks the sender, as under DROP,
-   where the sender keeps unacknowledged data. Nothing is lost, reordered or altered, and the proxy buffers nothing
-   unless the link is shaped.
+2. The proxy does not read from a cut link. Unread data fills the kernel's bounded buffers and then blocks the sender,
+   as under DROP, where the sender keeps unacknowledged data. Nothing is lost, reordered or altered, and the proxy
+   buffers nothing unless the link is shaped.
 3. An EOF or a reset travels like data: it is forwarded only while the link in its direction is not cut. A half-closed
    connection stays open in the other direction.
 4. A connection opened while link i->j is cut is accepted by the kernel, but j sees it only when the link heals. If i
@@ -75,9 +75,9 @@ class Observer(Protocol):
 
 @dataclass(slots=True, eq=False)
 class Gate:
-    """The state of one direction of a link: its cut and shaping, and the sockets to notify of changes.
+    """The fault state of one direction of a link: whether it is cut, how it is shaped, and the sockets affected.
 
-    `framed` means that the data consists of frames (see Feature.FRAMES).
+    `framed` means that the data consists of length-prefixed frames (see Feature.FRAMES).
     """
 
     draws: random.Random
@@ -250,7 +250,7 @@ class _End(asyncio.Protocol):
         self.gate_changed()
 
     def _leave(self) -> None:
-        """Notify the other end that this socket has closed, once its queued data has been forwarded."""
+        """Report this socket's close to its connection, unless data from it is still waiting to be forwarded."""
         if self._connection.closed or (not self.halted and self._flow.empty) or self.other is None:
             if self._timer is not None:
                 self._timer.cancel()
@@ -259,14 +259,14 @@ class _End(asyncio.Protocol):
 
     @property
     def halted(self) -> bool:
-        """Whether forwarding is blocked by a cut, a stall, a hold or an oversized chunk."""
+        """Whether forwarding is blocked: by a cut or stalled link, by `hold`, or by a chunk over the size limit."""
         return self._gate.cut or self._stalled or self._holds > 0 or self._flow.stuck
 
     def queued_bytes(self) -> int:
         return self._flow.waiting_bytes
 
     def steer(self) -> None:
-        """Pause or resume reading, depending on whether data can be forwarded."""
+        """Pause reading from this socket while its data cannot be forwarded, and resume when it can."""
         transport = self._transport
         if transport is None or transport.is_closing() or self._ended:
             return

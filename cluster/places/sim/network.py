@@ -84,7 +84,7 @@ class Duplication:
     draws: random.Random
 
     def later(self, message: Any) -> int | None:
-        """Return the duplicate's log-uniform delay in ns, or None for no duplicate."""
+        """Decide whether to duplicate `message`. Return the copy's delay in ns (log-uniform), or None for no copy."""
         if idle(message) or self.draws.random() >= self.share:
             return None
         return int(LATE_NS[0] * (LATE_NS[1] / LATE_NS[0]) ** self.draws.random())
@@ -169,8 +169,11 @@ class SimLink:
         self._cut = cut
 
     def shape(self, shaping: Shaping) -> None:
-        """Change the link's shaping. Ending a stall delivers the buffered messages. Messages stuck behind an oversized
-        one are lost, because that connection is reset."""
+        """Change the link's traffic shaping.
+
+        If this ends a stall, the buffered messages are delivered. If a message over the size limit was blocking the
+        link, the connection is reset and the messages queued behind it are lost.
+        """
         if self._stuck:
             self._stuck = False
             self.reset()

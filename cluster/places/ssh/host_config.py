@@ -27,8 +27,9 @@ class Host:
     """One SSH host.
 
     sshd listens at `address` and `port`. Peers reach the node at the IP `node_address` and `node_port`. `key` is a
-    private key file; None uses the SSH agent and ~/.ssh. `sudo` None means unless the user is root, and `systemd` None
-    means if available. `python` is the interpreter command and `folder` the working directory for runs.
+    private key file; None uses the SSH agent and ~/.ssh. If `sudo` is None, sudo is used unless the user is root. If
+    `systemd` is None, systemd is used if the host has it. `python` is the interpreter command and `folder` the working
+    directory for runs.
     """
 
     address: str
