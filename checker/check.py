@@ -36,7 +36,7 @@ from checker.claims import (
     replica_agreement,
     semaphore_permits,
 )
-from checker.claims.exemptions import Exemptions
+from checker.claims.exemptions import STATE_LOSSES, Exemptions
 from checker.explain.finding_messages import FindingBuilder
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
@@ -131,7 +131,7 @@ _CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
     ),
     "beliefs": lambda case: believed_overlaps.check(case.history, case.narrator),
     "available": lambda case: availability.check(case.history, case.narrator, case.exemptions, case.options),
-    "told": lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator)),
+    "told": lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator, case.exemptions)),
     "answers": lambda case: case.exemptions.judge(
         partial(release_answers.check, case.history, case.narrator, case.exemptions)
     ),
@@ -242,9 +242,14 @@ def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
     for claim in ("mutual-exclusion", "permits", "read-write"):
         exempted = results[claim].exempted if claim in results else {}
         if count := sum(exempted.values()):
+            advice = (
+                "the claim 'protects' judges the harm"
+                if STATE_LOSSES.isdisjoint(exempted)
+                else "if it should, add that to the promise `survives`, and this becomes a violation"
+            )
             yield (
                 f"a client acquired a lock that another had not released ({count:,} time{'s' * (count > 1)}). The lock"
-                f" does not promise to survive the cause ({', '.join(exempted)}); the claim 'protects' judges the harm"
+                f" does not promise to survive the cause ({', '.join(exempted)}); {advice}"
             )
 
 

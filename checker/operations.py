@@ -76,6 +76,8 @@ ENDED = "the process ended"
 
 #: The error of a release by an elected leader that cannot resign: it has stopped, and its lease is left to expire.
 STEPPED_DOWN = "stepped down"
+#: Set in the value of a successful release by an elected leader that can resign.
+RESIGNED = "resigned"
 
 #: The errors of a waiter that gave up, and of a call that its caller cancelled.
 GAVE_UP = ("gave up", "gave-up")

@@ -41,6 +41,10 @@ DETECTION_NS = 9 * NANOSECONDS // 10
 #: How long a session may outlive its client unless the lock declares `session_timeout_s`.
 SESSION_NS = 30 * NANOSECONDS
 
+#: The exemptions that the promise `survives` removes.
+RESTART, FAILOVER, SERVER_LOSS = "server restart", "failover", "loss of a server"
+STATE_LOSSES = frozenset({RESTART, FAILOVER, SERVER_LOSS})
+
 #: The kinds of doubt, as `data["kind"]` of a finding.
 STARVATION, LATE_LOSS, SHORT_SESSION, OTHER_SERVER = "cpu-starvation", "late-loss", "session-timeout", "other-server"
 UNCERTAIN_CAUSES = {
@@ -204,13 +208,13 @@ class Exemptions:
                 continue
             follower = bool(self.timeline.leaders) and not one.quorum
             if one.restarts and "restart" not in survives and not follower:
-                yield Threat(one.start, one.end, "server restart", sure=True)
+                yield Threat(one.start, one.end, RESTART, sure=True)
             elif cluster and "failover" not in survives and not follower and self._may_fail_over(one):
-                yield Threat(one.start, one.end + SETTLE_NS, "failover")
+                yield Threat(one.start, one.end + SETTLE_NS, FAILOVER)
             elif cluster and "minority" not in survives:
-                yield Threat(one.start, one.end, "loss of a server")
+                yield Threat(one.start, one.end, SERVER_LOSS)
         if "failover" not in survives:
-            yield from (Threat(start, end, "failover", sure=True) for start, end in self.elections)
+            yield from (Threat(start, end, FAILOVER, sure=True) for start, end in self.elections)
 
     def _may_fail_over(self, outage: Impact) -> bool:
         return not self.timeline.leaders or any(

@@ -6,21 +6,26 @@ nor have been released before the answer.
 
 Some libraries acquire an expired lock again when asked to renew it. With fixed leases and no renewals, a loss is final:
 a positive answer is wrong once any later grant is known, even if that grant has ended too.
+
+An elected leader does not ask: it leads until its library's callback says otherwise, and its release shows whether it
+was still leading. A callback takes time, so that is a violation only after another client has led for a whole lease
+during which the old leader was able to run.
 """
 
 from __future__ import annotations
 
+from checker.claims.exemptions import Exemptions, lifetime_ns
 from checker.claims.known_holders import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
-from checker.operations import LOST
+from checker.operations import LOST, RESIGNED, STEPPED_DOWN
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "told"
 
 
-def check(history: History, narrator: FindingBuilder, terms: LeaseTerms) -> ClaimResult:
+def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, terms: LeaseTerms) -> ClaimResult:
     findings: list[Finding] = []
     violations = asked = denied = 0
     for operations in history.by_key.values():
@@ -28,11 +33,16 @@ def check(history: History, narrator: FindingBuilder, terms: LeaseTerms) -> Clai
         final = not terms.endless and all(one.f != "renew" for one in operations)
         for hold in holders.holds:
             for question in holders.uses(hold):
-                if not _confirms_hold(question):
+                if _confirms_hold(question):
+                    other = holders.after(hold, question) or (holders.successor(hold, question) if final else None)
+                elif _was_leading(question):
+                    other = holders.after(hold, question)
+                    if other is None or not _overdue(holders.grant(hold), question, other, exemptions):
+                        continue
+                else:
                     denied += question.f != "release" and (question.outcome == "ok" or question.error == "not-held")
                     continue
                 asked += 1
-                other = holders.after(hold, question) or (holders.successor(hold, question) if final else None)
                 violations += other is not None
                 if other is not None and len(findings) < FINDINGS_MAX:
                     findings.append(_finding(question, holders.grant(hold), other, narrator))
@@ -48,14 +58,32 @@ def _confirms_hold(question: Operation) -> bool:
     return question.f == "renew" and question.outcome == "ok"
 
 
-def _finding(question: Operation, grant: Operation, other: Operation, narrator: FindingBuilder) -> Finding:
-    headline = (
-        f"key {grant.key!r}: {narrator.who(grant)} had lost the lock to {narrator.who(other)}, and was told that it"
-        " still held it"
+def _was_leading(call: Operation) -> bool:
+    """Return whether the call is a release by an elected leader that had not been told to stop."""
+    if call.f != "release" or call.completion is None:
+        return False
+    return call.error == STEPPED_DOWN or RESIGNED in (call.completion.value or {})
+
+
+def _overdue(grant: Operation, release: Operation, other: Operation, exemptions: Exemptions) -> bool:
+    """Return whether the leader could run for a whole lease between the grant `other` and its own `release`."""
+    assert other.completion is not None
+    until = release.invoke.time
+    faults = exemptions.impacts.affecting(grant)
+    since = max(
+        [other.completion.time, *(one.end for one in faults if one.kind == "client-pause" and one.start < until)]
     )
+    lease_ns = lifetime_ns(exemptions.promises, grant.lease_ns)
+    return until - since > lease_ns and until - since - exemptions.timeline.busy_ns(since, until) > lease_ns
+
+
+def _finding(question: Operation, grant: Operation, other: Operation, narrator: FindingBuilder) -> Finding:
+    leading = _was_leading(question)
+    outcome = "was still leading more than a lease later" if leading else "was told that it still held it"
+    headline = f"key {grant.key!r}: {narrator.who(grant)} had lost the lock to {narrator.who(other)}, and {outcome}"
     roles = [
         (grant, "acquired the lock"),
         (other, "acquired it next"),
-        (question, "reported that it was held"),
+        (question, "had not been told to stop" if leading else "reported that it was held"),
     ]
     return narrator.finding(CLAIM, Verdict.INVALID, headline, roles, key=grant.key, data={"kind": "not-told"})

@@ -343,7 +343,7 @@ class LibraryClient:
         answer = await self._ask(self._timeout, call, lock=lock)
         if isinstance(answer, Outcome):
             return answer
-        return Outcome("fail", error=answer["fail"]) if "fail" in answer else Outcome("ok")
+        return Outcome("fail", error=answer["fail"]) if "fail" in answer else Outcome("ok", answer["ok"] or None)
 
     async def _ask(self, limit_s: float, call: str, **more: Any) -> dict[str, Any] | Outcome:
         self._busy = True

@@ -271,4 +271,6 @@ def defaults(name: str | None, scenario: Path) -> Defaults:
         return Defaults()
     checks = tuple(claim for claim in CLAIMS if why_inapplicable(claim, found, declared) is None)
     asks = tuple(f for f, call in (("renew", "renew"), ("lost", "held")) if call in found.can)
+    if found.form == "election":
+        asks = ()  # its release shows whether it still leads, and a question right after a pause races the callback
     return Defaults(found.server or Defaults().system, checks, asks)

@@ -47,12 +47,17 @@ def events(text: str) -> list[Event]:
     return found
 
 
-def _invoke(index: int, time: int, process: int, words: list[str]) -> Event:
-    f, key, *rest = words
+def _fields(words: list[str]) -> dict[str, Any]:
     value: dict[str, Any] = {}
-    for word in rest:
+    for word in words:
         name, equals, found = word.partition("=")
         value[name if equals else "token"] = json.loads(found if equals else word)
+    return value
+
+
+def _invoke(index: int, time: int, process: int, words: list[str]) -> Event:
+    f, key, *rest = words
+    value = _fields(rest)
     if f in ("acquire", "renew"):
         value.setdefault("lease_ms", DEFAULT_LEASE_MS)
     if f == "write":
@@ -64,7 +69,7 @@ def _completion(index: int, time: int, process: int, words: list[str], call: tup
     f, key = call
     kind, *rest = words
     if kind == "ok":
-        value = {"token": json.loads(rest[0])} if rest else None
+        value = _fields(rest) or None
         if f == "read":
             value = {**(value or {}), "data": "x"}
         return Event(index, time, process, "ok", f, key, value, None, f"n{process}")

@@ -151,7 +151,7 @@ class Client:
         self._released[number] = grant
         if len(self._released) > RELEASED_MAX:
             self._released.popitem(last=False)
-        return {"ok": {}}
+        return {"ok": {"resigned": True} if isinstance(grant.form, Election) else {}}  # checker.operations.RESIGNED
 
     async def renew(self, call: Message) -> Message:
         self._instances[0].method("renew")

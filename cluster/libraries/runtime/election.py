@@ -19,9 +19,12 @@ from typing import Any, Callable
 
 from .adapter_forms import AcquireReleaseForm, Grant, Request, UnknownOutcomeError, UnsupportedError, maybe_await
 
-#: Elections have no try-lock, so a candidate gets at least this long. Many connect and wait before they lead, and one
-#: that is withdrawn too early makes a free lock look unavailable.
+#: Elections have no try-lock, and a candidate that is withdrawn too early makes a free lock look unavailable. Many
+#: connect and wait before they lead, so a wait of up to this long is replaced by this plus the lease: a Kubernetes
+#: candidate must itself watch an abandoned lease for its whole duration.
 WAIT_S_MIN = 3.0
+#: The limit on the added lease, which keeps the call within the default timeout. It is Kubernetes' default lease.
+WATCH_S_MAX = 15.0
 
 
 class Candidate:
@@ -71,7 +74,7 @@ class Election(AcquireReleaseForm):
             threading.Thread(target=_run, args=(campaign, *callbacks), daemon=True).start()
         else:
             _start_process(campaign, candidate)
-        wait_s = max(request.wait_s, WAIT_S_MIN)
+        wait_s = request.wait_s if request.wait_s > WAIT_S_MIN else WAIT_S_MIN + min(request.lease_s, WATCH_S_MAX)
         try:
             if request.in_event_loop:
                 await asyncio.wait([asyncio.wrap_future(candidate.elected)], timeout=wait_s)

@@ -113,6 +113,33 @@ def test_who_has_lost_a_lock_is_not_told_that_it_is_held(text: str, verdict: Ver
     assert judge("told", LOST + text) is verdict
 
 
+PAUSED = fault("client-pause", "client-1")
+
+
+@pytest.mark.parametrize("answer", ["info stepped down", "ok resigned=true"])
+@pytest.mark.parametrize(
+    ("text", "verdict"),
+    [
+        ("@ 5.5\n", Verdict.INVALID),
+        ("@ 4.5\n", Verdict.NOT_JUDGED),  # the callback may take a lease
+        (PAUSED + "@ 9\n" + HEALED, Verdict.NOT_JUDGED),
+        (PAUSED + "@ 9\n", Verdict.NOT_JUDGED),
+        (PAUSED + "@ 9\n" + HEALED + "@ 11.5\n", Verdict.INVALID),
+        ('@ 5\nnemesis busy {"ms": 1000}\n@ 5.5\n', Verdict.NOT_JUDGED),
+        ("2 release a\n2 ok\n@ 9\n", Verdict.NOT_JUDGED),  # it may have been elected again
+    ],
+)
+def test_a_deposed_leader_is_told_to_stop_within_a_lease(text: str, answer: str, verdict: Verdict) -> None:
+    assert judge("told", f"{LOST}{text}1 release a\n1 {answer}", promises=Promises(lease="renewed")) is verdict
+
+
+def test_the_warning_about_an_exempted_overlap_names_the_promise_that_removes_the_exemption() -> None:
+    events = script.events(HELD + fault("kill", "n1") + "2 acquire a\n2 ok\n")
+    exempted = checker.check(events, ["mutual-exclusion"], Options(promises=Promises(survives=())))
+    assert "`survives`" in exempted.warnings[0]
+    assert checker.check(events, ["mutual-exclusion"], Options(promises=Promises())).verdict is Verdict.INVALID
+
+
 def test_a_late_reply_does_not_make_an_earlier_grant_the_successor() -> None:
     assert judge("told", "2 acquire a\n@ 3\n" + HELD + "2 ok\n1 lost a\n1 fail held") is Verdict.VALID
 

@@ -81,6 +81,8 @@ class Blocking(Base):
     def campaign(self, key, lease_s, started, stopped):
         if key == "raises":
             raise LookupError("no such lease")
+        if key == "abandoned":
+            time.sleep(lease_s)
         if key != "busy":
             started()
         if key == "deposed":

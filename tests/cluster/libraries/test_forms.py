@@ -7,6 +7,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from checker.operations import RESIGNED, STEPPED_DOWN
 from cluster.errors import PlaceError
 from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
@@ -83,15 +84,23 @@ async def test_elections(start, name, released):
     clients, client = await start(name)
     lost = []
     client.report_losses(lost.append)
-    assert (await client.acquire("busy", 1000, 0)).error == "gave up"
+    assert (await client.acquire("busy", 1, 0)).error == "gave up"
     assert "LookupError: no such lease" in (await client.acquire("raises", 1000, 60_000)).error
     grant = (await client.acquire("k", 1000, 60_000)).value["grant"]
     assert (await client.lost("k", grant)).error == "held"
-    assert (await client.release("k", grant)).type == released
+    outcome = await client.release("k", grant)
+    assert outcome.type == released
+    assert outcome.error == STEPPED_DOWN or outcome.value == {RESIGNED: True}
     assert len(clients.pids()) == 1
     grant = (await client.acquire("deposed", 1000, 60_000)).value["grant"]
     await eventually(lambda: lost == [grant], "the notice")
     assert (await client.lost("deposed", grant)).type == "ok"
+
+
+@pytest.mark.slow
+async def test_a_candidate_may_watch_an_abandoned_lease_for_its_whole_duration(start):
+    _, client = await start("Blocking")
+    assert (await client.acquire("abandoned", 4000, 0)).type == "ok"
 
 
 async def test_forked_clients_have_their_own_adapter_module_and_end_with_the_launcher(start):
