@@ -89,7 +89,14 @@ def run(
         print_json(outcome.to_dict())
     elif quiet:
         print(f"{str(outcome.verdict).upper():<12}{outcome.folder.path}")
+        _print_failures([outcome])
     raise Finished(outcome.exit)
+
+
+def _print_failures(outcomes: list[Outcome]) -> None:
+    """Print each distinct harness failure on stderr, because `--quiet` hides the summary that contains it."""
+    for failure in dict.fromkeys(outcome.failure for outcome in outcomes if outcome.failure is not None):
+        print(escape_controls(f"the harness failed: {failure}"), file=sys.stderr)
 
 
 @app.command(epilog=EPILOG)
@@ -156,6 +163,7 @@ def repro(
         print_json(result.to_dict())
     elif quiet:
         print(result.describe())
+        _print_failures(outcomes)
         for warning in provenance.differences(plan, outcomes[0].folder):
             print(escape_controls(f"warning: {warning}"), file=sys.stderr)
     if result.exit is Exit.COVERAGE and any(spec.fault in kinds.MESSAGE_FAULTS for spec in plan.nemesis):

@@ -2,14 +2,17 @@
 
 import importlib
 import pkgutil
+import socket
 import subprocess
 import sys
 
+import pytest
 import typer
 from typer.testing import CliRunner
 
 import fencepost.commands
 from fencepost.commands import app, command_groups
+from tests.fencepost import typed_apart
 
 
 def test_the_catalog_lists_every_command_with_its_module():
@@ -33,3 +36,18 @@ def test_help_imports_no_command():
     loaded = subprocess.check_output([sys.executable, "-c", program, "--help"], text=True).splitlines()[-1].split()
     assert "fencepost.commands.command_groups" in loaded
     assert not {"checker", "cluster.places", "docker", "networkx", "numpy"} & set(loaded)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["run", "repro"])
+def test_quiet_still_says_why_the_harness_failed(tmp_path, command):
+    (tmp_path / "lock.py").write_text("class Lock:\n    server = 'redis'\n    def lock(self, *_): pass\n")
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", 0))
+        (tmp_path / "scenario.yaml").write_text(
+            f"library: lock\nservers: ['127.0.0.1:{refusing.getsockname()[1]}']\nready_timeout: 1s\ntime_limit: 5s\n"
+            "workload: {kind: mutex, clients: 1, keys: 1, rate: 1/s, lease: 1s, hold: 1ms}"
+        )
+        ran = typed_apart.fencepost(command, "-q", "scenario.yaml", cwd=tmp_path)
+    assert ran.returncode == 255
+    assert "the harness failed: " in ran.stderr
