@@ -308,3 +308,10 @@ def _words(invoke: Event) -> str:
 
 def _refuse(event: Event, problem: str) -> NoReturn:
     raise HistoryError(problem, line=event.index + 1)
+
+
+def was_leading(call: Operation) -> bool:
+    """Return whether the call is a release by an elected leader that had not been told to stop."""
+    if call.f != "release" or call.completion is None:
+        return False
+    return call.error == STEPPED_DOWN or RESIGNED in (call.completion.value or {})

@@ -7,7 +7,8 @@ free, or a semaphore had a permit left. The claim is violated if, within such ga
 - a client was refused although no other asked within a second (simultaneous attempts may obstruct each other); or
 - clients were refused several times, each while no other acquire was open.
 
-Calls that a fault disturbed are exempt, and CPU starvation does not count as waiting.
+Calls that a fault disturbed are exempt, and CPU starvation does not count as waiting. Nor does the first lease of a
+candidate that wins an election: it may have to watch an abandoned lease for its whole duration.
 `checker.claims.reacquire_after_heal` adds the rules for calls that keep failing and for the final phase.
 """
 
@@ -27,6 +28,7 @@ from checker.claims.possible_holds import Span, possible_spans, refused, wait_en
 from checker.claims.reacquire_after_heal import FREE_NS
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
+from checker.operations import was_leading
 from checker.options import Options
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -57,10 +59,13 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, op
     calm, timeline, permits = FaultWindows(exemptions.impacts), exemptions.timeline, exemptions.promises.permits
     findings: list[Finding] = []
     violations = unserved = served = disturbed = 0
+    election = any(map(was_leading, history.operations))
     for operations in history.by_key.values():
         served += sum(one.f == "acquire" and one.outcome == "ok" and not _waited(one) for one in operations)
         since = {one.index: calm.since(one) for one in operations if _unserved(one) or _waited(one)}
         calls = [AcquireAttempt(one, begins) for one in operations if (begins := since.get(one.index)) is not None]
+        if election:
+            calls = [_after_watching(one) for one in calls]
         unserved += len(calls)
         disturbed += len(since) - len(calls)
         if not calls:
@@ -82,6 +87,11 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, op
         verdict, tuple(findings), numbers, served + unserved, {DISTURBED: disturbed} if disturbed else {}
     )
     return reacquire_after_heal.add(result, CLAIM, history, narrator, exemptions, options, history.by_key)
+
+
+def _after_watching(attempt: AcquireAttempt) -> AcquireAttempt:
+    """Return the attempt with its wait counted from one lease later, if it succeeded."""
+    return attempt._replace(since=attempt.since + (attempt.by.lease_ns or 0)) if attempt.by.outcome == "ok" else attempt
 
 
 def _unserved(one: Operation) -> bool:

@@ -19,7 +19,7 @@ from checker.claims.known_holders import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
-from checker.operations import LOST, RESIGNED, STEPPED_DOWN
+from checker.operations import LOST, was_leading
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "told"
@@ -35,7 +35,7 @@ def check(history: History, narrator: FindingBuilder, exemptions: Exemptions, te
             for question in holders.uses(hold):
                 if _confirms_hold(question):
                     other = holders.after(hold, question) or (holders.successor(hold, question) if final else None)
-                elif _was_leading(question):
+                elif was_leading(question):
                     other = holders.after(hold, question)
                     if other is None or not _overdue(holders.grant(hold), question, other, exemptions):
                         continue
@@ -58,13 +58,6 @@ def _confirms_hold(question: Operation) -> bool:
     return question.f == "renew" and question.outcome == "ok"
 
 
-def _was_leading(call: Operation) -> bool:
-    """Return whether the call is a release by an elected leader that had not been told to stop."""
-    if call.f != "release" or call.completion is None:
-        return False
-    return call.error == STEPPED_DOWN or RESIGNED in (call.completion.value or {})
-
-
 def _overdue(grant: Operation, release: Operation, other: Operation, exemptions: Exemptions) -> bool:
     """Return whether the leader could run for a whole lease between the grant `other` and its own `release`."""
     assert other.completion is not None
@@ -78,7 +71,7 @@ def _overdue(grant: Operation, release: Operation, other: Operation, exemptions:
 
 
 def _finding(question: Operation, grant: Operation, other: Operation, narrator: FindingBuilder) -> Finding:
-    leading = _was_leading(question)
+    leading = was_leading(question)
     outcome = "was still leading more than a lease later" if leading else "was told that it still held it"
     headline = f"key {grant.key!r}: {narrator.who(grant)} had lost the lock to {narrator.who(other)}, and {outcome}"
     roles = [

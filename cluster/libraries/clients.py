@@ -297,7 +297,8 @@ class LibraryClient:
     async def _acquire(self, call: str, key: str, lease_ms: int, wait_ms: int) -> Outcome:
         lock = next(self._numbers)
         limit_s = self._timeout + wait_ms / 1000
-        answer = await self._ask(limit_s, call, key=key, lease_s=lease_ms / 1000, wait_s=wait_ms / 1000, lock=lock)
+        times = {"lease_s": lease_ms / 1000, "wait_s": wait_ms / 1000, "timeout_s": self._timeout}
+        answer = await self._ask(limit_s, call, key=key, lock=lock, **times)
         if isinstance(answer, Outcome):
             return answer
         if answer.get("fail") == UNABLE:

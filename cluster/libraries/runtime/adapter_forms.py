@@ -37,6 +37,8 @@ class Request:
     key: str
     lease_s: float
     wait_s: float
+    #: How long the call may take beyond its wait.
+    timeout_s: float
     shared: bool
     reuse: bool
     in_event_loop: bool

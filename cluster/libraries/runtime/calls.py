@@ -118,6 +118,7 @@ class Client:
             call["key"],
             call["lease_s"],
             call["wait_s"],
+            timeout_s=call["timeout_s"],
             shared=call["call"] == "acquire_shared",
             reuse=call.get("reuse", False),
             in_event_loop=self.in_event_loop,

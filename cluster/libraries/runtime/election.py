@@ -23,8 +23,8 @@ from .adapter_forms import AcquireReleaseForm, Grant, Request, UnknownOutcomeErr
 #: connect and wait before they lead, so a wait of up to this long is replaced by this plus the lease: a Kubernetes
 #: candidate must itself watch an abandoned lease for its whole duration.
 WAIT_S_MIN = 3.0
-#: The limit on the added lease, which keeps the call within the default timeout. It is Kubernetes' default lease.
-WATCH_S_MAX = 15.0
+#: The added lease ends this long before the call's timeout, at which the client would be killed.
+WITHDRAW_S = 2.0
 
 
 class Candidate:
@@ -74,7 +74,9 @@ class Election(AcquireReleaseForm):
             threading.Thread(target=_run, args=(campaign, *callbacks), daemon=True).start()
         else:
             _start_process(campaign, candidate)
-        wait_s = request.wait_s if request.wait_s > WAIT_S_MIN else WAIT_S_MIN + min(request.lease_s, WATCH_S_MAX)
+        wait_s = request.wait_s
+        if wait_s <= WAIT_S_MIN:
+            wait_s = max(WAIT_S_MIN, min(WAIT_S_MIN + request.lease_s, request.timeout_s - WITHDRAW_S))
         try:
             if request.in_event_loop:
                 await asyncio.wait([asyncio.wrap_future(candidate.elected)], timeout=wait_s)

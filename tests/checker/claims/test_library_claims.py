@@ -133,6 +133,19 @@ def test_a_deposed_leader_is_told_to_stop_within_a_lease(text: str, answer: str,
     assert judge("told", f"{LOST}{text}1 release a\n1 {answer}", promises=Promises(lease="renewed")) is verdict
 
 
+@pytest.mark.parametrize(
+    ("released", "until", "verdict"),
+    [
+        ("info stepped down", 28, Verdict.VALID),
+        ("info stepped down", 34, Verdict.INVALID),
+        ("info", 28, Verdict.INVALID),
+    ],
+)
+def test_a_candidate_may_first_watch_an_abandoned_lease(released: str, until: int, verdict: Verdict) -> None:
+    text = f"{HELD}1 release a\n1 {released}\n@ 20\n2 acquire a lease_ms=7000 wait_ms=20000\n@ {until}\n2 ok"
+    assert judge("available", text, promises=Promises(lease="renewed")) is verdict
+
+
 def test_the_warning_about_an_exempted_overlap_names_the_promise_that_removes_the_exemption() -> None:
     events = script.events(HELD + fault("kill", "n1") + "2 acquire a\n2 ok\n")
     exempted = checker.check(events, ["mutual-exclusion"], Options(promises=Promises(survives=())))

@@ -103,6 +103,13 @@ async def test_a_candidate_may_watch_an_abandoned_lease_for_its_whole_duration(s
     assert (await client.acquire("abandoned", 4000, 0)).type == "ok"
 
 
+@pytest.mark.slow
+async def test_a_candidate_gives_up_before_its_call_times_out(start):
+    clients, _ = await start("Blocking")
+    client = await clients.connect("client-0", 5)
+    assert (await client.acquire("busy", 60_000, 0)).error == "gave up"
+
+
 async def test_forked_clients_have_their_own_adapter_module_and_end_with_the_launcher(start):
     async with shared_launcher():
         (first, one), (_, other) = await asyncio.gather(start("Identifies"), start("Identifies"))
