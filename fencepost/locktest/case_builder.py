@@ -194,6 +194,8 @@ class Script:
         self.probe("works-again", VICTIM, retry_s=1)
         for filler in self._fillers:
             self.release(filler)
+        if self.subject.adapter.form == "election":  # a candidate may first have to watch a whole lease
+            self.timeout_s = max(self.timeout_s, CALL_S + self.expiry_s)
         base = self.subject.base if nodes is None else with_nodes(self.subject.base, nodes)
         workload = replace(
             base.workload,

@@ -53,6 +53,11 @@ def test_only_a_replicated_service_fails_over(tmp_path, counts, failover):
     assert any(case.row == server_cases.FAILOVER for case in cases) is failover
 
 
+def test_a_candidate_has_time_to_watch_a_whole_lease():
+    for case in standard_cases.cases(subject_of(for_test("kubernetes", LockTestSpec()))):
+        assert case.scenario.workload.timeout_ms > case.scenario.workload.lease_ms, case.name
+
+
 @pytest.mark.parametrize(("library", "promised"), [("redis-py", True), ("rslock", False)])
 def test_a_best_effort_release_need_not_work_in_an_outage(library, promised):
     cases = standard_cases.cases(subject_of(for_test(library, LockTestSpec())))
