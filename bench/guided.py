@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 from cluster.mutants import MUTANTS
 from fencepost.scenario import Scenario, load
-from fencepost.search import corpus, scenario_schedule
+from fencepost.search import corpus, fuzz_scheduler
 from fencepost.search.fuzz import CoverageGuide, jobs_of, run_job
 from fencepost.search.kill_matrix import SEED_STRIDE, TARGETED_SCENARIOS
 from fencepost.search.simulated_run import simulate
@@ -53,8 +53,8 @@ def command() -> None:
     if unknown := set(chosen.mutants) - set(MUTANTS):
         parser.error(f"no mutant {', '.join(sorted(unknown))}; `fencepost mutants list` names them")
     logging.disable(logging.CRITICAL)
-    shipped = scenario_schedule.shipped()
-    simulate(replace(min(shipped, key=scenario_schedule.cost), place="sim"))  # warm up, so that imports are not timed
+    shipped = fuzz_scheduler.shipped()
+    simulate(replace(min(shipped, key=fuzz_scheduler.cost), place="sim"))  # warm up, so that imports are not timed
     ways: dict[str, list[Search]] = {way: [] for way in WAYS if way in (chosen.only or WAYS)}
     print(f"{'mutant':<28}" + "".join(f"{way + ' s':>12}{'runs':>7}" for way in ways))
     for mutant in chosen.mutants or sorted(set(MUTANTS) - set(TARGETED_SCENARIOS)):
@@ -78,7 +78,7 @@ def search(
     scenarios: Sequence[Scenario], first: int, most_s: float, kept: Iterable[Scenario], *, guided: bool
 ) -> Search:
     """Fuzz until the scenarios' mutant is found, for at most `most_s` CPU seconds."""
-    planned = jobs_of(scenario_schedule.schedule(scenarios, scenario_schedule.SHIPPED_SHARE, first))
+    planned = jobs_of(fuzz_scheduler.schedule(scenarios, fuzz_scheduler.SHIPPED_SHARE, first))
     guide = CoverageGuide(planned, kept)
     started, runs = time.process_time(), 0
     while time.process_time() - started < most_s:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from typing import Any, Generic, TypeVar
 
-from fencepost.executors import LOST
+from fencepost.worker_pools import LOST
 
 Job = TypeVar("Job")
 

@@ -29,9 +29,9 @@ from nemesis.faults.clocks import EXACT, ClockBound
 from nemesis.faults.registry import built_in
 from nemesis.injector import Fault, FaultInjector, NeedsLookahead, Skipped, SupportsClientTimeout, SupportsLateEvidence
 from nemesis.kinds import DROPS, MESSAGE_FAULTS
-from nemesis.named_events import HEALED, TIMEOUT, Signals
 from nemesis.schedule import PlannedFault
 from nemesis.spec import FOR_NS_MIN, FaultSpec, Trigger
+from nemesis.step_signals import HEALED, TIMEOUT, Signals
 from nemesis.triggers import await_trigger
 
 #: Undoing faults takes milliseconds, including node restarts. A place that takes this long is stuck.

@@ -33,7 +33,7 @@ from nemesis.kinds import (
     TargetType,
     Value,
 )
-from nemesis.named_events import STARTED
+from nemesis.step_signals import STARTED
 
 __all__ = ["FAULTS", "KILL", "PARTITION", "PAUSE", "FaultSpec", "Problem", "Trigger", "first_start_ns", "validate"]
 
@@ -110,7 +110,7 @@ class FaultSpec:
     options: tuple[tuple[str, Value], ...] = ()
     when: Trigger | None = None
     # The fields below are not in the repr, which seeds the draws of `random`.
-    #: The name by which steps and other faults wait for this one; see `nemesis.named_events`.
+    #: The name by which steps and other faults wait for this one; see `nemesis.step_signals`.
     id: str | None = dataclasses.field(default=None, repr=False)
     #: Start when all these signals have been given; `at_ns` then counts from the last of them.
     after: tuple[str, ...] = dataclasses.field(default=(), repr=False)

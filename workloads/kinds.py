@@ -11,18 +11,18 @@ from workloads import script_thread_mapping
 from workloads.abandoned_locks import AbandonsLocks
 from workloads.behaviours import Behaviour, client
 from workloads.combinators import limit, stagger, time_limit
+from workloads.disconnecting_clients import Ghost
 from workloads.final_generator import recovery
 from workloads.generator import Generator
-from workloads.ghost_clients import Ghost
 from workloads.guarded_resource import GuardedResource
 from workloads.hedged_releases import HedgedReleases
 from workloads.holder_queries import HolderQueries
 from workloads.interpreter import Call
-from workloads.library_usage import Worker
+from workloads.library_workloads import Worker
 from workloads.mixed_leases import LONG_LEASES, MixedLeases
 from workloads.mutex import Mutex
 from workloads.protected_register import Resource
-from workloads.retries import Retries
+from workloads.retrying_clients import Retries
 from workloads.scripted_steps import Notify, scripted
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

@@ -23,7 +23,7 @@ from workloads.spec import Step
 ACTIONS = ("acquire", "release", "renew", "lost", "inspect", "write", "read", "die", "raise", "fork")
 #: The event that reports whether a step's `when` trigger fired or was missed. It names the step by its index.
 MOMENT = "moment"
-#: The event that passes a fault's signal to the script; see `nemesis.named_events`.
+#: The event that passes a fault's signal to the script; see `nemesis.step_signals`.
 SIGNAL = "signal"
 RETRY_INTERVAL_NS = 300_000_000
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 
 from checker.claims.exemptions import Exemptions
-from checker.claims.fault_windows import DISTURBED, FaultWindows, by_process
+from checker.claims.faults_during_calls import DISTURBED, FaultWindows, by_process
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History
 from checker.timeline import NANOSECONDS

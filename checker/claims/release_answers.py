@@ -18,8 +18,8 @@ from collections.abc import Sequence
 
 from checker.claims.exemptions import Exemptions
 from checker.claims.fault_impact import CLOCKS, DELAYING_FAULTS, DROPS
-from checker.claims.fault_windows import FaultWindows
-from checker.claims.known_holders import Holders
+from checker.claims.faults_during_calls import FaultWindows
+from checker.claims.holder_lookup import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms

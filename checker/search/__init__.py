@@ -6,7 +6,7 @@ Unlike the lock checker, it needs no tokens. But the problem is NP-complete, so 
 `unknown`, with the reason and its progress.
 """
 
-from checker.search.budget import Budget, check
+from checker.search.budgeted_search import Budget, check
 from checker.search.calls import Call
 from checker.search.models import MODELS, REENTRANT, Model, ModelError, create
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.libraries.program_adapter import Program
-from cluster.libraries.runtime.calls import METHODS
+from cluster.libraries.runtime.call_dispatch import METHODS
 from cluster.pip_requirements import INSTALLED, normalized_name, project, with_absolute_path
 from cluster.registry import UnknownNameError
 from cluster.venvs.interpreters import A_PYTHON, specifier

@@ -39,8 +39,9 @@ def load_adapter(root: str, file: str, module: str, name: str) -> Any:
 
 def main(fd: str, *adapter: str) -> None:
     load_file(RUNTIME, os.path.join(os.path.dirname(__file__), "runtime", "__init__.py"))
-    calls, fork_server, call_routing, subreaper = (
-        importlib.import_module(f"{RUNTIME}.{name}") for name in ("calls", "fork_server", "call_routing", "subreaper")
+    call_dispatch, fork_server, call_routing, subreaper = (
+        importlib.import_module(f"{RUNTIME}.{name}")
+        for name in ("call_dispatch", "fork_server", "call_routing", "subreaper")
     )
     channel = socket.socket(fileno=int(fd))
     subreaper.adopt_orphans()
@@ -52,7 +53,7 @@ def main(fd: str, *adapter: str) -> None:
     try:
         factory = load_adapter(*adapter)
     except BaseException as error:
-        call_routing.send(channel, {"id": 0, "python": sys.version.split()[0], **calls.raised(error)})
+        call_routing.send(channel, {"id": 0, "python": sys.version.split()[0], **call_dispatch.raised(error)})
         raise
     call_routing.send(channel, {"id": 0, "ok": {}})
     call_routing.Scheduler(channel, factory).run()

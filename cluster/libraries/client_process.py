@@ -22,7 +22,7 @@ import psutil
 from cluster.errors import PlaceError
 from cluster.libraries import process_tree
 from cluster.libraries.message_formats import ClientProtocol, ProtocolError
-from cluster.libraries.runtime.calls import Message
+from cluster.libraries.runtime.call_dispatch import Message
 from cluster.places.base import ClockSetting, Process, ProcessState
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess

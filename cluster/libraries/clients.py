@@ -28,7 +28,7 @@ import psutil
 from cluster import pip_requirements, venvs
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.libraries import launcher, process_tree
+from cluster.libraries import fork_launcher, process_tree
 from cluster.libraries.adapter_metadata import SECOND_RELEASE, Adapter
 from cluster.libraries.client_process import CHANNEL, ClientGoneError, ClientProcess, Spawn
 from cluster.libraries.message_formats import ClientProtocol, JsonProtocol, LineProtocol
@@ -92,7 +92,7 @@ class LibraryClients:
         self._processes: dict[str, ClientProcess] = {}
         self._starting: dict[str, asyncio.Task[None]] = {}
         self._down: set[str] = set()
-        self._launcher = launcher.current.get()
+        self._launcher = fork_launcher.current.get()
         self._reaper = Reaper() if self._launcher is None else self._launcher.reaper
         self._numbers = itertools.count(1)
         self._released: set[int] | None = set() if SECOND_RELEASE in self.adapter.unpromised else None

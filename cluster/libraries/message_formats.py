@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import Protocol
 
 from cluster.errors import PlaceError
-from cluster.libraries.runtime.calls import PROCESS_GONE, UNABLE, Message
+from cluster.libraries.runtime.call_dispatch import PROCESS_GONE, UNABLE, Message
 from cluster.redaction import redact
 
 MARK = b"@fencepost "

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from cluster.mutants import (
     clients,
     delayed_requests,
-    elections,
+    elections_and_commits,
     grants,
     keys,
     lease_timers,
@@ -114,19 +114,27 @@ MUTANTS = {
     ),
     "reads-without-quorum": Mutant("inspect is answered without asking a majority", reads.ReadsWithoutQuorum),
     # elections and commitment
-    "commit-with-minority": Mutant("a leader commits entries without a majority", elections.CommitWithMinority),
-    "counts-late-votes": Mutant(
-        "a vote from an earlier term counts in the current election", elections.CountsLateVotes
+    "commit-with-minority": Mutant(
+        "a leader commits entries without a majority", elections_and_commits.CommitWithMinority
     ),
-    "counts-votes-twice": Mutant("a duplicated vote is counted again", elections.CountsVotesTwice),
-    "deaf-leader-stays": Mutant("a leader that cannot hear a majority does not step down", elections.DeafLeaderStays),
-    "never-steps-down": Mutant("a leader does not step down when it sees a later term", elections.NeverStepsDown),
-    "no-noop": Mutant("a leader starts its term without a no-op entry", elections.NoNoop),
-    "no-pre-vote": Mutant("a node that was cut off comes back with a later term", elections.NoPreVote),
-    "older-term-commit": Mutant("entries of older terms are committed by counting replicas", elections.OlderTermCommit),
-    "term-not-persisted": Mutant("a node forgets the term when it restarts", elections.TermNotPersisted),
-    "vote-not-persisted": Mutant("a node forgets its vote when it restarts", elections.VoteNotPersisted),
-    "votes-twice": Mutant("a node votes for several candidates in one term", elections.VotesTwice),
+    "counts-late-votes": Mutant(
+        "a vote from an earlier term counts in the current election", elections_and_commits.CountsLateVotes
+    ),
+    "counts-votes-twice": Mutant("a duplicated vote is counted again", elections_and_commits.CountsVotesTwice),
+    "deaf-leader-stays": Mutant(
+        "a leader that cannot hear a majority does not step down", elections_and_commits.DeafLeaderStays
+    ),
+    "never-steps-down": Mutant(
+        "a leader does not step down when it sees a later term", elections_and_commits.NeverStepsDown
+    ),
+    "no-noop": Mutant("a leader starts its term without a no-op entry", elections_and_commits.NoNoop),
+    "no-pre-vote": Mutant("a node that was cut off comes back with a later term", elections_and_commits.NoPreVote),
+    "older-term-commit": Mutant(
+        "entries of older terms are committed by counting replicas", elections_and_commits.OlderTermCommit
+    ),
+    "term-not-persisted": Mutant("a node forgets the term when it restarts", elections_and_commits.TermNotPersisted),
+    "vote-not-persisted": Mutant("a node forgets its vote when it restarts", elections_and_commits.VoteNotPersisted),
+    "votes-twice": Mutant("a node votes for several candidates in one term", elections_and_commits.VotesTwice),
     # delayed messages
     "forgets-request-numbers": Mutant(
         "after any node restarts, a late duplicate of another node's request is served again",

@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.node.core import Core
+from cluster.node.leader_requests import RequestHandler
 from cluster.node.protocol import Forward, LockRequest
-from cluster.node.request_handler import RequestHandler
 from cluster.node.request_origins import Session
 
 

@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from cluster.node.core import Core
+from cluster.node.leader_requests import Caller, RequestHandler, Waiter
 from cluster.node.leases import MS
 from cluster.node.lock_table import Hold, LockTable
 from cluster.node.log_commands import Grant, Granted, Result
 from cluster.node.members import Members
 from cluster.node.protocol import Acquire, Answer, Confirmed, LockRequest, Refused
 from cluster.node.raftlog import Entry
-from cluster.node.request_handler import Caller, RequestHandler, Waiter
 from cluster.node.request_origins import Session
 
 #: The deadline of a disconnected waiter.

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from cluster.node.core import Core
+from cluster.node.leader_requests import Caller, RequestHandler
 from cluster.node.leases import MS, Due, Leases
 from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Command, Expire, Grant, Release, Result
 from cluster.node.protocol import Acquire
 from cluster.node.raft import Raft
-from cluster.node.request_handler import Caller, RequestHandler
 from cluster.node.request_origins import Owners
 
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from cluster.node.core import Core
+from cluster.node.leader_requests import RequestHandler
 from cluster.node.leases import Due, Leases
 from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Expire, Expired, Release, Result
-from cluster.node.request_handler import RequestHandler
 
 
 class ReleaseOnAppliedState(Core):

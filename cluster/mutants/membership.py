@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import Any
 
 from cluster.node.core import Core
+from cluster.node.leader_requests import Caller, RequestHandler
 from cluster.node.log_commands import Configure
 from cluster.node.members import Members
 from cluster.node.protocol import Done
 from cluster.node.raft import Raft
 from cluster.node.raftlog import Entry
-from cluster.node.request_handler import Caller, RequestHandler
 
 
 class OverlappingChanges(Core):

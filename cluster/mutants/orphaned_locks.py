@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.node.core import Core
-from cluster.node.request_handler import RequestHandler
+from cluster.node.leader_requests import RequestHandler
 
 
 class LeavesOrphans(Core):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.node.core import Core
+from cluster.node.leader_requests import Caller, RequestHandler
 from cluster.node.protocol import Answer, Refused
-from cluster.node.request_handler import Caller, RequestHandler
 
 
 class ReadsWithoutQuorum(Core):

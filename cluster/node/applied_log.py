@@ -19,8 +19,8 @@ from pathlib import Path
 import msgspec
 
 from cluster.node.core import Applied
+from cluster.node.leader_requests import Proposed
 from cluster.node.log_commands import Command, Result
-from cluster.node.request_handler import Proposed
 
 
 class Began(msgspec.Struct, frozen=True, gc=False):

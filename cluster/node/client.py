@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from cluster.node.authentication import Channel
 from cluster.node.members import Member
+from cluster.node.outbound_connections import tune
 from cluster.node.protocol import (
     Ack,
     Acquire,
@@ -38,7 +39,6 @@ from cluster.node.protocol import (
     Unknown,
     problem,
 )
-from cluster.node.transport import tune
 from cluster.node.wire import FRAME_BYTES_MAX, FrameError
 
 #: The fraction of the timeout that an acquire reserves for cancelling itself.

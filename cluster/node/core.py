@@ -19,6 +19,7 @@ from typing import Any, ClassVar
 import msgspec
 
 from cluster.node.follower_progress import DEFAULT_SIZES, Sizes
+from cluster.node.leader_requests import Proposed, RequestHandler
 from cluster.node.leases import Leases
 from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Command, Expire, Expired, Grant, Granted, Release, Released, Result
@@ -44,7 +45,6 @@ from cluster.node.protocol import (
 )
 from cluster.node.raft import LEADER, PersistentState, Raft, Timing
 from cluster.node.raftlog import Entry
-from cluster.node.request_handler import Proposed, RequestHandler
 from cluster.node.request_origins import Owners, Session
 from cluster.node.snapshots import SNAPSHOT_EVERY, pack_state, unpack_owners, unpack_state
 

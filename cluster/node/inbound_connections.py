@@ -15,6 +15,7 @@ import msgspec
 from cluster.node.authentication import Channel
 from cluster.node.config import Config
 from cluster.node.handshake_queue import HandshakeQueue
+from cluster.node.outbound_connections import tune
 from cluster.node.protocol import (
     Hello,
     LockRequest,
@@ -28,7 +29,6 @@ from cluster.node.protocol import (
     ToNode,
     versioned_cluster_name,
 )
-from cluster.node.transport import tune
 from cluster.node.wire import FRAME_BYTES_MAX, REQUEST_BYTES_MAX, FrameError
 
 with contextlib.suppress(ImportError):  # POSIX only; checks and simulations do not use it

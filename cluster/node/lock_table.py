@@ -2,7 +2,7 @@
 
 Pure and deterministic: the same commands in the same order give the same table and the same tokens on every node.
 The leader runs a second table over its whole log, committed or not; log order is apply order, so that table predicts
-exactly what the applied table will answer later (see `request_handler`).
+exactly what the applied table will answer later (see `leader_requests`).
 """
 
 from __future__ import annotations

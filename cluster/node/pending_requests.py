@@ -15,7 +15,7 @@ Rules, and why they are correct:
 3. After a leader change, the client's node confirms grants itself. The previous leader's revocations have been applied
    by then, and the new leader revokes those grants only on request.
 4. If a leader dies, no other node knows what its own clients were told. Their confirmations are therefore log entries,
-   and the next leader adopts any grant that lacks one (`request_handler`, rule 6).
+   and the next leader adopts any grant that lacks one (`leader_requests`, rule 6).
 """
 
 from __future__ import annotations

@@ -23,6 +23,7 @@ from cluster.node.group_commit import DiskThread, WriteRequest
 from cluster.node.handshake_queue import BATCH_SIZE
 from cluster.node.inbound_connections import CONNECTIONS_MAX, Connection, Connections
 from cluster.node.members import Members
+from cluster.node.outbound_connections import PeerLink
 from cluster.node.protocol import (
     Hello,
     LockRequest,
@@ -30,7 +31,6 @@ from cluster.node.protocol import (
     versioned_cluster_name,
 )
 from cluster.node.storage import DamageError, Storage, StorageError
-from cluster.node.transport import PeerLink
 
 if TYPE_CHECKING:
     from cluster.node.admin_http import AdminServer

@@ -22,9 +22,9 @@ from typing import Any
 
 from cluster.errors import PlaceError
 from cluster.optional_dependencies import install_command
-from cluster.places import host_script
+from cluster.places import host_maintenance_script
 from cluster.places.networks import privileges as namespaces
-from cluster.places.networks.host_process import PipedProcess, start_piped_process
+from cluster.places.networks.async_process import PipedProcess, start_piped_process
 from cluster.places.ownership_markers import Harness, environment
 from cluster.systems.base import python_here
 
@@ -197,7 +197,7 @@ class Mounted:
 def mounts() -> list[Mounted]:
     """Return the mounts of all runs on this machine."""
     try:
-        listed = host_script.mounts()
+        listed = host_maintenance_script.mounts()
     except OSError:  # not Linux
         return []
     return [

@@ -35,14 +35,14 @@ from cluster.places.base import (
     usable,
 )
 from cluster.places.fuse_mount import Mount
-from cluster.places.links import LinkDelegation, Links
+from cluster.places.link_interface import LinkDelegation, Links
 from cluster.places.networks.base import Network
 from cluster.places.networks.selection import PROXIES, choose
-from cluster.places.processes import data_folder, faketime, vdso
+from cluster.places.processes import data_folder, faketime, vdso_clock
 from cluster.places.processes.control_files import ControlFiles
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
-from cluster.systems import versions
+from cluster.systems import version_selection
 from cluster.systems.base import Address, NodeView, System, other_ports
 from cluster.systems.server import missing
 
@@ -82,7 +82,7 @@ class LocalPlace(LinkDelegation):
             Capability.MOVE_LEADERSHIP,
             Capability.CHANGE_MEMBERS,
             Capability.HOST_CLIENTS,
-            *([Capability.TURN_WALL_CLOCKS] if vdso.supported() or faketime.installed() else []),
+            *([Capability.TURN_WALL_CLOCKS] if vdso_clock.supported() or faketime.installed() else []),
             *([Capability.MOUNT_DISKS] if fuse_mount.unsupported(hosts=True) is None else []),
         }
     )
@@ -96,7 +96,7 @@ class LocalPlace(LinkDelegation):
         network: str | None = None,
         outside: Sequence[Address] = (),
     ) -> None:
-        versions.take(system, logger.info)
+        version_selection.take(system, logger.info)
         self.system = system
         self.nodes: Sequence[str] = tuple(nodes)
         self._folder = folder.resolve()
@@ -111,7 +111,7 @@ class LocalPlace(LinkDelegation):
     @staticmethod
     def prepare_system(system: System, say: Callable[[str], object]) -> None:
         """Provide the requested version of the system. Raises PlaceError."""
-        versions.take(system, say)
+        version_selection.take(system, say)
 
     @staticmethod
     def network_words(wanted: str | None) -> str:
@@ -185,7 +185,7 @@ class LocalPlace(LinkDelegation):
 
     def _faketime(self, file: Path) -> faketime.FaketimeClock | None:
         """Return a libfaketime clock if the vDSO cannot be patched. It must be set up before the node starts."""
-        if Capability.TURN_WALL_CLOCKS not in self._equipment or vdso.refusal() is None:
+        if Capability.TURN_WALL_CLOCKS not in self._equipment or vdso_clock.refusal() is None:
             return None
         library = faketime.library()
         return None if library is None else faketime.FaketimeClock(library, file)

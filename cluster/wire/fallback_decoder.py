@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from cluster.wire.messages import Message
+from cluster.wire.decoder_interface import Message
 
 UNLABELLED = "data"
 

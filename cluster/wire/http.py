@@ -9,8 +9,8 @@ from collections.abc import Iterator
 import h11
 import hpack
 
+from cluster.wire.decoder_interface import FrameBuffer, Message
 from cluster.wire.fallback_decoder import VOCABULARY
-from cluster.wire.messages import FrameBuffer, Message
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _DATA, _HEADERS, _CONTINUATION = 0, 1, 9

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
+from cluster.wire.decoder_interface import Decoder, Message
 from cluster.wire.fallback_decoder import Opaque
 from cluster.wire.http import Http1, Http2
-from cluster.wire.messages import Decoder, Message
 from cluster.wire.resp import Resp
 from cluster.wire.sql import MySQL, PostgreSQL
 from cluster.wire.zookeeper import ZooKeeper

@@ -9,7 +9,7 @@ import hashlib
 import re
 from collections.abc import Iterator
 
-from cluster.wire.messages import DecodeError, FrameBuffer, Message
+from cluster.wire.decoder_interface import DecodeError, FrameBuffer, Message
 
 _STRINGS, _LISTS, _MAPS, _LINES = b"$=!", b"*>~", b"%", b"+-:_#,("
 _COMMAND = re.compile(rb"[A-Za-z._]{1,24}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from cluster.wire.messages import DecodeError, FrameBuffer, Message
+from cluster.wire.decoder_interface import DecodeError, FrameBuffer, Message
 
 _VERB = re.compile(
     rb"\s*(alter|begin|call|commit|create|deallocate|delete|discard|do|drop|insert|listen|lock|notify|release|replace"

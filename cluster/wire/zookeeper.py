@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 
-from cluster.wire.messages import FrameBuffer, Message
+from cluster.wire.decoder_interface import FrameBuffer, Message
 
 _OPERATIONS = {
     **dict.fromkeys((1, 15, 19, 21), "create"),

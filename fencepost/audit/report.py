@@ -11,7 +11,7 @@ import jinja2
 
 from cluster.code_identity import Subject
 from fencepost import version
-from fencepost.audit.evidence import SUMS
+from fencepost.audit.checksums import SUMS
 from fencepost.audit.result import Result
 from fencepost.suites.comparison import Change, Row
 from fencepost.suites.entries import Summary

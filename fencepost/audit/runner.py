@@ -14,7 +14,7 @@ import checker
 from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost.atomic_files import write_json, write_text
-from fencepost.audit import evidence, gaps, signing
+from fencepost.audit import checksums, gaps, signing
 from fencepost.audit.report import Audit
 from fencepost.audit.result import AuditedRun, Result
 from fencepost.exits import UserError
@@ -56,7 +56,7 @@ def run(
     planned = [one if one.planted else replace(one, subject=reference) for one in suite.collect(paths, seed)]
     scenarios = _scenarios(planned)
     planted = {one.file for one, scenario in scenarios if one.planted or scenario.mutant}
-    store = out / evidence.RUNS
+    store = out / checksums.RUNS
     try:
         store.mkdir(parents=True)
     except OSError as problem:
@@ -79,15 +79,15 @@ def run(
     )
     for one in after:
         _certify(RunFolder(store / one.folder))
-    write_text(out / evidence.PAGE, audit.page())
-    write_json(out / evidence.STATEMENT, audit.statement(evidence.write_sums(out)))
+    write_text(out / checksums.PAGE, audit.page())
+    write_json(out / checksums.STATEMENT, audit.statement(checksums.write_sums(out)))
     if key is not None:
         signing.sign(out, key)
     return audit
 
 
 def _baseline(path: Path) -> list[index.Run]:
-    runs = index.runs(path / evidence.RUNS if (path / evidence.RUNS).is_dir() else path, keep=False)
+    runs = index.runs(path / checksums.RUNS if (path / checksums.RUNS).is_dir() else path, keep=False)
     if not runs:
         found = "has no runs" if path.exists() else "does not exist"
         raise UserError(f"--baseline: {path} {found}; expected an earlier audit or a store")
@@ -116,4 +116,4 @@ def _certify(run: RunFolder) -> None:
     with contextlib.suppress(HistoryError, ScenarioError, UserError):
         stored = StoredRun.of(run)
         results = checker.check_file(run.history, stored.claims, stored.options)
-        certificates.write(run.history, run.path / evidence.PROOF, results, stored.options)
+        certificates.write(run.history, run.path / checksums.PROOF, results, stored.options)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from fencepost.audit.evidence import ENVELOPE, SIGNATURE, STATEMENT
+from fencepost.audit.checksums import ENVELOPE, SIGNATURE, STATEMENT
 from fencepost.exits import UserError
 
 #: Keeps a signature that was made for another purpose from being accepted.

@@ -18,7 +18,7 @@ from checker import verifier
 from checker.certificates.write import seal
 from checker.history import HistoryError
 from fencepost.atomic_files import document
-from fencepost.audit import evidence, signing
+from fencepost.audit import checksums, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
 from fencepost.exits import UserError
 from fencepost.locktest import result as lock_test
@@ -72,9 +72,9 @@ class Verification:
 def verify(folder: Path, signers: Path | None = None, identity: str | None = None) -> Verification:
     found = Verification()
     try:
-        statement = msgspec.json.decode((folder / evidence.STATEMENT).read_bytes(), type=_Statement)
+        statement = msgspec.json.decode((folder / checksums.STATEMENT).read_bytes(), type=_Statement)
         digests = {one.name: one.digest.get("sha256") for one in statement.predicate.configuration}
-        found.problems += evidence.changes(folder, digests.get(evidence.SUMS))
+        found.problems += checksums.changes(folder, digests.get(checksums.SUMS))
     except (OSError, ValueError, msgspec.DecodeError) as problem:
         return Verification([f"{folder}: is not a complete audit ({problem})"])
     subject = statement.subject[0]
@@ -95,7 +95,7 @@ def verify(folder: Path, signers: Path | None = None, identity: str | None = Non
 
 
 def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
-    store, stated, subject = folder / evidence.RUNS, statement.predicate, statement.subject[0]
+    store, stated, subject = folder / checksums.RUNS, statement.predicate, statement.subject[0]
     runs = index.runs(store, keep=False)
     entries = {run.folder: _recheck(RunFolder(store / run.folder), run.scenario, found) for run in runs}
     found.facts += [("what ran", label) for label in sorted({run.label for run in runs if run.label})]
@@ -104,7 +104,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
     )
     if stated.runs is None:
         if any(RunFolder(store / run.folder).subject() for run in runs):
-            found.problems.append(f"{evidence.STATEMENT}: its list of runs is missing")
+            found.problems.append(f"{checksums.STATEMENT}: its list of runs is missing")
         derived = {"result": _legacy_result(stated, runs, entries, found)}
         found.facts.append(
             ("result", f"{derived['result']}: in this older format, the subject is not tied to the runs")
@@ -132,7 +132,7 @@ def _derive(folder: Path, statement: _Statement, found: Verification) -> None:
             ("caveat", f"{run.entry.name}: {line}") for run in audited for line in run.entry.caveats
         )
         found.facts.append(("result", f"{result.value}: {result.headline(subject.name)}"))
-    predicate = document(folder / evidence.STATEMENT)["predicate"]
+    predicate = document(folder / checksums.STATEMENT)["predicate"]
     found.problems += [
         f"the runs contradict the statement: its {name} is {predicate.get(name)}, but the runs give {value}"
         for name, value in derived.items()
@@ -219,9 +219,9 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
 
 def _proved(run: RunFolder) -> dict[str, str]:
     """Return the verdicts that a run's certificate proves. Raises Rejected, HistoryError."""
-    if not (run.path / evidence.PROOF).exists():
+    if not (run.path / checksums.PROOF).exists():
         return {}
-    certificate = verifier.load(run.path / evidence.PROOF)
+    certificate = verifier.load(run.path / checksums.PROOF)
     # Earlier versions also listed empty proofs of claims that the verifier does not know.
     proofs = {claim: proof for claim, proof in certificate.proofs.items() if claim in verifier.CLAIMS}
     if proofs != certificate.proofs:

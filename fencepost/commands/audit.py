@@ -9,7 +9,7 @@ import typer
 from rich.text import Text
 from typer.core import TyperGroup
 
-from fencepost.audit import evidence, runner, verification
+from fencepost.audit import checksums, runner, verification
 from fencepost.commands.app import EPILOG, make_console
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.scenario import release_artefacts
@@ -58,7 +58,7 @@ def audit_run(
         *([("not tested", ", ".join(audit.untested))] if audit.untested else []),
         ("result", audit.result.value),
         ("what ran", audit.facts["what ran"]),
-        ("audit", f"{audit.headline}: {out / evidence.PAGE}"),
+        ("audit", f"{audit.headline}: {out / checksums.PAGE}"),
     ]
     for label, text in lines:
         console.print(Text(escape_controls(f"{label:<12}{text}")), soft_wrap=True)

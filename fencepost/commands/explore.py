@@ -20,7 +20,7 @@ from fencepost.commands.app import (
     print_json,
     write_file,
 )
-from fencepost.commands.search_options import known_mutant, seconds
+from fencepost.commands.simulation_options import known_mutant, seconds
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.runs.interrupts import terminable
 from fencepost.search import model_checking

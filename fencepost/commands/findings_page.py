@@ -11,8 +11,8 @@ import typer
 from fencepost.atomic_files import write_json, write_text
 from fencepost.commands.app import EPILOG, StoreOption, expect_writable, make_console, write_file
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.findings_page import facts, observations, page
-from fencepost.findings_page.observations import LockTestSummary, RunCounts
+from fencepost.findings_page import facts, page, run_summaries
+from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
 from fencepost.store import index
 
 T = TypeVar("T")
@@ -43,12 +43,12 @@ def field(
     seen = {
         name: one
         for name in known.scenarios
-        if (one := observations.of(facts.file_of(name), folder, runs) or old_runs.get(name))
+        if (one := run_summaries.of(facts.file_of(name), folder, runs) or old_runs.get(name))
     }
     tested = {
         name: test
         for name in known.libraries
-        if (test := observations.tested(name, folder, runs) or old_tests.get(name))
+        if (test := run_summaries.tested(name, folder, runs) or old_tests.get(name))
     }
     write_file(out, lambda path: write_text(path, page.page(known, seen, tested)))
     write_file(out.with_suffix(RUNS), lambda path: write_json(path, msgspec.to_builtins(seen)))

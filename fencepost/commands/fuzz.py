@@ -15,8 +15,8 @@ from rich.console import Console
 
 from cluster import places, systems
 from cluster.plurals import counted
-from fencepost import executors
 from fencepost import scenario as scenarios
+from fencepost import worker_pools
 from fencepost.atomic_files import write_text
 from fencepost.commands.app import (
     EPILOG,
@@ -28,14 +28,14 @@ from fencepost.commands.app import (
     print_json,
     write_file,
 )
-from fencepost.commands.search_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
+from fencepost.commands.simulation_options import EngineOption, JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import Scenario
 from fencepost.search import corpus as corpora
 from fencepost.search import fuzz as fuzzing
-from fencepost.search import library_fuzz, scenario_schedule, variants
+from fencepost.search import fuzz_scheduler, library_fuzz, variants
 from fencepost.search.fuzz import JobResult, Tally
 from fencepost.search.library_fuzz import Search
 from fencepost.store import layout
@@ -101,7 +101,7 @@ def fuzz(
     except ValueError as problem:
         raise UserError(f"--seeds: found {seeds!r}; expected {problem}") from None
     loaded = [
-        with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else scenario_schedule.shipped())
+        with_mutant(one, mutant) for one in (map(runner.load, scenarios) if scenarios else fuzz_scheduler.shipped())
     ]
     if corpus is not None and (guide is False or any(one.library is not None for one in loaded)):
         raise UserError("--corpus is for guided simulations; it cannot be used with --no-guide or a library scenario")
@@ -120,9 +120,9 @@ def fuzz(
     for one in (*loaded, *kept):
         if (why := places.unfit("sim", systems.create(one.system, one.mutant))) is not None:
             raise UserError(f"{one.system} cannot be simulated: {why}")
-    share = scenario_schedule.NAMED_SHARE if scenarios else scenario_schedule.SHIPPED_SHARE
+    share = fuzz_scheduler.NAMED_SHARE if scenarios else fuzz_scheduler.SHIPPED_SHARE
     planned = (
-        fuzzing.jobs_of(scenario_schedule.schedule(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
+        fuzzing.jobs_of(fuzz_scheduler.schedule(loaded, share)) if chosen is None else fuzzing.jobs(loaded, chosen)
     )
     reporter = _Reporter(console, folder)
     where = engine_named(engine, jobs)
@@ -146,7 +146,7 @@ def fuzz(
                 for_s=None if for_ is None else seconds("--for", for_),
                 observe=observe,
             )
-    except executors.EngineError as problem:
+    except worker_pools.EngineError as problem:
         raise UserError(str(problem)) from None
     _show_gaps(tally, console)
     reporter.line(tally)

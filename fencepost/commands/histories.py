@@ -16,7 +16,7 @@ from checker import Results
 from fencepost.commands.app import EPILOG, JsonOption, QuietOption, print_json, write_file
 from fencepost.console import verdicts
 from fencepost.exits import Exit, Finished, UserError, worst
-from fencepost.histories import certificates, external_formats, recordings
+from fencepost.histories import certificates, check_recordings, external_formats
 from fencepost.histories import check as checking
 from fencepost.histories.check_options import Request
 from fencepost.terminal_escaping import escape_controls
@@ -178,7 +178,7 @@ def check(
             "--model cannot be combined with --claims, --report or --certificate, which apply to lock histories"
         )
     history = histories[0]
-    recorded = fields is not None or recordings.is_recording(history)
+    recorded = fields is not None or check_recordings.is_recording(history)
     if not recorded and (all_recorded or len(histories) > 1):
         what = "--all-recorded" if all_recorded else "several files"
         raise UserError(
@@ -186,7 +186,7 @@ def check(
         )
     with nullcontext(history) if recorded else external_formats.opened(history) as path:
         if recorded:
-            found = recordings.recorded(histories, clock_error, all_recorded, fields)
+            found = check_recordings.recorded(histories, clock_error, all_recorded, fields)
             request = checking.of_recording(found, names)
         else:
             request = checking.request(path, names, clock_error, tokens_span_keys, reading, engine, settle, jobs)

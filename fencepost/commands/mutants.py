@@ -18,7 +18,7 @@ from fencepost import command_hints
 from fencepost import scenario as scenario_files
 from fencepost.atomic_files import write_json, write_text
 from fencepost.commands.app import JsonOption, QuietOption, StoreOption, expect_writable, make_console, print_json
-from fencepost.commands.search_options import JobsOption, engine_named, known_mutant, with_mutant
+from fencepost.commands.simulation_options import JobsOption, engine_named, known_mutant, with_mutant
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable

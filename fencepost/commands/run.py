@@ -25,9 +25,9 @@ from fencepost.commands.app import (
 )
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.run_folder import RunFolder
-from fencepost.runs import provenance, runner, tables
+from fencepost.runs import runner, tables, tested_code
 from fencepost.runs.outcome import Outcome
-from fencepost.runs.repetition import Repetition
+from fencepost.runs.violation_rate import Repetition
 from fencepost.scenario import adapters, release_artefacts
 from fencepost.store import index
 from fencepost.terminal_escaping import escape_controls
@@ -164,7 +164,7 @@ def repro(
     elif quiet:
         print(result.describe())
         _print_failures(outcomes)
-        for warning in provenance.differences(plan, outcomes[0].folder):
+        for warning in tested_code.differences(plan, outcomes[0].folder):
             print(escape_controls(f"warning: {warning}"), file=sys.stderr)
     if result.exit is Exit.COVERAGE and any(spec.fault in kinds.MESSAGE_FAULTS for spec in plan.nemesis):
         print(_OTHER_REQUESTS, file=sys.stderr)

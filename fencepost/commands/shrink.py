@@ -13,11 +13,11 @@ import typer
 
 from checker import CLAIMS
 from cluster import places, systems
-from fencepost import executors
 from fencepost import scenario as scenarios
+from fencepost import worker_pools
 from fencepost.atomic_files import write_text
 from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
-from fencepost.commands.search_options import JobsOption, engine_named, seconds, with_mutant
+from fencepost.commands.simulation_options import JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.report import explanation, sequence_diagram
 from fencepost.runs import runner
@@ -110,14 +110,14 @@ def shrink(
             console.print("interrupted before shrinking began; nothing was written")
             raise Finished(Exit.UNKNOWN) from None
         best = shrinker.best
-    except executors.LOST:
+    except worker_pools.LOST:
         if shrinker.best is None:
             raise
         say("a worker process was killed, perhaps for lack of memory: keeping the smallest scenario so far")
         best = shrinker.best
     finally:
         if shrinker.pool is not None:
-            executors.abandon(shrinker.pool)
+            worker_pools.abandon(shrinker.pool)
     rate = None
     if trials is not None:
         try:

@@ -22,8 +22,7 @@ from fencepost.commands.app import (
     print_json,
     write_file,
 )
-from fencepost.commands.search_options import EngineOption, engine_named
-from fencepost.executors import EngineError
+from fencepost.commands.simulation_options import EngineOption, engine_named
 from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted as accepted_file
 from fencepost.suites import entries as suites
@@ -33,6 +32,7 @@ from fencepost.suites import markdown as markdown_page
 from fencepost.suites import metrics as open_metrics
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
+from fencepost.worker_pools import EngineError
 
 app = typer.Typer()
 

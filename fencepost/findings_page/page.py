@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from fencepost.findings_page.facts import Entry, Facts, Kind, violated
-from fencepost.findings_page.observations import LockTestSummary, RunCounts
+from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
 from fencepost.locktest.result import State
 
 HEAD = """\

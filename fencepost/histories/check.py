@@ -14,9 +14,9 @@ from checker import minimal_counterexample
 from checker.explain import svg_drawing
 from checker.history import Event
 from fencepost.exits import UserError
-from fencepost.histories import external_formats, recordings
+from fencepost.histories import check_recordings, external_formats
 from fencepost.histories.check_options import Reading, Request
-from fencepost.histories.recordings import parse_share
+from fencepost.histories.check_recordings import parse_share
 from fencepost.run_folder import RunFolder
 
 # Scenarios and reports are imported on demand: they pull in every place and system, and Jinja.
@@ -40,8 +40,8 @@ def request(
     """
     if claims is not None and not claims:
         raise UserError(f"--claims is empty; expected some of {', '.join(checker.CLAIMS)}")
-    if recordings.is_recording(path):
-        return of_recording(recordings.recorded([path], clock_error), claims)
+    if check_recordings.is_recording(path):
+        return of_recording(check_recordings.recorded([path], clock_error), claims)
     path = RunFolder.context_of(path).path
     recorded = RunFolder(path).history
     if path.is_dir() and not recorded.exists():
@@ -78,7 +78,7 @@ def _refuse_lock_test(path: Path) -> None:
         raise UserError(f"{path}: found a `fencepost test` directory; expected one run, such as {path / case}")
 
 
-def of_recording(recorded: recordings.RecordingCheck, claims: Sequence[str] | None) -> Request:
+def of_recording(recorded: check_recordings.RecordingCheck, claims: Sequence[str] | None) -> Request:
     """Build the request for a recording or logs. By default, all applicable claims are checked."""
     options = checker.Options(clock_error=recorded.assumptions.clock_error)
     return Request(recorded.paths[0], claims or (), options, recorded=recorded)

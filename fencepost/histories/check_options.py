@@ -10,7 +10,7 @@ import msgspec
 
 import checker
 from checker.formats import Format, Layout, Names
-from fencepost.histories.recordings import RecordingCheck
+from fencepost.histories.check_recordings import RecordingCheck
 
 if TYPE_CHECKING:
     from fencepost.scenario import Scenario

@@ -7,5 +7,5 @@ that list.
 
 Every case is an ordinary scenario, judged by the ordinary checker. Each step waits for the previous one rather than for
 a fixed time, so a case behaves the same on a slow machine. `case_executor` runs one case, `scheduler` runs all of them,
-and `summary` builds the result.
+and `result_aggregation` builds the result.
 """

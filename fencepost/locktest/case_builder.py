@@ -10,8 +10,8 @@ from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
 from nemesis.kinds import Value
-from nemesis.named_events import HEALED, STARTED
 from nemesis.spec import FaultSpec
+from nemesis.step_signals import HEALED, STARTED
 from workloads.spec import Step
 
 #: The fault's target, the client that competes with it, and one that must be refused while the rival holds the lock.

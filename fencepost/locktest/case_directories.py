@@ -12,8 +12,8 @@ from fencepost.atomic_files import write_json, write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs import analysis, bug_report
 from fencepost.runs.outcome import Outcome
-from fencepost.runs.provenance import Provenance
 from fencepost.runs.service_under_test import Service
+from fencepost.runs.tested_code import Provenance
 from fencepost.runs.versions import versions
 from fencepost.scenario import Scenario
 

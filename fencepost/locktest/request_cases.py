@@ -15,7 +15,7 @@ from fencepost.locktest.baseline_requests import Request
 from fencepost.locktest.case_builder import CALL_S, EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
-from nemesis.named_events import HEALED, TIMEOUT
+from nemesis.step_signals import HEALED, TIMEOUT
 
 #: A grant orphaned by a lost message must last long enough for the checker to see a stuck lock, even under load.
 ORPHAN_LEASE_S = 9.0

@@ -15,11 +15,11 @@ from rich.text import Text
 
 from cluster import systems, venvs
 from cluster.errors import PlaceError
-from cluster.libraries.launcher import shared_launcher
+from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import case_directories, html_report, result, summary, terminal
+from fencepost.locktest import case_directories, html_report, result, result_aggregation, terminal
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
 from fencepost.locktest.merged_outcome import merged
@@ -124,7 +124,7 @@ class _Test:
         for cause, attempts in findings.by_cause.items():
             case_directories.write_reports(findings.confirmed.get(cause, attempts[0]).outcome)
         seconds = time.monotonic() - self._began
-        done = summary.summarize(self._subject, findings, folder.path, server, seconds, self._ended)
+        done = result_aggregation.summarize(self._subject, findings, folder.path, server, seconds, self._ended)
         write_json(folder.path / result.FILE, msgspec.to_builtins(done))
         write_text(folder.report, html_report.render(done, folder.path))
         results = merged(done, [one.outcome.results for one in findings.attempts if one.outcome.results is not None])

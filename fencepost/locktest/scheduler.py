@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from checker.timeline import NANOSECONDS, Timeline
-from cluster.libraries.launcher import shared_launcher
+from cluster.libraries.fork_launcher import shared_launcher
 from cluster.plurals import counted
 from cluster.wire import log
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus

@@ -16,7 +16,7 @@ from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.locktest.standard_cases import JUMPS_NS, holding
 from fencepost.scenario import fault_plan
 from nemesis.kinds import CLOCK, KILL, PARTITION
-from nemesis.named_events import HEALED
+from nemesis.step_signals import HEALED
 
 ROWS = RESTART, FAILOVER, CLOCK_JUMP = "server restart", "failover", "server clock jumps"
 #: The grant has to outlast a restart or an election.

@@ -22,7 +22,7 @@ from fencepost.locktest.case_builder import (
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.request_cases import STALLED, THOROUGH_TIMEOUT_S, TIMEOUT_S
 from nemesis.kinds import CLIENT_CLOCK, CLIENT_DISCONNECT, CLIENT_KILL, CLIENT_PAUSE, DROP_REQUEST, HOLD_REPLY
-from nemesis.named_events import HEALED
+from nemesis.step_signals import HEALED
 from workloads import usage_patterns
 
 KILLED = "client killed"

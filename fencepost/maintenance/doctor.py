@@ -31,14 +31,14 @@ from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
 from cluster.places.docker import engine as docker_engine
 from cluster.places.docker import image_build
 from cluster.places.networks import privileges
-from cluster.places.processes import faketime, vdso
+from cluster.places.processes import faketime, vdso_clock
 from cluster.places.ssh import preflight
 from cluster.places.ssh.host_config import Host
 from cluster.systems import conda
 from cluster.systems.base import packages
 from cluster.systems.server import Server, missing
 from fencepost import scenario as scenarios
-from fencepost.maintenance import fault_support
+from fencepost.maintenance import available_faults
 from fencepost.scenario import ScenarioError
 
 #: Each check normally answers at once. A hung engine or tool must not hang the doctor.
@@ -135,7 +135,11 @@ def examine(hosts: Sequence[Host] = (), *, accept_new_host_keys: bool = False) -
             unable[path.stem] = why
     failed = [check.name for check in checks if not check.ok]
     return Report(
-        checks, unable, len(files), fault_support.unsupported_faults(failed), fault_support.unusable_places(failed)
+        checks,
+        unable,
+        len(files),
+        available_faults.unsupported_faults(failed),
+        available_faults.unusable_places(failed),
     )
 
 
@@ -144,7 +148,7 @@ def _why_cannot_run(path: Path, checks: Sequence[Check]) -> str | None:
         scenario = scenarios.load(path)
     except ScenarioError as problem:
         return str(problem)
-    lacking = fault_support.failed_requirements(scenario, [check.name for check in checks if not check.ok])
+    lacking = available_faults.failed_requirements(scenario, [check.name for check in checks if not check.ok])
     reasons = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
     server = missing(systems.create(scenario.system, None, scenario.server_version))
     return "; ".join([*reasons, *([] if server is None else [server])]) or None
@@ -244,9 +248,9 @@ def _netem() -> Check:
 def _memory() -> Check:
     """Check that a child process's memory is writable, which vDSO clock faults require."""
     use, remedy = "needed to skew a running process's clock", "run as root, or sysctl kernel.yama.ptrace_scope=0"
-    if not vdso.supported():
+    if not vdso_clock.supported():
         return Check("proc mem", False, f"vDSO patching does not support {platform.machine()}", use, "use x86-64")
-    if problem := vdso.refusal():
+    if problem := vdso_clock.refusal():
         return Check("proc mem", False, problem, use, remedy)
     return Check("proc mem", True, "a child process's memory is writable", use)
 

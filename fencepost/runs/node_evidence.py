@@ -21,6 +21,7 @@ import msgspec
 from checker import Applied, Evidence, Proposal, committed_log
 from cluster.node import applied_log
 from cluster.node.core import Applied as AppliedByNode
+from cluster.node.leader_requests import Proposed
 from cluster.node.log_commands import (
     Command,
     Configure,
@@ -34,7 +35,6 @@ from cluster.node.log_commands import (
     Release,
     Result,
 )
-from cluster.node.request_handler import Proposed
 from fencepost.exits import UserError
 
 APPLIED = "applied.jsonl"

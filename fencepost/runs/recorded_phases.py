@@ -37,9 +37,9 @@ from nemesis.faults.client_processes import ClientClocks, ClientKills
 from nemesis.faults.clients import ClientPauses
 from nemesis.faults.clocks import ClockBound
 from nemesis.faults.lost_replies import LostReplies
-from nemesis.named_events import Signals
 from nemesis.nemesis import Nemesis
 from nemesis.spec import FaultSpec
+from nemesis.step_signals import Signals
 from workloads import kinds, script_thread_mapping
 from workloads.interpreter import HarnessError, Interpreter
 from workloads.scripted_steps import SIGNAL

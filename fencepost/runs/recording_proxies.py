@@ -12,7 +12,7 @@ from nemesis import kinds
 from nemesis.faults.clients import ClientControl, client_name
 from nemesis.faults.requests import ClientDisconnects, MessageFaults
 from nemesis.injector import FaultInjector
-from nemesis.named_events import Signals
+from nemesis.step_signals import Signals
 
 #: Faults that make libraries retry, which only the recorded traffic shows.
 _CAUSE_RETRIES = {kinds.PAUSE, kinds.LOSE_REPLY}

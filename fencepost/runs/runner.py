@@ -45,9 +45,9 @@ from fencepost.runs.event_loop_stalls import StallDetector
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.outcome import Outcome
-from fencepost.runs.provenance import Provenance, differences
+from fencepost.runs.tested_code import Provenance, differences
 from fencepost.runs.versions import versions
-from fencepost.scenario import Scenario, adapters, deployments, hosts_file, shipped
+from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped
 from fencepost.store import layout
 from nemesis.spec import FaultSpec
 
@@ -270,7 +270,7 @@ def _prepare_place(scenario: Scenario, console: Console, accept_new_host_keys: b
             hosts_file.for_scenario(scenario),
             accept_new_host_keys=accept_new_host_keys,
             system=systems.create(scenario.system, scenario.mutant, scenario.server_version),
-            deployment=deployments.for_scenario(scenario),
+            deployment=container_fields.for_scenario(scenario),
         )
     except (PlaceError, venvs.InstallError) as problem:
         logger.error("the place could not be prepared: %s", problem)

@@ -23,7 +23,7 @@ from fencepost.runs.time_budgets import (
     start_budget_s,
     stop_budget_s,
 )
-from fencepost.scenario import Scenario, credentials, deployments, fault_plan, hosts_file
+from fencepost.scenario import Scenario, container_fields, credentials, fault_plan, hosts_file
 from fencepost.scenario.model import addresses
 from nemesis.kinds import LOSE_REPLY
 
@@ -51,7 +51,7 @@ class Service:
             scenario.seed,
             hosts_file.for_scenario(scenario),
             servers=servers,
-            deployment=deployments.for_scenario(scenario),
+            deployment=container_fields.for_scenario(scenario),
             network=scenario.network,
             outside=addresses(scenario.outside),
         )

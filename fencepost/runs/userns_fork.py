@@ -17,7 +17,7 @@ from multiprocessing.connection import Connection
 from typing import Any, NoReturn, TypeVar
 
 from cluster.errors import PlaceError
-from cluster.places.networks import namespaces, privileges
+from cluster.places.networks import namespace_syscalls, privileges
 from cluster.places.networks.selection import PROXIES
 from fencepost.runs.interrupts import SIGNALS
 from fencepost.scenario import Scenario
@@ -86,7 +86,7 @@ def _work(pipe: Connection, work: Callable[[], Any], caller: int) -> NoReturn:
             logger.warning(
                 "no privileges to create network namespaces: %s", problem
             )  # the run reports its fallback network
-        namespaces.die_with_parent(caller)
+        namespace_syscalls.die_with_parent(caller)
         result: tuple[Any, BaseException | None]
         try:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)

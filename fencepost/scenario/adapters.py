@@ -32,7 +32,7 @@ from cluster.systems.base import promises_of
 from cluster.venvs import interpreters
 from cluster.venvs.wheels import is_distribution
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import program_adapter_file, replay_sources
+from fencepost.scenario import program_adapter_file, replay_code_lookup
 from fencepost.scenario.model import Scenario
 
 #: The directory of the shipped adapters.
@@ -129,7 +129,7 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
     if (
         scenario.python is None
         and earlier is not None
-        and (used := earlier.section(replay_sources.LIBRARY).get("python"))
+        and (used := earlier.section(replay_code_lookup.LIBRARY).get("python"))
     ):
         minor = str(used).rpartition(".")[0]
         allowed = None if python is None else interpreters.specifier(python)
@@ -138,14 +138,14 @@ def environment(scenario: Scenario, say: Callable[[str], object]) -> venvs.Envir
             python = minor if allowed is None or available in allowed else python
     replacement = substitute(scenario)
     wanted = found.packages if replacement and found.packages and scenario.version == INSTALLED else packages(scenario)
-    pins = () if earlier is None else replay_sources.pins(earlier)
+    pins = () if earlier is None else replay_code_lookup.pins(earlier)
     return venvs.build(wanted, say, python=python, pins=pins, substitute=replacement)
 
 
 def replayed_directory(scenario: Scenario) -> RunFolder | None:
     """Return the run or finding directory that the scenario was read from, or None for an ordinary scenario file."""
     run = None if scenario.path is None else RunFolder(scenario.path.parent)
-    return run if run is not None and run.section(replay_sources.SYSTEM) else None
+    return run if run is not None and run.section(replay_code_lookup.SYSTEM) else None
 
 
 def substitute(scenario: Scenario) -> str | None:
@@ -158,7 +158,7 @@ def substitute(scenario: Scenario) -> str | None:
         project = any((path / name).is_file() for name in ("pyproject.toml", "setup.py"))
         return scenario.subject if project or is_distribution(path) else None
     earlier = replayed_directory(scenario)
-    stored = earlier and earlier.section(replay_sources.LIBRARY).get("substitute")
+    stored = earlier and earlier.section(replay_code_lookup.LIBRARY).get("substitute")
     return with_absolute_path(stored, earlier.path) if earlier and isinstance(stored, str) else None
 
 
@@ -170,7 +170,7 @@ def uses_stored_code(scenario: Scenario) -> bool:
     found = for_scenario(scenario)
     if found is None or scenario.subject is not None:
         return False
-    return substitute(scenario) is not None or replay_sources.run_containing(found.root) is not None
+    return substitute(scenario) is not None or replay_code_lookup.run_containing(found.root) is not None
 
 
 def packages(scenario: Scenario) -> tuple[str, ...]:
@@ -182,13 +182,13 @@ def packages(scenario: Scenario) -> tuple[str, ...]:
 def find(name: str, scenario: Path | None) -> Adapter:
     """Look for an adapter beside the scenario, in the current directory and among the shipped ones.
 
-    `fencepost.scenario.replay_sources` has the rules for a scenario in a run directory. Raises UnknownNameError.
+    `fencepost.scenario.replay_code_lookup` has the rules for a scenario in a run directory. Raises UnknownNameError.
     """
     folders = [Path.cwd(), SHIPPED]
     if scenario is not None:
         run = RunFolder(scenario.parent)
-        recorded = run.section(replay_sources.LIBRARY)
-        earlier = [run.path, *replay_sources.source_folders(run, replay_sources.LIBRARY)]
+        recorded = run.section(replay_code_lookup.LIBRARY)
+        earlier = [run.path, *replay_code_lookup.source_folders(run, replay_code_lookup.LIBRARY)]
         if recorded.get("name") == name and "adapter" in recorded:
             for folder in [SHIPPED, *earlier] if recorded.get("shipped") else earlier:
                 with contextlib.suppress(UnknownNameError):  # an unrelated file can have the same name
@@ -224,9 +224,9 @@ def moved(scenario: Scenario, target: Path) -> Scenario:
 
 def _with_stored_wheels(found: Adapter) -> Adapter:
     """Point a stored adapter's local packages at the wheels that were stored with it."""
-    if (run := replay_sources.run_containing(found.root)) is None:
+    if (run := replay_code_lookup.run_containing(found.root)) is None:
         return found
-    wheels = iter(run.section(replay_sources.LIBRARY).get("wheels") or ())
+    wheels = iter(run.section(replay_code_lookup.LIBRARY).get("wheels") or ())
     stored = (
         with_absolute_path(next(wheels, None) or one, run.path) if is_folder(one) else one for one in found.packages
     )

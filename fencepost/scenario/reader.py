@@ -19,7 +19,15 @@ from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.plurals import counted
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import adapters, credentials, deployments, hosts_file, lock_test, replay_sources, value_parsers
+from fencepost.scenario import (
+    adapters,
+    container_fields,
+    credentials,
+    hosts_file,
+    lock_test,
+    replay_code_lookup,
+    value_parsers,
+)
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
     OVERTAKING_NS,
@@ -32,7 +40,7 @@ from fencepost.scenario.model import (
     Scenario,
 )
 from fencepost.scenario.nemesis import read_nemesis
-from fencepost.scenario.time_limit import with_time_limit
+from fencepost.scenario.truncation import with_time_limit
 from fencepost.scenario.validation import rule_violations
 from fencepost.scenario.value_parsers import COUNT_MAX, SEED_MAX
 from fencepost.scenario.workload import LIBRARY_PLACEHOLDER, PLACEHOLDER, WORKLOAD_FIELDS, read_workload
@@ -124,10 +132,12 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     scenario, document = _read(path)
     if registry.is_own(scenario.system) or registry.is_own(scenario.place):
         registry.extend_import_path(
-            path.parent, Path.cwd(), *replay_sources.source_folders(RunFolder(path.parent), replay_sources.SYSTEM)
+            path.parent,
+            Path.cwd(),
+            *replay_code_lookup.source_folders(RunFolder(path.parent), replay_code_lookup.SYSTEM),
         )
         adapters.add_system_folder(scenario.library, path)
-    scenario = _with_node_count(deployments.with_node_services(scenario, document))
+    scenario = _with_node_count(container_fields.with_node_services(scenario, document))
     _validate(scenario, document, with_hosts=with_hosts)
     return replace(scenario, path=_without_links(path))
 
@@ -282,7 +292,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
             "workload", lambda item: read_workload(item, usual), usual, f"the fields {', '.join(WORKLOAD_FIELDS)}"
         )
     )
-    deployment = deployments.read(fields, path.parent)
+    deployment = container_fields.read(fields, path.parent)
     anywhere = "docker" if deployment else "existing" if "servers" in fields else "local"
     assumptions = fields.get("assumptions", _assumptions, _Assumptions())
     versions = fields.get("version", _versions, _Versions())

@@ -19,10 +19,10 @@ from cluster.places.simulation_options import DEFAULT_OPTIONS
 from cluster.plurals import counted
 from cluster.quantities import NS_PER_MS, format_duration, plain
 from cluster.registry import UnknownNameError
-from cluster.systems import versions
+from cluster.systems import version_selection
 from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from fencepost.scenario import adapters, credentials, dependency_validation, deployments, fault_plan, step_validation
+from fencepost.scenario import adapters, container_fields, credentials, fault_plan, step_validation, trigger_validation
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.yaml_document import choice
 from nemesis.kinds import LOSE_REPLY, WIRE_FAULTS
@@ -58,7 +58,7 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
     yield from _faults(scenario)
     yield from _client_links(scenario)
     yield from _credentials(scenario)
-    for problem in dependency_validation.problems(scenario):
+    for problem in trigger_validation.problems(scenario):
         yield RuleViolation(problem.field, problem.found, problem.remedy, ("workload.steps", "nemesis"))
     yield from _coverage(scenario)
     yield from _expectation(scenario)
@@ -77,7 +77,7 @@ def _names(scenario: Scenario) -> Iterator[RuleViolation]:
             remedy = "modules of different names in the scenarios of one suite"
             yield RuleViolation("system", f"{hidden}, while another module of that name is loaded", remedy)
         yield from _servers(scenario, system)
-        yield from (RuleViolation(*problem) for problem in deployments.problems(scenario, system))
+        yield from (RuleViolation(*problem) for problem in container_fields.problems(scenario, system))
         yield from _version(scenario, system)
         try:
             Promises.of(promises_of(system) or {})
@@ -147,7 +147,7 @@ def _version(scenario: Scenario, system: System) -> Iterator[RuleViolation]:
         yield RuleViolation(
             "version.server", f"this field for {scenario.system}, which has only one version", remedy, ("system",)
         )
-    elif (form := versions.expected_form(scenario.place, wanted)) is not None:
+    elif (form := version_selection.expected_form(scenario.place, wanted)) is not None:
         yield RuleViolation("version.server", f"{wanted} at the place {scenario.place}", form, ("place",))
 
 

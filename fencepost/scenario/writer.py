@@ -17,7 +17,7 @@ from cluster.quantities import (
     format_step,
 )
 from cluster.trigger_spec import Trigger
-from fencepost.scenario import deployments, lock_test
+from fencepost.scenario import container_fields, lock_test
 from fencepost.scenario.model import OVERTAKING_NS, PROGRESS_NS, RECOVER_ALL, SETTLE_NOTHING, Expectation, Scenario
 from nemesis.kinds import Form, parameters
 from nemesis.spec import FaultSpec
@@ -43,7 +43,7 @@ def dump(scenario: Scenario) -> str:
     plain["place"] = scenario.place
     if scenario.servers:
         plain["servers"] = list(scenario.servers)
-    plain |= deployments.to_dict(scenario)
+    plain |= container_fields.to_dict(scenario)
     if scenario.hosts is not None:
         plain["hosts"] = scenario.hosts
     if scenario.network is not None:

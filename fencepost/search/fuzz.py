@@ -1,8 +1,8 @@
 """Fuzzes scenarios in the simulation: one run per seed, in parallel.
 
-Any `concurrent.futures.Executor` can run the jobs (`fencepost.executors`). A run lost with its worker is repeated, and
-no run is counted twice. Some seeds run twice to verify that the simulation is deterministic; a mismatch is a harness
-failure.
+Any `concurrent.futures.Executor` can run the jobs (`fencepost.worker_pools`). A run lost with its worker is repeated,
+and no run is counted twice. Some seeds run twice to verify that the simulation is deterministic; a mismatch is a
+harness failure.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ import msgspec
 
 from checker.verdict import COVERAGE, Results, Verdict
 from cluster.plurals import counted
-from fencepost.executors import WorkerCrashError, abandon
 from fencepost.exits import Exit
 from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario import Scenario
 from fencepost.search.coverage_gaps import Gaps, RunGaps
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import mutate, variant
+from fencepost.worker_pools import WorkerCrashError, abandon
 
 #: One seed in this many is run twice and compared.
 DETERMINISM_CHECK_EVERY = 50

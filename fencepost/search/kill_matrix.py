@@ -23,13 +23,13 @@ from typing import Any
 
 from cluster.mutants import MUTANTS
 from cluster.plurals import counted
-from fencepost.executors import Engine, abandon
 from fencepost.job_dispatch import Dispatcher
 from fencepost.scenario import Scenario, load
-from fencepost.search import model_checking, scenario_schedule
+from fencepost.search import fuzz_scheduler, model_checking
 from fencepost.search.fuzz import Job, JobResult, run_job
 from fencepost.search.shrink_real_nodes import repeats_for
 from fencepost.search.variants import SHORT_FROM
+from fencepost.worker_pools import Engine, abandon
 
 #: The names of the scenarios aimed at each mutant's bug.
 TARGETED_SCENARIOS: Mapping[str, tuple[str, ...]] = MappingProxyType(
@@ -142,7 +142,7 @@ def scenarios_for(mutant: str) -> list[Scenario]:
     folder = Path(str(resources.files("workloads"))) / "scenarios"
     if mutant in TARGETED_SCENARIOS:
         return [load(folder / f"{name}.yaml") for name in TARGETED_SCENARIOS[mutant]]
-    return scenario_schedule.shipped()
+    return fuzz_scheduler.shipped()
 
 
 def first_seed(mutant: str, number: int) -> int:

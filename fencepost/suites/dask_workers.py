@@ -24,7 +24,6 @@ from rich.console import Console
 
 from fencepost import run_or_test
 from fencepost.atomic_files import write_json
-from fencepost.executors import Engine, EngineError
 from fencepost.job_dispatch import Dispatcher
 from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Status
@@ -35,6 +34,7 @@ from fencepost.store import layout
 from fencepost.suites.entries import run_entry
 from fencepost.suites.planning import Job, Plan
 from fencepost.terminal_escaping import quoted
+from fencepost.worker_pools import Engine, EngineError
 
 #: A run's entry and the files of its directory.
 RunResult = tuple[Entry, Mapping[str, bytes]]

@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from fencepost.watching.calls import Call
-from fencepost.watching.proxy import unwrapped
+from fencepost.watching.object_proxy import unwrapped
 
 Arguments = tuple[Any, ...]
 

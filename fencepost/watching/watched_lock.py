@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 from fencepost.watching import recorder as recording
 from fencepost.watching.calls import ACQUIRE, OTHER, RELEASE, RENEW, RESUME, SUSPEND, WAIT, Call, attempt
 from fencepost.watching.interrupt_safety import Arguments, guarded_exit, recorded
-from fencepost.watching.proxy import proxy, unwrapped
+from fencepost.watching.object_proxy import proxy, unwrapped
 
 Lock = TypeVar("Lock")
 Granted = Callable[[Any], object]

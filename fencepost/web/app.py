@@ -32,8 +32,8 @@ from fencepost.store.index import Run
 from fencepost.suites import comparison, journal
 from fencepost.terminal_escaping import quoted
 from fencepost.web.live import Progress, progress
+from fencepost.web.recovery_trends import recoveries
 from fencepost.web.runs import Runs
-from fencepost.web.trends import recoveries
 
 #: Runs on a page, and suite runs in a finding's chart.
 RUNS_MAX = 200

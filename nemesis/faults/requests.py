@@ -10,8 +10,8 @@ from cluster.wire.proxy import HeldMessage, Trap, WireProxy
 from nemesis.faults.clients import ClientControl, ClientFaults, client_number
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLIENT_DISCONNECT, DROP_REPLY, DROPS, HOLD_REPLY
-from nemesis.named_events import Signals
 from nemesis.schedule import PlannedFault
+from nemesis.step_signals import Signals
 
 #: A fault without a `step` waits this long for its message, or for its own duration if that is longer.
 MESSAGE_BUDGET_S = 5.0

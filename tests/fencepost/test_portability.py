@@ -6,8 +6,8 @@ import sys
 
 import pytest
 
-from cluster.libraries.launcher import ForkedProcess, Launcher
-from cluster.places.networks.host_process import HostProcess
+from cluster.libraries.fork_launcher import ForkedProcess, Launcher
+from cluster.places.networks.async_process import HostProcess
 from tests.fencepost.started import ROOT
 
 CALM = """

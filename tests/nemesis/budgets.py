@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.places.processes import vdso
+from cluster.places.processes import vdso_clock
 from fencepost.runs import time_budgets
 from nemesis import nemesis, targets, triggers
 from nemesis.faults import (
@@ -31,7 +31,7 @@ EVIDENCE_S = PATIENCE_S / 3
 
 def lengthen(put: Callable[[object, str, object], None] = setattr) -> None:
     for owner, name, value in (
-        (vdso, "STOP_BUDGET_S", ANSWER_S),
+        (vdso_clock, "STOP_BUDGET_S", ANSWER_S),
         (time_budgets, "START_BUDGET_S", PATIENCE_S),
         (time_budgets, "READY_BUDGET_S", PATIENCE_S),
         (nemesis, "STEP_BUDGET_S", PATIENCE_S),

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.places.base import Capability
-from cluster.places.processes import vdso
+from cluster.places.processes import vdso_clock
 from cluster.systems.lockd import Lockd
 from nemesis.faults.clocks import ClockBound
 from nemesis.spec import FaultSpec
@@ -45,7 +45,7 @@ async def test_faults_of_clocks(tmp_path: Path) -> None:
         (fault("clock", "all", rate=1.5), r"n1 at rate 1\.[45]\d*, n2 at rate 1\.[45]\d*, n3 at rate 1\.[45]"),
         (fault("clock", "one", strobe=500 * MS), r"the lease clock moved.*\+0\.[45]"),
     ]
-    if vdso.supported():
+    if vdso_clock.supported():
         specs.append((fault("clock", "one", clock="wall", jump=-3600 * S), r"the wall clock moved.*-3(600\.0|599\.9)"))
     async with under_load(tmp_path, Capability.TURN_LEASE_CLOCKS) as arena:
         await one_after_the_other(arena, specs)
@@ -89,12 +89,12 @@ async def test_only_the_clock_of_leases_excuses_and_one_that_is_turned_is_left_a
             fault("clock", ("n1",), lasts=1500, jump=60 * S),
             fault("clock", ("n1", "n2"), at=400, lasts=600, rate=2.0),
         ]
-        if vdso.supported():
+        if vdso_clock.supported():
             specs.append(fault("clock", ("n1",), at=900, lasts=600, clock="wall", jump=60 * S))
         await arena.nemesis(specs, clock_bound=ClockBound(0.01, 1000 * MS)).run()
         assert arena.event("f1", "injected")["breaks"] == ["clock_error"]
         assert arena.event("f2", "injected")["targets"] == ["n2"], "another fault has n1's"
-        if vdso.supported():
+        if vdso_clock.supported():
             assert "breaks" not in arena.event("f3", "injected")
     finally:
         await arena.place.close()

@@ -19,7 +19,7 @@ from queue import SimpleQueue
 from typing import Any, Iterator, NoReturn
 
 from .adapter_forms import NeedsEventLoopError
-from .calls import UNABLE, Client, Message, is_asynchronous
+from .call_dispatch import UNABLE, Client, Message, is_asynchronous
 
 
 def send(channel: socket.socket, message: Message) -> None:

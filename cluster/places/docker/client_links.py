@@ -15,14 +15,14 @@ import psutil
 from cluster.errors import PlaceError
 from cluster.node.address import is_loopback
 from cluster.places.base import Link, LinkCounts, PortCut, Shaping
-from cluster.places.links import Links
+from cluster.places.link_interface import Links
 from cluster.places.networks.proxied import ProxyLinks, connections
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import MAIN_PORT, Address
 
 
 class ClientLinks:
-    """A `cluster.places.links.Links` that proxies the links of clients and delegates the others to `between_nodes`.
+    """A `Links` that proxies the links of clients and delegates the others to `between_nodes`.
 
     `targets` maps port names, including MAIN_PORT, to the addresses at which this machine reaches the nodes.
     """

@@ -21,8 +21,8 @@ from docker.types import IPAMConfig, IPAMPool
 
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
-from cluster.places.agents.agent import AGENT_PORT, PORT_VARIABLE, SECRET_VARIABLE
 from cluster.places.agents.agent_client import Agents
+from cluster.places.agents.network_agent import AGENT_PORT, PORT_VARIABLE, SECRET_VARIABLE
 from cluster.places.base import LOOPBACK
 from cluster.places.docker.container_settings import Containers, describe_state
 from cluster.places.docker.engine import AGENT_ROLE
@@ -112,7 +112,7 @@ async def lay_out(
             **containers.common(node, AGENT_ROLE),
             **endpoint.options,
             **attachment,
-            command=["python3", "-m", "cluster.places.agents.agent", *agent_arguments],
+            command=["python3", "-m", "cluster.places.agents.network_agent", *agent_arguments],
             environment={SECRET_VARIABLE: agents.secret, PORT_VARIABLE: str(endpoint.port)},
             cap_add=["NET_ADMIN", "NET_RAW"],  # iptables-legacy talks to the kernel through a raw socket
             mem_limit=AGENT_MEMORY,

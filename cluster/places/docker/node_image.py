@@ -16,7 +16,7 @@ from cluster.container_spec import split_reference
 from cluster.errors import PlaceError
 from cluster.places.docker import image_build
 from cluster.places.docker.engine import error_text, explained, has_image
-from cluster.systems import versions
+from cluster.systems import version_selection
 from cluster.systems.base import System, image, packages
 from cluster.systems.server import Server
 
@@ -24,7 +24,7 @@ from cluster.systems.server import Server
 def _wanted(system: System) -> tuple[str | None, str]:
     """Return the custom image that the scenario or the system names (or None), and the Debian release for packages."""
     version = (system.wanted if isinstance(system, Server) else None) or image_build.DEBIAN
-    if re.fullmatch(versions.NUMBER, version):
+    if re.fullmatch(version_selection.NUMBER, version):
         return None, image_build.DEBIAN
     return (version, image_build.DEBIAN) if ":" in version else (image(system), version)
 
@@ -35,7 +35,7 @@ def ensure(client: docker.DockerClient, system: System, say: Callable[[str], obj
     if named is not None:
         pull_if_missing(client, named, say)
         return named
-    versions.take_for_container(system, say)
+    version_selection.take_for_container(system, say)
     if (needed := packages(system)) and not _all_from_conda(system):
         return image_build.from_packages_only(client, say, needed, release)
     return image_build.ensure(client, say)
@@ -77,7 +77,10 @@ def version(client: docker.DockerClient, system: System) -> str | None:
     named, release = _wanted(system)
     if named is not None:
         return f"{system.name} of the image {named}"
-    if isinstance(system, Server) and (environment := versions.take_for_container(system, _nothing)) is not None:
+    if (
+        isinstance(system, Server)
+        and (environment := version_selection.take_for_container(system, _nothing)) is not None
+    ):
         return f"{system.conda_packages[0]} {environment.versions[system.conda_packages[0]]}"
     if not (needed := packages(system)):
         return None

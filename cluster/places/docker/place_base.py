@@ -1,7 +1,7 @@
 """What every run in Docker has: a network of its own, an agent beside each node, and clean-up.
 
-Each node has two containers. The agent's (`cluster.places.agents.agent`) owns the network namespace: addresses, packet
-filter and link proxies. The node's container joins that namespace. As a result,
+Each node has two containers. The agent's (`cluster.places.agents.network_agent`) owns the network namespace: addresses,
+packet filter and link proxies. The node's container joins that namespace. As a result,
 
 - a restarted node keeps its address and its partitions, with no moment in which it could talk unfiltered;
 - a paused node's links can still be cut and probed;
@@ -44,8 +44,8 @@ from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.engine import Engine
 from cluster.places.docker.networks import Networks
 from cluster.places.docker.node_base import ContainerNode
-from cluster.places.links import LinkDelegation, Links
-from cluster.places.processes import vdso
+from cluster.places.link_interface import LinkDelegation, Links
+from cluster.places.processes import vdso_clock
 from cluster.places.processes.reaper import Reaper
 from cluster.systems.base import MAIN_PORT, Address, System
 
@@ -73,7 +73,7 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
             Capability.HOST_CLIENTS,
             Capability.SHAPE_LINKS,
             Capability.LOSE_PACKETS,
-            *([Capability.TURN_WALL_CLOCKS] if vdso.supported() else []),
+            *([Capability.TURN_WALL_CLOCKS] if vdso_clock.supported() else []),
         }
     )
     _networks: Networks

@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any, ParamSpec, Protocol, TypeVar
 
 from cluster.places.base import Link, Process
-from cluster.places.links import Links
-from cluster.places.networks.host_process import PipedProcess
+from cluster.places.link_interface import Links
+from cluster.places.networks.async_process import PipedProcess
 from cluster.systems.base import MAIN_PORT, Address, Port
 
 T = TypeVar("T")

@@ -18,7 +18,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from cluster.errors import PlaceError
-from cluster.places.agents.agent import AgentError, run_steps
+from cluster.places.agents.network_agent import AgentError, run_steps
 from cluster.places.agents.packet_filter import PROBE_PORTS, Step
 from cluster.places.base import Link, LinkCounts, Shaping
 from cluster.places.networks.virtual_hosts import Hosts, port_of

@@ -13,7 +13,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from cluster.places.networks import namespaces
+from cluster.places.networks import namespace_syscalls
 
 #: CAP_NET_ADMIN, CAP_NET_RAW and CAP_SYS_ADMIN.
 _NEEDED = 1 << 12 | 1 << 13 | 1 << 21
@@ -98,5 +98,5 @@ def _explained(complaint: str) -> str:
 
 def take() -> None:
     """Gain the privileges by entering a user namespace. The process must be single-threaded. Raises OSError."""
-    namespaces.unshare_user_namespace()
+    namespace_syscalls.unshare_user_namespace()
     os.environ["PATH"] = _path()

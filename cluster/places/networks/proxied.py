@@ -18,7 +18,7 @@ import psutil
 
 from cluster.errors import PlaceError
 from cluster.places.base import LOOPBACK, Capability, Link, LinkCounts, PortCut, Process, Shaping
-from cluster.places.networks.host_process import PipedProcess, start_piped_process
+from cluster.places.networks.async_process import PipedProcess, start_piped_process
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
 from cluster.places.proxies.port_links import PortLinks
 from cluster.systems.base import MAIN_PORT, Address, Port
@@ -159,7 +159,7 @@ def connections(process: psutil.Process | None) -> set[tuple[Any, Any]]:
 
 
 class ProxyLinks:
-    """Cuts and shapes links through loopback proxies; see `cluster.places.links.Links`."""
+    """Cuts and shapes links through loopback proxies; see `cluster.places.link_interface.Links`."""
 
     def __init__(self, proxies: PortLinks) -> None:
         self._proxies = proxies

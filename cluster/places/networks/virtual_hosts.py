@@ -33,9 +33,9 @@ from types import MappingProxyType
 from typing import Any, ParamSpec, TypeVar
 
 from cluster.concurrency import all_of
-from cluster.places.networks import namespaces
-from cluster.places.networks.host_process import HostProcess, PipedProcess
-from cluster.places.networks.namespaces import Kind
+from cluster.places.networks import namespace_syscalls
+from cluster.places.networks.async_process import HostProcess, PipedProcess
+from cluster.places.networks.namespace_syscalls import Kind
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -103,7 +103,7 @@ class Host:
         return process
 
     def _popen_privileged(self, argv: Sequence[str], **options: Any) -> subprocess.Popen[bytes]:
-        with namespaces.mount_capabilities():
+        with namespace_syscalls.mount_capabilities():
             return self._popen(argv, **options)
 
     def _reap(self) -> None:
@@ -112,10 +112,10 @@ class Host:
             process.wait(END_BUDGET_S)
 
     def _enter_namespaces(self, processes: int) -> None:
-        namespaces.leave(Kind.FILES | Kind.MOUNTS | Kind.NAME | Kind.NETWORK)
+        namespace_syscalls.leave(Kind.FILES | Kind.MOUNTS | Kind.NAME | Kind.NETWORK)
         socket.sethostname(self.name)
-        namespaces.enter(processes, Kind.PROCESSES)
-        self._network = namespaces.network()
+        namespace_syscalls.enter(processes, Kind.PROCESSES)
+        self._network = namespace_syscalls.network()
 
     def _configure(self, folder: Path) -> None:
         temporary = folder.resolve() / "tmp"
@@ -137,7 +137,7 @@ class Host:
         done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, timeout=TOOL_BUDGET_S, check=False)
         if done.returncode != 0:
             raise HostError(f"cannot create host {self.name}: {done.stderr.strip()}")
-        namespaces.clear_ambient_capabilities()
+        namespace_syscalls.clear_ambient_capabilities()
 
     def _close(self) -> None:
         if self._network >= 0:
@@ -172,9 +172,9 @@ class Hosts(Mapping[str, Host]):
     async def open(self, homes: Mapping[str, Path]) -> None:
         """Create the network and the hosts, and move this thread into the network."""
         try:
-            self._home = namespaces.network()
+            self._home = namespace_syscalls.network()
             self._start_init()
-            namespaces.leave(Kind.NETWORK)
+            namespace_syscalls.leave(Kind.NETWORK)
             setup = ["link set lo up", "link add hosts type bridge", "link set hosts up"]
             await _run(["ip", "-batch", "-"], "\n".join([*setup, f"addr add {GATEWAY}/{PREFIX} dev hosts", ""]))
             await self.add(homes)
@@ -240,7 +240,7 @@ class Hosts(Mapping[str, Host]):
             home, self._home = self._home, -1
             # Only root may re-enter the machine's namespace. Other users fork for each run (see `privileges`).
             with contextlib.suppress(PermissionError):
-                namespaces.enter(home, Kind.NETWORK)
+                namespace_syscalls.enter(home, Kind.NETWORK)
             os.close(home)
 
     def _end(self, first: subprocess.Popen[bytes]) -> None:

@@ -79,7 +79,7 @@ def _environment(path: Path) -> dict[str, str]:
 class FaketimeClock:
     """One node's wall clock under libfaketime, initially correct.
 
-    `shift` and `restore` work as in `cluster.places.processes.vdso.VdsoClock`, but they raise
+    `shift` and `restore` work as in `cluster.places.processes.vdso_clock.VdsoClock`, but they raise
     PlaceError.
     """
 

@@ -22,8 +22,8 @@ from typing import TypeVar
 from cluster.concurrency import uncancellable
 from cluster.errors import PlaceError
 from cluster.places.base import ClockOffset
-from cluster.places.processes import vdso
-from cluster.places.processes.vdso import Skew, VdsoClock, VdsoError
+from cluster.places.processes import vdso_clock
+from cluster.places.processes.vdso_clock import Skew, VdsoClock, VdsoError
 
 T = TypeVar("T")
 
@@ -83,7 +83,7 @@ def _unless_exited(pid: int, work: Callable[[VdsoClock], object]) -> None:
         try:
             work(VdsoClock(pid, adopt=True))
         except VdsoError:
-            if last_attempt and not vdso.exited(pid):
+            if last_attempt and not vdso_clock.exited(pid):
                 raise
         else:
             return

@@ -17,11 +17,11 @@ from typing import Any
 from cluster.faulty.control import FORGETFUL, DiskMode
 from cluster.node.core import Applied, Core
 from cluster.node.follower_progress import DEFAULT_SIZES, Sizes
+from cluster.node.leader_requests import Proposed
 from cluster.node.members import Members
 from cluster.node.messages import Batch
 from cluster.node.protocol import LockRequest, Ping, Pong, StatusReply, StatusRequest
 from cluster.node.raft import Role, Timing
-from cluster.node.request_handler import Proposed
 from cluster.node.storage import LOG_NAME, DamageError, Storage, StorageError
 from cluster.places.base import Clock, ClockSetting, DiskReport, Limits, ProcessState, Usage
 from cluster.places.sim.clocks import START_MAX_NS, SimClock

@@ -17,8 +17,8 @@ from pathlib import Path
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.node.core import Applied, Core
+from cluster.node.leader_requests import Proposed
 from cluster.node.members import Members
-from cluster.node.request_handler import Proposed
 from cluster.node.snapshots import SNAPSHOT_EVERY
 from cluster.node.storage import Storage
 from cluster.places.base import (

@@ -1,4 +1,4 @@
-"""The host agent, which extends `cluster.places.agents.agent` to run the node as its child process.
+"""The host agent, which extends `cluster.places.agents.network_agent` to run the node as its child process.
 
 Run as `python -m cluster.places.ssh.agent`, as root if the run filters packets or skews wall clocks. It reads one line
 of JSON from stdin (see `agent_config`), daemonizes, and prints {"ok": port} or {"error": ...}. It listens only on
@@ -37,11 +37,11 @@ from typing import Any
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
 from cluster.places import fuse_mount
-from cluster.places.agents.agent import Agent, AgentError, run_steps
+from cluster.places.agents.network_agent import Agent, AgentError, run_steps
 from cluster.places.agents.packet_filter import filters
 from cluster.places.base import LOOPBACK, Clock, ClockSetting, Limits
 from cluster.places.fuse_mount import Mount
-from cluster.places.host_script import RUN_VARIABLE
+from cluster.places.host_maintenance_script import RUN_VARIABLE
 from cluster.places.processes import data_folder
 from cluster.places.processes.control_files import CLOCK_NAME, DISK_NAME, ControlFiles
 from cluster.places.processes.node_log import NodeLog

@@ -11,7 +11,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from cluster.errors import PlaceError
-from cluster.places import host_script
+from cluster.places import host_maintenance_script
 from cluster.places.ssh.agent_config import AgentConfig
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_config import PYTHON_MIN, Host
@@ -26,7 +26,7 @@ AGENT_BUDGET_S = 30.0
 END_BUDGET_S = 30.0
 PACK_BUDGET_S = 60.0
 
-_SCRIPT = Path(host_script.__file__)
+_SCRIPT = Path(host_maintenance_script.__file__)
 
 #: Runs the length-prefixed script from stdin and leaves the rest as its input. Some shells reject an argument as long
 #: as the script.
@@ -104,12 +104,12 @@ class RemoteHost:
 
     def start_agent(self, config: AgentConfig, modules: str, *, root: bool) -> int:
         """Start the agent with PYTHONPATH `modules`. Return its loopback port."""
-        variables = [f"PYTHONPATH={modules}", f"{host_script.RUN_VARIABLE}={config.run}"]
+        variables = [f"PYTHONPATH={modules}", f"{host_maintenance_script.RUN_VARIABLE}={config.run}"]
         command = ["env", *variables, self.host.python, "-P", "-m", "cluster.places.ssh.agent"]
         system = self._systemd == "system"
         if self._systemd:
             user = [] if root or not self.sudo else [f"--uid={config.user}"]
-            command = [*host_script.unit_command(config.run, self._systemd), *user, *command]
+            command = [*host_maintenance_script.unit_command(config.run, self._systemd), *user, *command]
         output = self.connection.output(
             command,
             stdin=json.dumps(asdict(config)).encode() + b"\n",
@@ -124,7 +124,7 @@ class RemoteHost:
     # ---- clean-up, which works on partial runs and on runs of any version
 
     def runs(self, folder: str) -> list[dict[str, Any]]:
-        """Return the runs with leftovers on the host, as `host_script` lists them."""
+        """Return the runs with leftovers on the host, as `host_maintenance_script` lists them."""
         found: list[dict[str, Any]] = json.loads(self._script("list", folder))
         return found
 

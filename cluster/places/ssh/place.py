@@ -1,8 +1,8 @@
 """The place `ssh`: one host per node, each with an agent that runs the node.
 
-The agent extends the one in Docker (`cluster.places.agents.agent`). It listens on the host's loopback and is reached
-over SSH. Nodes connect to each other directly, and so do clients if the network allows it. Otherwise clients are
-tunnelled over SSH and cannot be partitioned.
+The agent extends the one in Docker (`cluster.places.agents.network_agent`). It listens on the host's loopback and is
+reached over SSH. Nodes connect to each other directly, and so do clients if the network allows it. Otherwise clients
+are tunnelled over SSH and cannot be partitioned.
 
 To partition clients, a host's packet filter blocks this machine from the node's port, but never from sshd. In such a
 run, `SshPlace.address` returns an SSH tunnel, so that the harness can still reach the node.
@@ -27,7 +27,7 @@ from typing import Any, ParamSpec, TypeVar
 from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.faulty.control import DiskMode
-from cluster.image import wheel
+from cluster.image import ssh_wheel
 from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import FILTERS, PROBE_PORTS, probe_ports
 from cluster.places.base import (
@@ -43,7 +43,7 @@ from cluster.places.base import (
     mounts_disks,
     usable,
 )
-from cluster.places.links import LinkDelegation
+from cluster.places.link_interface import LinkDelegation
 from cluster.places.ownership_markers import Harness
 from cluster.places.processes import control_files, data_folder
 from cluster.places.ssh import cleanup_records, preflight
@@ -172,7 +172,7 @@ class SshPlace(LinkDelegation):
         # Record the run before creating anything on a host.
         await self._call(cleanup_records.keep, self._resources)
         self._kept = True
-        wheels = {node.look.target: await self._call(wheel.cached, node.look.target) for node in made}
+        wheels = {node.look.target: await self._call(ssh_wheel.cached, node.look.target) for node in made}
         ports = await all_of(self._call(self._upload, node, wheels[node.look.target]) for node in made)
         for node, port in zip(made, ports, strict=True):
             way = await self._forward(node, port)

@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 
 from cluster.errors import PlaceError
-from cluster.image import wheel
-from cluster.places.processes import vdso
+from cluster.image import ssh_wheel
+from cluster.places.processes import vdso_clock
 from cluster.places.ssh.connection import Connection
 from cluster.places.ssh.host_commands import RemoteHost
 from cluster.places.ssh.host_config import Host
@@ -64,7 +64,7 @@ def describe(found: HostInfo) -> str:
 
 def wall_clock(found: HostInfo) -> str:
     """Return why wall clocks cannot be skewed on the host, or "" if they can."""
-    if found.target.machine not in vdso.MACHINES:
+    if found.target.machine not in vdso_clock.MACHINES:
         return f"wall clocks can't be skewed on {found.machine}"
     return f"wall clocks can't be skewed: /proc/PID/mem: {found.memory}" if found.memory else ""
 
@@ -83,4 +83,4 @@ def prepare(hosts: Sequence[Host], say: Callable[[str], object], *, accept_new: 
     if problems:
         raise PlaceError("\n".join(problems))
     for target in dict.fromkeys(found.target for found in looks if not isinstance(found, str)):
-        wheel.cached(target, say)
+        ssh_wheel.cached(target, say)

@@ -122,7 +122,7 @@ def test_a_state_is_not_left_while_somebody_needs_it() -> None:
 
 @pytest.mark.parametrize("at_once_s", [60, -1], ids=["here", "in a process"])
 def test_the_last_calls_refuse_a_history_whatever_was_before(monkeypatch: pytest.MonkeyPatch, at_once_s: float) -> None:
-    monkeypatch.setattr("checker.search.budget.IN_PROCESS_S", at_once_s)
+    monkeypatch.setattr("checker.search.budgeted_search.IN_PROCESS_S", at_once_s)
     calls = [
         *crowd(),
         Call(61, "write", 3, None, "ok", 404, 405),

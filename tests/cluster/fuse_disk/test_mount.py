@@ -18,7 +18,7 @@ import pytest
 
 from cluster.errors import PlaceError
 from cluster.faulty.control import ControlFile, DiskMode, Order
-from cluster.places import fuse_mount, host_script, leftovers
+from cluster.places import fuse_mount, host_maintenance_script, leftovers
 from cluster.places.fuse_mount import Mount
 from cluster.places.ownership_markers import Harness
 from tests.needed import needs, needs_program
@@ -72,7 +72,7 @@ async def test_it_is_found_and_undone_below_a_folder_of_any_name(tmp_path: Path)
     try:
         assert [one.point for one in fuse_mount.mounts() if one.run == run] == [disk.data]
         assert (disk.data / "old").read_text() == "was there"
-        assert any(str(disk.data) == point for point, _, _ in host_script.mounts()), (
+        assert any(str(disk.data) == point for point, _, _ in host_maintenance_script.mounts()), (
             "hosts are cleared by the same list"
         )
     finally:

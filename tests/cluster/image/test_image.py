@@ -22,7 +22,7 @@ pytestmark = pytest.mark.containers
 
 def test_the_content_is_the_package_and_what_nodes_import() -> None:
     found = content.read()
-    assert {"cluster/node/server.py", "cluster/mutants/__main__.py", "cluster/places/agents/agent.py"} <= set(
+    assert {"cluster/node/server.py", "cluster/mutants/__main__.py", "cluster/places/agents/network_agent.py"} <= set(
         found.sources
     )
     assert (

@@ -11,7 +11,7 @@ from checker.operations import RESIGNED, STEPPED_DOWN
 from cluster.errors import PlaceError
 from cluster.libraries import adapter_metadata
 from cluster.libraries.clients import LibraryClients
-from cluster.libraries.launcher import shared_launcher
+from cluster.libraries.fork_launcher import shared_launcher
 from tests.cluster.libraries.test_clients import HERE, SERVERS, connect, ended
 from tests.patience import eventually
 

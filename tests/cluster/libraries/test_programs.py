@@ -13,7 +13,7 @@ from cluster.libraries import client_process, program_adapter
 from cluster.libraries.clients import LibraryClients
 from cluster.libraries.message_formats import LineProtocol, ProtocolError
 from cluster.places.base import ClockSetting
-from cluster.places.processes import vdso
+from cluster.places.processes import vdso_clock
 from cluster.registry import UnknownNameError
 from cluster.venvs import InstallError
 from fencepost.scenario import program_adapter_file
@@ -121,7 +121,7 @@ async def test_a_flood_loses_no_answer_and_leaves_a_bounded_log(start, tmp_path)
     assert (tmp_path / "clients" / "client-0.log").stat().st_size <= client_process.LOG_BYTES_MAX
 
 
-@needs(vdso.refusal())
+@needs(vdso_clock.refusal())
 async def test_a_clock_shift_reaches_a_child_but_not_programs_started_later(start, tmp_path):
     (tmp_path / "clock.py").write_text(
         "import os, sys, time\nprint('@fencepost ready')\nfor line in sys.stdin:\n"

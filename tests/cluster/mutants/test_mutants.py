@@ -9,7 +9,7 @@ from collections.abc import Callable
 import pytest
 
 import checker
-from cluster.mutants import MUTANTS, elections, lock_removal, names
+from cluster.mutants import MUTANTS, elections_and_commits, lock_removal, names
 from cluster.node.core import Core
 from cluster.node.members import Members
 from cluster.node.messages import VoteReply, VoteRequest
@@ -49,7 +49,7 @@ def test_random_runs_find_it(mutant: str, claims: set[str]) -> None:
 def test_committing_with_a_minority_loses_what_was_committed() -> None:
     def many_runs() -> None:
         for seed in range(12):
-            run(seed, elections.CommitWithMinority)
+            run(seed, elections_and_commits.CommitWithMinority)
 
     with pytest.raises(AssertionError, match=r"state machine safety|leader completeness|is committed"):
         many_runs()
@@ -112,7 +112,7 @@ def test_a_ghost_stays_for_its_whole_lease(core_type: type[Core], holder: int | 
 
 
 @pytest.mark.parametrize(
-    ("raft_type", "votes"), [(Raft, [True, False]), (elections.VoteNotPersisted.raft_type, [True, True])]
+    ("raft_type", "votes"), [(Raft, [True, False]), (elections_and_commits.VoteNotPersisted.raft_type, [True, True])]
 )
 def test_a_node_that_forgets_its_vote_votes_twice_in_a_term(raft_type: type[Raft], votes: list[bool]) -> None:
     given = []

@@ -8,8 +8,8 @@ import pytest
 
 from cluster.node.applied_log import AppliedLogWriter, Line, decode, machine_clock
 from cluster.node.core import Applied
+from cluster.node.leader_requests import Proposed
 from cluster.node.log_commands import Expire, Expired, Grant, Granted, Noop, NothingDone
-from cluster.node.request_handler import Proposed
 
 
 def lines(path: Path) -> list[Line]:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from cluster.node.leader_requests import ACK_WITHIN
 from cluster.node.log_commands import Expired, Grant, Granted, Release, Released
 from cluster.node.protocol import Acquire, Cancel, Forward, GrantedTo, Inspect
-from cluster.node.request_handler import ACK_WITHIN
 from cluster.node.request_origins import Session
 from tests.cluster.node.scripted import Script, cluster, commands, followers
 from tests.cluster.node.simulated import SimulatedCluster

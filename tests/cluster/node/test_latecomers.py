@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.node import request_handler
+from cluster.node import leader_requests
 from cluster.node.follower_progress import Progress
 from cluster.node.members import Members
 from cluster.node.messages import Snapshot, SnapshotReply
@@ -33,7 +33,7 @@ def test_a_copy_is_not_served_when_its_client_or_its_node_is_gone(restarted: boo
 
 
 def test_sessions_that_have_ended_do_not_pile_up(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(request_handler, "ENDED_MAX", 3)
+    monkeypatch.setattr(leader_requests, "ENDED_MAX", 3)
     net = cluster()
     leader, node = net.await_leader(), followers(net)[0]
     for number in range(20):

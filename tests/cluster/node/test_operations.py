@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node import inbound_connections, request_handler
+from cluster.node import inbound_connections, leader_requests
 from cluster.node.client import Reply, connect
 from cluster.node.protocol import Ping
 from cluster.node.server import Server
@@ -102,7 +102,7 @@ async def test_a_request_that_is_too_large_is_refused_at_its_length(three: RealC
 
 
 def test_waiters_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(request_handler, "WAITERS_MAX", 2)
+    monkeypatch.setattr(leader_requests, "WAITERS_MAX", 2)
     net = cluster()
     scripts = [Script(net, i, "n1") for i in range(4)]
     scripts[0].acquire()

@@ -12,7 +12,7 @@ from cluster import places, systems
 from cluster.errors import PlaceError
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
-from cluster.systems import conda, versions
+from cluster.systems import conda, version_selection
 from cluster.systems.postgresql import PROGRAMS
 from cluster.systems.server import is_of, missing, serving
 from cluster.systems.zookeeper import DEBIAN_JAR
@@ -50,7 +50,7 @@ def channel(tmp_path, monkeypatch):
 
 def take(version):
     system, said = systems.create("redis", version=version), []
-    versions.take(system, said.append)
+    version_selection.take(system, said.append)
     return system, said
 
 

@@ -5,12 +5,15 @@ import sys
 
 import pytest
 
-from cluster.image import content, wheel
+from cluster.image import content, ssh_wheel
 
 
 @pytest.mark.parametrize(
     ("agent", "libraries"),
-    [("cluster.places.agents.agent", ()), ("cluster.places.ssh.agent", (wheel.AGENT_LIBRARIES, wheel.NOT_ON_HOSTS))],
+    [
+        ("cluster.places.agents.network_agent", ()),
+        ("cluster.places.ssh.agent", (ssh_wheel.AGENT_LIBRARIES, ssh_wheel.NOT_ON_HOSTS)),
+    ],
 )
 def test_an_agent_imports_only_what_it_is_shipped_with(agent, libraries, tmp_path):
     content.read(*libraries).write(tmp_path, content.Target.here())

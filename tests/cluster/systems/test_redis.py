@@ -15,7 +15,7 @@ from cluster.places import node_names
 from cluster.places.local import LocalPlace
 from cluster.places.networks import privileges
 from cluster.readiness import await_ready
-from cluster.systems import versions
+from cluster.systems import version_selection
 from cluster.systems.base import Address, NodeUnreachable
 from cluster.systems.redis import Redis, info
 from cluster.systems.server import serving
@@ -84,7 +84,7 @@ async def test_a_server_that_is_not_installed_is_named_with_its_package(tmp_path
 @pytest.mark.parametrize("server", ["redis", pytest.param("valkey", marks=pytest.mark.slow)])
 async def test_ready_sentinels_can_fail_over_at_once(server, tmp_path):
     provider = systems.create(server)
-    versions.take(provider, print)
+    version_selection.take(provider, print)
     system = systems.create("redis-sentinel", version=provider.installed())
     place = LocalPlace(system, node_names(5), tmp_path / 'my "store"')
     await place.start()

@@ -4,8 +4,8 @@ import struct
 import hpack
 import pytest
 
+from cluster.wire.decoder_interface import MESSAGE_BYTES_MAX
 from cluster.wire.http import PREFACE
-from cluster.wire.messages import MESSAGE_BYTES_MAX
 from cluster.wire.protocol_detection import AutoDecoder
 
 SECRET = b"hunter"

@@ -14,7 +14,7 @@ from cluster.systems.base import NodeUnreachable
 from fencepost import scenario as scenarios
 from fencepost.run_folder import RunFolder
 from fencepost.runs.service_under_test import Service
-from fencepost.scenario import deployments, fault_plan
+from fencepost.scenario import container_fields, fault_plan
 from nemesis.faults.clocks import EXACT
 from nemesis.faults.registry import built_in
 from nemesis.injector import Skipped
@@ -47,7 +47,7 @@ async def started(folder, fields, faults):
     (folder / "s.yaml").write_text("\n".join([fields, "time_limit: 60s", team.WORKLOAD, "nemesis:", *entries]))
     scenario = scenarios.load(folder / "s.yaml")
     system = systems.create(scenario.system, version=scenario.server_version)
-    places.prepare("docker", print, system=system, deployment=deployments.for_scenario(scenario))
+    places.prepare("docker", print, system=system, deployment=container_fields.for_scenario(scenario))
     service = Service(scenario, RunFolder(folder))
     try:
         await service.start()

@@ -11,7 +11,7 @@ from cluster import redaction, systems
 from cluster.places.docker.compose import project
 from fencepost import scenario as scenarios
 from fencepost.runs import time_budgets
-from fencepost.scenario import ScenarioError, credentials, deployments
+from fencepost.scenario import ScenarioError, container_fields, credentials
 from tests.fencepost.clusters.team import PASSWORD, WORKLOAD
 
 
@@ -100,7 +100,7 @@ def test_nodes_are_the_services_of_the_systems_image_and_the_subject_replaces_it
     (tmp_path / "compose.override.yaml").write_text("services: {two: {image: 'redis:7'}}")
     scenario = load("compose: compose.yaml\nready_timeout: 3m")
     assert (scenario.place, scenario.nodes, scenario.deployment.services) == ("docker", 2, ("one", "two"))
-    services = project.load(deployments.for_scenario(replace(scenario, subject="redis:8")))["services"]
+    services = project.load(container_fields.for_scenario(replace(scenario, subject="redis:8")))["services"]
     assert [services[name]["image"] for name in ("web", "one", "two")] == ["shop", "redis:8", "redis:8"]
 
 

@@ -13,7 +13,7 @@ import subprocess
 import pytest
 
 from cluster import redaction, systems
-from cluster.systems import mongodb, versions
+from cluster.systems import mongodb, version_selection
 from cluster.systems.base import Address, NodeUnreachable
 from cluster.systems.credentials import Tls, tls_context
 from cluster.systems.server import AS_USER, Handshake, ask, missing, shell
@@ -234,7 +234,7 @@ def create_mongodb_user(folder, address):
 )
 def test_shipped_adapters_log_in(tmp_path, serve, name, library):
     system = systems.create(name)
-    versions.take(system, print)
+    version_selection.take(system, print)
     address, user = serve(LOGINS[name][0], system.program), "root" if name == "etcd" else "app"
     if name == "mongodb":
         create_mongodb_user(tmp_path, address)

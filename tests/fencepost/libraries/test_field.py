@@ -13,8 +13,8 @@ from cluster.libraries import adapter_metadata
 from cluster.registry import UnknownNameError
 from fencepost.commands.findings_page import RUNS, TESTS, saved
 from fencepost.exits import UserError
-from fencepost.findings_page import facts, observations, page
-from fencepost.findings_page.observations import RunCounts
+from fencepost.findings_page import facts, page, run_summaries
+from fencepost.findings_page.run_summaries import RunCounts
 from fencepost.locktest.result import LockTestResult, State
 from fencepost.scenario import adapters, shipped
 from fencepost.scenario.suite_file import SuiteEntry, load
@@ -24,7 +24,7 @@ from tests.docs.markdown import DOCS
 
 FACTS = facts.read()
 PAGE = DOCS / "findings.md"
-SEEN, TESTED = saved(PAGE.with_suffix(RUNS), RunCounts), saved(PAGE.with_suffix(TESTS), observations.LockTestSummary)
+SEEN, TESTED = saved(PAGE.with_suffix(RUNS), RunCounts), saved(PAGE.with_suffix(TESTS), run_summaries.LockTestSummary)
 
 
 def test_every_scenario_is_in_the_suite_and_has_facts():
@@ -140,7 +140,7 @@ def test_only_runs_of_the_newest_versions_are_counted(tmp_path):
     file = facts.file_of("sherlock-expire-none")
     for day, version, violated in [(1, "0.4.0", True), (2, "0.4.1", False), (3, "0.4.1", True)]:
         record(tmp_path / file.stem / f"2026-01-0{day}T00-00-00Z", file.read_text(), version, violated=violated)
-    found = observations.of(file, tmp_path, index.runs(tmp_path, keep=False))
+    found = run_summaries.of(file, tmp_path, index.runs(tmp_path, keep=False))
     assert found == RunCounts({"sherlock": "0.4.1", "redis": "8.2.1"}, "redis 7.0.15", runs=2, as_expected=1)
 
 
@@ -166,7 +166,7 @@ def test_the_table_takes_the_newest_complete_test(tmp_path):
         record(folder, f"library: sherlock\ntest: {settings}", f"0.{day}", violated=True)
         result = LockTestResult("sherlock", "redis", "invalid", 1, 1, "", rows, [], problems, [], {}, [])
         (folder / "test.json").write_bytes(msgspec.json.encode(result))
-    found = observations.tested("sherlock", tmp_path, index.runs(tmp_path, keep=False))
+    found = run_summaries.tested("sherlock", tmp_path, index.runs(tmp_path, keep=False))
     assert found.library == "0.1"
     assert found.claims == {"mutual-exclusion": State.HELD, "available": State.BROKEN, "told": State.NOT_EXERCISED}
 

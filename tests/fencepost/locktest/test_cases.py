@@ -6,7 +6,7 @@ from fencepost.libraries import starter_files
 from fencepost.locktest import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.baseline_requests import Request
 from fencepost.locktest.lock_under_test import subject_of
-from fencepost.scenario import ScenarioError, dependency_validation, dump, load
+from fencepost.scenario import ScenarioError, dump, load, trigger_validation
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
 from tests.docs.markdown import DOCS, blocks
@@ -38,7 +38,7 @@ def test_every_case_can_be_reproduced_from_its_yaml(library, tmp_path):
         (case.name, dict(step.value).get("lease_ms", 0)) for case in cases for step in case.scenario.workload.steps
     }
     assert {name for name, lease_ms in leases if lease_ms % 1000} <= {"fractional-lease", "subsecond-lease"}
-    assert not [problem for case in cases for problem in dependency_validation.problems(case.scenario)]
+    assert not [problem for case in cases for problem in trigger_validation.problems(case.scenario)]
     for case in cases if library in OTHER_KINDS else {case.row: case for case in cases}.values():
         (tmp_path / "repro.yaml").write_text(dump(case.scenario))
         assert load(tmp_path / "repro.yaml") == case.scenario

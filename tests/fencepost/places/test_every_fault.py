@@ -20,7 +20,7 @@ from checker.history import HistoryWriter
 from cluster import places
 from cluster.places import leftovers
 from cluster.places.base import CutsClients, Place, usable
-from cluster.places.processes import vdso
+from cluster.places.processes import vdso_clock
 from cluster.readiness import await_ready
 from cluster.systems.base import LockClient
 from cluster.systems.lockd import Lockd
@@ -124,7 +124,7 @@ def test_no_kind_and_no_place_is_left_out() -> None:
     assert {kind(line) for line in ALONE} == kinds
     assert {kind(line) for group in TOGETHER.values() for line in group.faults} == kinds
     assert set(PLACES) == set(places.names()) - {"sim", "existing"}
-    if vdso.supported():
+    if vdso_clock.supported():
         assert possible(ALONE, "docker") == possible(ALONE, "local") == list(ALONE)
 
 

@@ -17,8 +17,8 @@ from pathlib import Path
 
 import pytest
 
-from fencepost import executors
 from fencepost import scenario as scenarios
+from fencepost import worker_pools
 from fencepost.exits import Exit
 from fencepost.search import fuzz
 from fencepost.search.fuzz import JobResult, Tally
@@ -48,7 +48,7 @@ def process(*arguments: str, packages: Path | None = None) -> Iterator[subproces
 @pytest.fixture
 def scheduler(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """The address of a scheduler without workers."""
-    monkeypatch.setattr(executors, "CONNECT_S", PATIENCE_S)
+    monkeypatch.setattr(worker_pools, "CONNECT_S", PATIENCE_S)
     told = tmp_path / "scheduler.json"
     with process(
         "distributed.cli.dask_scheduler", "--host", "127.0.0.1", "--port", "0", "--no-dashboard",
@@ -59,13 +59,13 @@ def scheduler(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
             assert running.poll() is None, "the scheduler ended"
             assert time.monotonic() < deadline
             time.sleep(0.05)
-        yield json.loads(told.read_text())["address"].replace("tcp://", executors.DASK)
+        yield json.loads(told.read_text())["address"].replace("tcp://", worker_pools.DASK)
 
 
 def worker(
     scheduler: str, folder: Path, packages: Path | None = None
 ) -> AbstractContextManager[subprocess.Popen[bytes]]:
-    address = scheduler.replace(executors.DASK, "tcp://")
+    address = scheduler.replace(worker_pools.DASK, "tcp://")
     return process(
         "distributed.cli.dask_worker", address, "--host", "127.0.0.1", "--nthreads", "1", "--no-nanny",
         "--no-dashboard", "--local-directory", str(folder), packages=packages,
@@ -76,7 +76,7 @@ def test_a_dask_worker_that_is_killed_costs_nothing_and_nothing_is_counted_twice
     scheduler: str, tmp_path: Path
 ) -> None:
     plan = replace(scenarios.load(FOLDER / "mutex-kills.yaml"), time_limit_ns=4 * 10**9, nemesis=())
-    engine = executors.named(scheduler)
+    engine = worker_pools.named(scheduler)
     seen: Counter[int] = Counter()
     with ExitStack() as stack:
         workers = [stack.enter_context(worker(scheduler, tmp_path / str(number))) for number in range(2)]
@@ -131,9 +131,11 @@ def test_a_worker_without_fencepost_is_named(scheduler: str, tmp_path: Path) -> 
             (packages / path.name).symlink_to(path)
     with (
         worker(scheduler, tmp_path / "worker", packages),
-        pytest.raises(executors.EngineError, match=r"the Dask worker tcp://127\.0\.0\.1:\d+ has no fencepost; install"),
+        pytest.raises(
+            worker_pools.EngineError, match=r"the Dask worker tcp://127\.0\.0\.1:\d+ has no fencepost; install"
+        ),
     ):
-        executors.named(scheduler).open()
+        worker_pools.named(scheduler).open()
 
 
 def test_a_scheduler_without_workers_is_named(scheduler: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -142,22 +144,22 @@ def test_a_scheduler_without_workers_is_named(scheduler: str, monkeypatch: pytes
     # Only this is waited for in full; to connect may take its time.
     wait = Client.wait_for_workers
     monkeypatch.setattr(Client, "wait_for_workers", lambda self, count, timeout: wait(self, count, min(timeout, 0.5)))
-    with pytest.raises(executors.EngineError, match=r"has no workers: start some with `dask worker tcp://127"):
-        executors.named(scheduler).open()
+    with pytest.raises(worker_pools.EngineError, match=r"has no workers: start some with `dask worker tcp://127"):
+        worker_pools.named(scheduler).open()
 
 
 def test_a_scheduler_that_is_not_there_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(executors, "CONNECT_S", 0.3)
-    with pytest.raises(executors.EngineError, match=r"no Dask scheduler answers at tcp://127\.0\.0\.1:1"):
-        executors.named("dask://127.0.0.1:1").open()
+    monkeypatch.setattr(worker_pools, "CONNECT_S", 0.3)
+    with pytest.raises(worker_pools.EngineError, match=r"no Dask scheduler answers at tcp://127\.0\.0\.1:1"):
+        worker_pools.named("dask://127.0.0.1:1").open()
 
 
 @pytest.mark.parametrize("text", ["dask://", "dask://host", "ray://host:1", "host:8786", "dask://host:port"])
 def test_what_is_no_engine_is_refused(text: str) -> None:
-    with pytest.raises(executors.EngineError, match=r"such as dask://10\.0\.0\.7:8786"):
-        executors.named(text)
+    with pytest.raises(worker_pools.EngineError, match=r"such as dask://10\.0\.0\.7:8786"):
+        worker_pools.named(text)
 
 
 def test_a_number_of_processes_is_no_matter_of_a_scheduler() -> None:
-    with pytest.raises(executors.EngineError, match="--jobs does not apply to a Dask cluster"):
-        executors.named("dask://host:1", 3)
+    with pytest.raises(worker_pools.EngineError, match="--jobs does not apply to a Dask cluster"):
+        worker_pools.named("dask://host:1", 3)

@@ -18,8 +18,8 @@ from rich.console import Console
 
 from checker.history import Event
 from checker.verdict import CitedOperation, Finding, Verdict
-from fencepost import executors
 from fencepost import scenario as scenarios
+from fencepost import worker_pools
 from fencepost.commands import fuzz as fuzz_command
 from fencepost.commands import shrink as shrink_command
 from fencepost.exits import Exit, Finished
@@ -139,7 +139,7 @@ def test_time_for_no_run_at_all_gives_no_verdict() -> None:
 
 
 class Engine:
-    """A `fencepost.executors.Engine` with that pool."""
+    """A `fencepost.worker_pools.Engine` with that pool."""
 
     def __init__(self, pool: Executor) -> None:
         self._pool = pool
@@ -156,7 +156,7 @@ def test_shrinking_that_is_interrupted_writes_the_smallest_failure_that_it_has(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str], calls: int, code: Exit
 ) -> None:
     """The first call is the run to begin with; without it nothing is known to fail."""
-    monkeypatch.setattr(executors, "named", lambda *_: Engine(Here(calls=calls)))
+    monkeypatch.setattr(worker_pools, "named", lambda *_: Engine(Here(calls=calls)))
     monkeypatch.setattr(logging, "disable", lambda _: None)
     plan, out = tmp_path / "plan.yaml", tmp_path / "small.yaml"
     plan.write_text(scenarios.dump(shipped("every-node-grants", time_limit_ns=4 * 10**9, coverage={})))
@@ -175,7 +175,7 @@ def test_shrinking_whose_worker_dies_writes_the_smallest_failure_that_it_has(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     calls = itertools.count()
-    monkeypatch.setattr(executors, "named", lambda *_: Engine(Here(breaks=lambda: next(calls) == 4)))
+    monkeypatch.setattr(worker_pools, "named", lambda *_: Engine(Here(breaks=lambda: next(calls) == 4)))
     monkeypatch.setattr(logging, "disable", lambda _: None)
     plan, out = tmp_path / "plan.yaml", tmp_path / "small.yaml"
     plan.write_text(scenarios.dump(shipped("every-node-grants", time_limit_ns=4 * 10**9, coverage={})))

@@ -15,7 +15,7 @@ from cluster.node.messages import VoteReply
 from cluster.places.sim.election_check import Elections
 from fencepost import scenario as scenarios
 from fencepost.scenario.validation import rule_violations
-from fencepost.search import fuzz, scenario_schedule
+from fencepost.search import fuzz, fuzz_scheduler
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import SHORT_FROM, is_short, mutate, variant
 from nemesis.spec import FaultSpec
@@ -25,7 +25,7 @@ from workloads.behaviours import names
 
 def test_short_variants_and_their_changes_are_sound_and_survive_a_file(tmp_path):
     file = tmp_path / "short.yaml"
-    for number, base in enumerate(scenario_schedule.shipped() * 4):
+    for number, base in enumerate(fuzz_scheduler.shipped() * 4):
         plan = variant(base, SHORT_FROM + number)
         assert plan == variant(base, SHORT_FROM + number)
         for one in (plan, mutate(plan, number)):
@@ -54,19 +54,17 @@ def test_short_variants_find_what_their_scenario_is_not_about(mutant):
 
 
 def test_work_is_shared_and_not_runs():
-    taken = list(islice(scenario_schedule.schedule([shipped("demo"), shipped("mutex-kills")], 0.7), 600))
+    taken = list(islice(fuzz_scheduler.schedule([shipped("demo"), shipped("mutex-kills")], 0.7), 600))
     assert len({(one.name, seed) for one, seed in taken}) == len(taken)
     spent = Counter()
     for plan in (variant(*turn) for turn in taken):
-        spent["short" if is_short(plan) else plan.name] += scenario_schedule.cost(plan)
+        spent["short" if is_short(plan) else plan.name] += fuzz_scheduler.cost(plan)
     shares = {name: cost / spent.total() for name, cost in spent.items()}
     assert shares == pytest.approx({"demo": 0.35, "mutex-kills": 0.35, "short": 0.3}, abs=0.06)
 
 
 def test_a_violation_by_design_has_no_short_variants():
-    assert all(
-        seed < SHORT_FROM for _, seed in islice(scenario_schedule.schedule([shipped("backup-restore")], 0.1), 10)
-    )
+    assert all(seed < SHORT_FROM for _, seed in islice(fuzz_scheduler.schedule([shipped("backup-restore")], 0.1), 10))
 
 
 def test_the_guide_changes_what_reached_rare_edges_at_a_low_cost():

@@ -23,9 +23,9 @@ in_processes(work, [(0,), (os.getpid(),)], 2)
 
 SPAWNED = """
 import os, signal, time
-from fencepost import executors
+from fencepost import worker_pools
 
-pool = executors.named(None, 2).open()
+pool = worker_pools.named(None, 2).open()
 for future in [pool.submit(os.getpid), pool.submit(time.sleep, 0.0)]:
     future.result()
 pool.submit(time.sleep, 600)

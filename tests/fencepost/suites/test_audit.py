@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from fencepost.audit import evidence
+from fencepost.audit import checksums
 from tests.fencepost.typed import fencepost
 
 CALM = """
@@ -95,7 +95,7 @@ def test_an_edited_audit_fails_even_with_fresh_checksums(audits, tmp_path, edit)
         (run / "proof.json").unlink()
     if edit == "no run":
         shutil.rmtree(run)
-    predicate["configuration"][0]["digest"]["sha256"] = evidence.write_sums(copy)
+    predicate["configuration"][0]["digest"]["sha256"] = checksums.write_sums(copy)
     (copy / "statement.json").write_text(json.dumps(statement))
     done = fencepost("audit", "verify", copy)
     assert (done.returncode, "subject     release.whl" in done.stdout) == (int(edit != "none"), True), done.stdout

@@ -15,7 +15,7 @@ from checker.verdict import Verdict
 from fencepost.exits import Exit, UserError, worst
 from fencepost.runs import tables
 from fencepost.runs.outcome import Outcome, Status
-from fencepost.runs.repetition import Repetition
+from fencepost.runs.violation_rate import Repetition
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.yaml_document import Problem

@@ -15,7 +15,7 @@ from cluster.concurrency import all_of
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
 from cluster.places import ownership_markers
-from cluster.places.agents.agent import AGENT_PORT
+from cluster.places.agents.network_agent import AGENT_PORT
 from cluster.places.base import Capability, Link
 from cluster.places.docker import engine, networks, node_image
 from cluster.places.docker.compose import compose_cli, images, isolation, project

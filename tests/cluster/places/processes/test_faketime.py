@@ -13,7 +13,7 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.places.base import Capability, Clock, ClockSetting
 from cluster.places.local import LocalPlace
-from cluster.places.processes import faketime, vdso
+from cluster.places.processes import faketime, vdso_clock
 from cluster.places.processes.faketime import FaketimeClock
 from cluster.readiness import await_ready
 from cluster.systems.lockd import Lockd
@@ -34,7 +34,7 @@ for line in sys.stdin:
     print(time.time_ns(), time.monotonic() - began, flush=True)
 """
 
-pytestmark = pytest.mark.skipif(not vdso.supported(), reason="the library of the package is for x86-64 on Linux")
+pytestmark = pytest.mark.skipif(not vdso_clock.supported(), reason="the library of the package is for x86-64 on Linux")
 
 
 @pytest.fixture
@@ -98,7 +98,7 @@ def test_a_library_that_does_not_work_is_none(tmp_path: Path, monkeypatch: pytes
 async def test_a_node_whose_memory_cannot_be_written_has_its_clock_turned_so(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(vdso, "refusal", lambda: "the kernel refuses")
+    monkeypatch.setattr(vdso_clock, "refusal", lambda: "the kernel refuses")
     place = LocalPlace(Lockd(), ("n1", "n2"), tmp_path)
     place.equip([Capability.TURN_WALL_CLOCKS])
     await place.start()
@@ -131,4 +131,4 @@ async def test_a_node_whose_memory_cannot_be_written_has_its_clock_turned_so(
 def test_where_memory_can_be_written_nothing_is_preloaded(tmp_path: Path) -> None:
     place = LocalPlace(Lockd(), ("n1",), tmp_path)
     place.equip([Capability.TURN_WALL_CLOCKS])
-    assert (place._faketime(tmp_path / "wall") is None) is (vdso.refusal() is None)
+    assert (place._faketime(tmp_path / "wall") is None) is (vdso_clock.refusal() is None)

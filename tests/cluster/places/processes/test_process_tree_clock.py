@@ -10,7 +10,7 @@ import time
 import psutil
 import pytest
 
-from cluster.places.processes import vdso
+from cluster.places.processes import vdso_clock
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
 from cluster.places.processes.process_tree_clock import TreeClock
@@ -30,7 +30,7 @@ for line in sys.stdin:
 """
 
 
-@pytest.mark.skipif(not vdso.supported(), reason="needs Linux on x86-64")
+@pytest.mark.skipif(not vdso_clock.supported(), reason="needs Linux on x86-64")
 def test_children_forked_before_and_during_a_fault_are_shifted_and_healed():
     with subprocess.Popen([sys.executable, "-c", FORKING], stdin=-1, stdout=-1, text=True) as process:
 

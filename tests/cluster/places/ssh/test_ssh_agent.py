@@ -18,7 +18,7 @@ from typing import Any
 import psutil
 import pytest
 
-from cluster.places import host_script
+from cluster.places import host_maintenance_script
 from cluster.places.base import ProcessState
 from cluster.places.ssh import agent
 from cluster.places.ssh.agent import HostAgent
@@ -60,7 +60,7 @@ async def port(config: AgentConfig) -> AsyncIterator[int]:
 
 def node(run: str) -> list[psutil.Process]:
     found = []
-    for pid in host_script.processes().get(run, []):
+    for pid in host_maintenance_script.processes().get(run, []):
         with contextlib.suppress(psutil.NoSuchProcess):  # it ended after it was listed
             found.append(psutil.Process(pid))
     return found
@@ -113,13 +113,13 @@ async def test_who_is_forgotten_ends_its_node(config: AgentConfig, monkeypatch: 
 def started(config: AgentConfig) -> Iterator[tuple[subprocess.Popen[str], int]]:
     """An agent as a connection starts it: who starts it ends, and it goes on."""
     command = [sys.executable, "-P", "-m", "cluster.places.ssh.agent"]
-    env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[4]), host_script.RUN_VARIABLE: RUN}
+    env = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[4]), host_maintenance_script.RUN_VARIABLE: RUN}
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=env)
     stdout, _ = process.communicate(json.dumps(asdict(config)) + "\n", timeout=PATIENCE_S)
     try:
         yield process, int(json.loads(stdout)["ok"])
     finally:
-        host_script.end(RUN)
+        host_maintenance_script.end(RUN)
 
 
 async def test_it_goes_on_in_the_background_and_the_script_ends_it_with_its_node(
@@ -130,7 +130,7 @@ async def test_it_goes_on_in_the_background_and_the_script_ends_it_with_its_node
     # Without an environment, as programs are that write over theirs.
     await ask(port, "start", argv=["env", "-i", *NODE], env={})
     await eventually(lambda: len(node(RUN)) == 2, "agent and node are found")
-    assert host_script.end(RUN) == []
+    assert host_maintenance_script.end(RUN) == []
     assert node(RUN) == []
     assert "not filtering" in (Path(config.home) / "agent.log").read_text()
 

@@ -9,10 +9,10 @@ import typer
 
 from cluster import mutants
 from cluster.quantities import parse_duration_ns
-from fencepost import executors
-from fencepost.executors import Engine
+from fencepost import worker_pools
 from fencepost.exits import UserError
 from fencepost.scenario import Scenario
+from fencepost.worker_pools import Engine
 
 JobsOption = Annotated[
     int | None,
@@ -27,8 +27,8 @@ EngineOption = Annotated[
 
 def engine_named(name: str | None, jobs: int | None) -> Engine:
     try:
-        return executors.named(name, jobs)
-    except executors.EngineError as problem:
+        return worker_pools.named(name, jobs)
+    except worker_pools.EngineError as problem:
         raise UserError(f"--engine: {problem}") from None
 
 

@@ -9,7 +9,7 @@ from functools import partial
 
 from cluster.concurrency import all_of, uncancellable
 from cluster.errors import PlaceError
-from cluster.places.agents.agent import AgentError, run_step
+from cluster.places.agents.network_agent import AgentError, run_step
 from cluster.places.agents.packet_filter import Blocked, Nft, Step
 from cluster.places.agents.partition_rules import Cuts
 from cluster.places.agents.probe_connections import ProbePorts, relay

@@ -8,8 +8,8 @@ from graphlib import CycleError, TopologicalSorter
 from fencepost.scenario.model import Scenario
 from fencepost.scenario.yaml_document import choice
 from nemesis.kinds import HOLDS
-from nemesis.named_events import HEALED, STARTED, TIMEOUT
 from nemesis.spec import Problem
+from nemesis.step_signals import HEALED, STARTED, TIMEOUT
 
 
 def problems(scenario: Scenario) -> Iterator[Problem]:

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.places.processes import vdso
-from cluster.places.processes.vdso import VdsoClock, VdsoError
+from cluster.places.processes import vdso_clock
+from cluster.places.processes.vdso_clock import VdsoClock, VdsoError
 from tests.needed import needs_program
 from tests.patience import PATIENCE_S
 from tests.ports import free_ports
@@ -26,7 +26,7 @@ S = 1_000_000_000
 #: An answer that took longer says too little.
 WINDOW_NS = 50_000_000
 
-pytestmark = pytest.mark.skipif(not vdso.supported(), reason="only Linux on x86-64 can do this")
+pytestmark = pytest.mark.skipif(not vdso_clock.supported(), reason="only Linux on x86-64 can do this")
 
 #: Three threads that read the clock all the time, so that some thread stands in the function more often than not.
 BUSY = """
@@ -68,7 +68,7 @@ class Child:
 
 @pytest.fixture(autouse=True)
 def _threads_take_their_time_to_stop(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(vdso, "STOP_BUDGET_S", PATIENCE_S)
+    monkeypatch.setattr(vdso_clock, "STOP_BUDGET_S", PATIENCE_S)
 
 
 @pytest.fixture
@@ -220,16 +220,16 @@ def _ahead_of(url: str) -> float:
 def test_that_code_can_be_written_is_tried(monkeypatch: pytest.MonkeyPatch) -> None:
     """Linux from 6.12 on can be told to refuse that with EIO, also to who may open the file: `proc_mem_foll_force` in
     fs/proc/base.c leaves out the flag without which nothing is written to pages that are not writable."""
-    vdso.refusal.cache_clear()
-    assert vdso.refusal() is None
+    vdso_clock.refusal.cache_clear()
+    assert vdso_clock.refusal() is None
 
     def refuse(*_: object) -> int:
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     monkeypatch.setattr(os, "pwrite", refuse)
-    vdso.refusal.cache_clear()
-    refused = vdso.refusal()
-    vdso.refusal.cache_clear()
+    vdso_clock.refusal.cache_clear()
+    refused = vdso_clock.refusal()
+    vdso_clock.refusal.cache_clear()
     assert refused is not None
     assert refused.endswith(
         "Input/output error; this kernel protects code pages unless it is booted with proc_mem.force_override=always"

@@ -19,7 +19,7 @@ from typing import Any
 
 from cluster.libraries.client_process import CLIENT_VARIABLE, START_BUDGET_S
 from cluster.places.base import Process
-from cluster.places.networks.namespaces import pidfd_open
+from cluster.places.networks.namespace_syscalls import pidfd_open
 from cluster.places.processes.reaper import Reaper
 
 current: ContextVar[Launcher | None] = ContextVar("launcher", default=None)

@@ -25,8 +25,8 @@ from cluster.systems.server import Server
 from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs import source_files
-from fencepost.scenario import Scenario, adapters, release_artefacts, replay_sources
-from fencepost.scenario.replay_sources import LIBRARY, SYSTEM
+from fencepost.scenario import Scenario, adapters, release_artefacts, replay_code_lookup
+from fencepost.scenario.replay_code_lookup import LIBRARY, SYSTEM
 
 #: A program's sources are copied into each run directory only up to this size.
 PROGRAM_BYTES_MAX = 20_000_000
@@ -88,7 +88,7 @@ class Provenance:
         if sum(file.stat().st_size for file in files) > PROGRAM_BYTES_MAX:
             files = [adapter.file]
         source_files.copy(files, adapter.root, self.folder.code / LIBRARY)
-        self._locations[LIBRARY] = replay_sources.location(adapter.root)
+        self._locations[LIBRARY] = replay_code_lookup.location(adapter.root)
         self._clients.append(identity)
         return {
             "name": adapter.name,
@@ -150,7 +150,7 @@ class Provenance:
 
     def _store(self, part: str, files: Sequence[Path], root: Path) -> list[Subject]:
         source_files.copy(files, root, self.folder.code / part)
-        self._locations[part] = replay_sources.location(root)
+        self._locations[part] = replay_code_lookup.location(root)
         first, *others = files
         helpers = [Subject("file", str(file.relative_to(root)), sha256=code_identity.digest(file)) for file in others]
         return [Subject.of_path("file", first), *helpers]

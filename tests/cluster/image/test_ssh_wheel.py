@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.image import wheel
+from cluster.image import ssh_wheel
 from cluster.image.content import Target
 
 
@@ -21,10 +21,10 @@ def made(tmp_path_factory: pytest.TempPathFactory) -> Path:
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.mktemp("cache")))
         said: list[str] = []
-        path = wheel.cached(Target.here(), said.append)
+        path = ssh_wheel.cached(Target.here(), said.append)
         assert said == [f"building {path.name} (first use only)"]
         before = path.stat()
-        assert wheel.cached(Target.here(), said.append) == path
+        assert ssh_wheel.cached(Target.here(), said.append) == path
         assert (path.stat().st_ino, len(said)) == (before.st_ino, 1), "it is there"
         assert list(path.parent.iterdir()) == [path]
     return path

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any
 
-from cluster.places.networks.namespaces import pidfd_open
+from cluster.places.networks.namespace_syscalls import pidfd_open
 
 
 class HostProcess:

@@ -3,8 +3,8 @@
 It is the main process of the container that owns the namespace, which the node's container joins. It therefore keeps
 running while the node is dead or paused, and the node needs neither filter tools nor privileges.
 
-Run as `python -m cluster.places.agents.agent`, with the secret in the environment. It listens on AGENT_PORT, published
-on the engine's loopback. A request is one line of JSON; the reply is one line, {"ok": ...} or {"error": ...}.
+Run as `python -m cluster.places.agents.network_agent`, with the secret in the environment. It listens on AGENT_PORT,
+published on the engine's loopback. A request is one line of JSON; the reply is one line, {"ok": ...} or {"error": ...}.
 
     {"secret": ..., "do": "block", "seconds": 10, "lost": [...], ...}    replaces the blocks (see `Blocked`)
     {"secret": ..., "do": "blocked"}    returns the current blocks

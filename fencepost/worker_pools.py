@@ -1,6 +1,6 @@
 """Executors that run work in local processes or on a Dask cluster.
 
-    engine = executors.named("dask://10.0.0.7:8786")  # None: this machine
+    engine = worker_pools.named("dask://10.0.0.7:8786")  # None: this machine
     with engine.open() as pool:                       # a concurrent.futures.Executor
         futures = [pool.submit(function, argument) for argument in arguments]
 

@@ -3,8 +3,8 @@
 import asyncio
 
 from cluster.node.messages import VoteRequest
+from cluster.node.outbound_connections import PeerLink
 from cluster.node.protocol import Hello, encode
-from cluster.node.transport import PeerLink
 from cluster.node.wire import framed
 from tests.patience import PATIENCE_S, eventually
 from tests.ports import free_ports

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from cluster import places
-from cluster.places.processes import vdso
-from fencepost.maintenance import doctor, fault_support
+from cluster.places.processes import vdso_clock
+from fencepost.maintenance import available_faults, doctor
+from fencepost.maintenance.available_faults import failed_requirements, unsupported_faults, unusable_places
 from fencepost.maintenance.doctor import Check
-from fencepost.maintenance.fault_support import failed_requirements, unsupported_faults, unusable_places
 from fencepost.scenario import load
 
 SCENARIOS = Path(__file__).parents[3] / "workloads" / "scenarios"
@@ -20,13 +20,13 @@ def test_where_everything_is_there_local_nodes_and_containers_suffer_all_faults(
     found = unsupported_faults([])
     assert found.keys() == set(places.names()) - {"existing"}
     assert "partition" not in {fault for faults in found.values() for fault in faults}
-    if vdso.supported():
+    if vdso_clock.supported():
         assert found["local"] == found["docker"] == {}
 
 
 def test_what_is_missing_takes_the_faults_that_need_it_and_no_others() -> None:
     found = unsupported_faults(["proc mem", "libfaketime"])
-    if vdso.supported():
+    if vdso_clock.supported():
         assert found["local"] == found["docker"] == {"clock: wall": "proc mem"}
         assert unsupported_faults(["proc mem"])["local"] == {}, "libfaketime serves as well"
         assert found["ssh"] == {}, "a host's memory is not this machine's"
@@ -50,8 +50,8 @@ def test_a_place_or_a_host_that_was_asked_for_decides_the_exit_code() -> None:
 
 
 def test_every_name_is_that_of_a_check() -> None:
-    named = {name for names in fault_support.NEEDED_BY_PLACE.values() for name in names}
-    named |= {name for names in fault_support.NEEDED_BY_CAPABILITY.values() for name in names}
+    named = {name for names in available_faults.NEEDED_BY_PLACE.values() for name in names}
+    named |= {name for names in available_faults.NEEDED_BY_CAPABILITY.values() for name in names}
     assert named <= {look.__name__.removeprefix("_").replace("_", " ") for look in doctor.CHECKS} | {"proc mem"}
 
 
@@ -63,7 +63,7 @@ def test_a_scenario_cannot_run_where_a_fault_of_it_cannot(missing: str, can: boo
     )
     path = tmp_path / "wall.yaml"
     path.write_text(text)
-    if not vdso.supported():
+    if not vdso_clock.supported():
         pytest.skip("clocks are turned on x86-64 only")
     why = doctor._why_cannot_run(
         path, [Check(name, False, "it is away", "", "get it") for name in (missing, "libfaketime")]

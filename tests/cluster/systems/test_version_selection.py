@@ -10,7 +10,7 @@ from cluster import systems
 from cluster.errors import PlaceError
 from cluster.places.local import LocalPlace
 from cluster.readiness import await_ready
-from cluster.systems import server, versions
+from cluster.systems import server, version_selection
 from cluster.systems.redis import info
 from cluster.systems.server import is_of, program_here
 from fencepost.scenario import ScenarioError, load
@@ -29,7 +29,7 @@ workload: {{kind: worker, clients: 2, keys: 1, rate: 10/s, lease: 1s, hold: 10ms
 
 def wanted(name, version):
     system = systems.create(name, version=version)
-    versions.take(system, print)
+    version_selection.take(system, print)
     return system
 
 

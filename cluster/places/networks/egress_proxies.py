@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from cluster.errors import PlaceError
-from cluster.places.agents.agent import AgentError, run_step
+from cluster.places.agents.network_agent import AgentError, run_step
 from cluster.places.agents.packet_filter import Step
 from cluster.places.networks.virtual_hosts import NETWORK, PREFIX, Host
 from cluster.places.proxies.streams import Gate, ProxyListener

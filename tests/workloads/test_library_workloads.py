@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from checker.history import Event
 from workloads.behaviours import Agenda
-from workloads.library_usage import RELEASES_MAX, Worker
+from workloads.library_workloads import RELEASES_MAX, Worker
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 

@@ -10,13 +10,13 @@ from tests import ordinary_user
 PROGRAM = """
 import asyncio, socket, subprocess, sys
 from pathlib import Path
-from cluster.places.networks import namespaces, privileges
+from cluster.places.networks import namespace_syscalls, privileges
 from cluster.places.networks.namespaced import HostNetwork
 from cluster.systems.base import Address
 
 if not privileges.held():
     privileges.take()
-namespaces.leave(namespaces.Kind.NETWORK)
+namespace_syscalls.leave(namespace_syscalls.Kind.NETWORK)
 subprocess.run(["ip", "-batch", "-"], input=b"link set lo up\\naddr add 192.0.2.7/32 dev lo\\n", check=True)
 servers = (("192.0.2.7", 7000), ("127.0.0.1", 7001), ("192.0.2.7", 7002))
 listeners = [socket.create_server(server) for server in servers]
