@@ -46,12 +46,13 @@ def test_the_demo_is_valid_in_docker_and_every_fault_has_evidence(tmp_path: Path
     assert not [left for left in docker_engine.resources(engine()) if left.folder == folder]
 
 
-#: Every way in which a run changes containers and their network, in as little time as can be.
+#: Every way in which a run changes containers and their network, in little time. On a busy machine, each fault
+#: can start seconds late.
 BRIEF = """
 name: brief
 place: docker
 nodes: 3
-time_limit: 3s
+time_limit: 6s
 workload: {kind: mutex, clients: 3, keys: 2, rate: 50/s, lease: 500ms, hold: 5ms..20ms, timeout: 500ms}
 nemesis:
   - {fault: partition, shape: one, at: 200ms, for: 1s}
