@@ -185,8 +185,9 @@ def decide(operations: Sequence[Operation]) -> Duplicate | Refusal | None:
 class Sweep:
     """The linearizability check of one key, in a single pass over its grants in token order.
 
-    `fronts` has the partial linearizations up to each grant's end, and `tops` the latest one for each start and end.
-    `ended` is the linearization of the whole history, if there is one.
+    - `fronts[i]`: the partial linearizations that are still possible at the end of grant i.
+    - `tops[2 * i]`, `tops[2 * i + 1]`: the one that places grant i's start, or its end, latest in the history.
+    - `ended`: a linearization of the whole history, if there is one.
     """
 
     def __init__(

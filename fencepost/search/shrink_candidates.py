@@ -410,7 +410,7 @@ def fewer_keys(run: SimulatedRun) -> Iterator[Scenario]:
 
 
 def _with_keys(scenario: Scenario, instead: Mapping[str, str]) -> Scenario:
-    """Replace keys according to `instead`, and renumber the remaining ones."""
+    """Return the scenario with keys merged as `instead` maps them (old to new), and all keys renumbered from 1."""
     workload = scenario.workload
     steps = [replace(step, key=instead.get(step.key, step.key)) for step in workload.steps or ()]
     names = sorted({step.key for step in steps})
