@@ -25,7 +25,7 @@ from fencepost.exits import Exit, UserError
 from fencepost.import_isolation import own_packages
 from fencepost.locktest import result as locktest
 from fencepost.locktest.terminal import details
-from fencepost.report import explanation, plain_text
+from fencepost.report import explanation, explanation_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.caveats import caveats
 from fencepost.scenario.reader import clock_error_of
@@ -83,7 +83,7 @@ class Result:
         if found is not None:
             clock_error = clock_error_of(RunFolder(self.folder))
             wire = log.read(RunFolder(self.folder).wire)
-            yield from plain_text.lines(
+            yield from explanation_text.lines(
                 explanation.explain_finding(*found, read(self.history).events, clock_error, wire), width
             )
         if self.results.coverage_short:

@@ -2,6 +2,6 @@
 
 - `spec`: a scenario's workload as data.
 - `kinds`: the workload kinds by name; `kinds.build` creates one.
-- `generator`: the generator protocol. `combinators`, `threads` and `behaviours` build generators.
+- `generator`: the generator protocol. `combinators`, `threads` and `client_state_machine` build generators.
 - `op_dispatch`: tracks free threads and process numbers for the `interpreter`.
 """

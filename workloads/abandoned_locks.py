@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from checker.history import Event
-from workloads.behaviours import Agenda, Behaviour, Step, SupportsResume
+from workloads.client_state_machine import Agenda, Behaviour, Step, SupportsResume
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 

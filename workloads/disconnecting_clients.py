@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from checker.history import Event
-from workloads.behaviours import Agenda, Step
+from workloads.client_state_machine import Agenda, Step
 from workloads.mutex import Mutex, acquisition
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from checker.history import Event
 from cluster.systems.base import UNABLE
 from workloads.abandoned_locks import FEW
-from workloads.behaviours import NS_PER_MS, OBSERVATIONS, Agenda, Step, client, names, retried
+from workloads.client_state_machine import NS_PER_MS, OBSERVATIONS, Agenda, Step, client, names, retried
 from workloads.combinators import phases, sequence
 from workloads.generator import Generator
 from workloads.mutex import release_again

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from checker.history import Event
-from workloads.behaviours import NS_PER_MS, Agenda, Step, names
+from workloads.client_state_machine import NS_PER_MS, Agenda, Step, names
 from workloads.mutex import acquisition, overrun_ms, release_again
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from checker.history import Event
-from workloads.behaviours import NS_PER_MS
+from workloads.client_state_machine import NS_PER_MS
 from workloads.generator import PENDING, Answer, Context, Generator, Op, Wait, earliest
 from workloads.seeds import Seed
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from checker.history import Event
-from workloads.behaviours import Agenda, Step
+from workloads.client_state_machine import Agenda, Step
 from workloads.mutex import Mutex
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

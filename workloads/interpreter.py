@@ -35,7 +35,7 @@ import msgspec
 from checker.history import Event
 from checker.operations import SHARED
 from cluster.concurrency import within
-from cluster.libraries import call_context
+from cluster.libraries import call_options
 from cluster.systems.base import (
     ENDED,
     UNABLE,
@@ -48,7 +48,7 @@ from cluster.systems.base import (
     SupportsSharedLocks,
     TagsRequests,
 )
-from cluster.systems.contract_checks import SLACK_S, call_third_party
+from cluster.systems.contract_enforcement import SLACK_S, call_third_party
 from workloads.generator import CallFault, Generator, Nothing, Op
 from workloads.op_dispatch import Dispatcher, Invocation, Recorder, WorkloadError
 
@@ -362,7 +362,7 @@ class Interpreter:
         """Stop tracking the grant that is being released."""
         if not self._grants:
             return
-        named = {name: part for name, part in (release.value or {}).items() if name not in call_context.FIELDS}
+        named = {name: part for name, part in (release.value or {}).items() if name not in call_options.FIELDS}
         for thread in self._lanes([release.thread]):
             grants = self._grants.get(thread, [])
             grants[:] = [one for one in grants if (one.key, one.value) != (release.key, named)]
@@ -455,10 +455,10 @@ def _is_cut_off(client: LockClient | None) -> bool:
 async def _ask(client: LockClient, op: Op) -> Outcome:
     value = op.value or {}
     key = op.key or ""
-    if (used := call_context.from_value(value)) and isinstance(client, call_context.SupportsUsage):
+    if (used := call_options.from_value(value)) and isinstance(client, call_options.SupportsUsage):
         client.using(**used)
     match op.f:
-        case call_context.FORK if isinstance(client, call_context.SupportsUsage):
+        case call_options.FORK if isinstance(client, call_options.SupportsUsage):
             return await client.fork(key, _grant(value))
         case "acquire":
             acquire = client.acquire

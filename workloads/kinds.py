@@ -9,7 +9,7 @@ from types import MappingProxyType
 
 from workloads import script_thread_mapping
 from workloads.abandoned_locks import AbandonsLocks
-from workloads.behaviours import Behaviour, client
+from workloads.client_state_machine import Behaviour, client
 from workloads.combinators import limit, stagger, time_limit
 from workloads.disconnecting_clients import Ghost
 from workloads.final_generator import recovery

@@ -15,7 +15,7 @@ from typing import Any
 
 from checker.history import Event
 from checker.operations import SHARED
-from workloads.behaviours import NS_PER_MS, Agenda, Step, names, retried
+from workloads.client_state_machine import NS_PER_MS, Agenda, Step, names, retried
 from workloads.mutex import overrun_ms, release_again
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from checker.history import Event
-from workloads.behaviours import Agenda
+from workloads.client_state_machine import Agenda
 from workloads.mutex import Mutex
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

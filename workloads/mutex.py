@@ -11,7 +11,7 @@ from typing import Any
 
 from checker.history import Event
 from cluster.systems.base import UNABLE
-from workloads.behaviours import NS_PER_MS, OBSERVATIONS, Agenda, Step, names, retried
+from workloads.client_state_machine import NS_PER_MS, OBSERVATIONS, Agenda, Step, names, retried
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
 

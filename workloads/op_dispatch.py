@@ -14,7 +14,7 @@ import msgspec
 
 from checker.history import Event, EventType
 from checker.operations import LOST
-from cluster.libraries.call_context import FORK
+from cluster.libraries.call_options import FORK
 from cluster.systems.base import Outcome
 from workloads.generator import Context, Generator, Op, Wait, earliest
 

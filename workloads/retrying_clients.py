@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from checker.history import Event
-from workloads.behaviours import NS_PER_MS, Agenda, retried
+from workloads.client_state_machine import NS_PER_MS, Agenda, retried
 from workloads.mutex import Mutex
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

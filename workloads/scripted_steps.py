@@ -15,7 +15,7 @@ import msgspec
 from msgspec.structs import replace
 
 from checker.history import Event
-from workloads.behaviours import names
+from workloads.client_state_machine import names
 from workloads.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, earliest
 from workloads.spec import Step
 

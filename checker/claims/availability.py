@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 from checker.claims import reacquire_after_heal
 from checker.claims.exemptions import SETTLE_NS, Exemptions
-from checker.claims.fault_impact import FOREVER
+from checker.claims.fault_scope import FOREVER
 from checker.claims.faults_during_calls import DISTURBED, FaultWindows
 from checker.claims.possible_holds import Span, possible_spans, refused, wait_end
 from checker.claims.reacquire_after_heal import FREE_NS

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from checker.explain.finding_messages import FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant
-from checker.lock.ordered_exclusion import NEVER
+from checker.lock.token_order_exclusion import NEVER
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict
 

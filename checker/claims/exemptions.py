@@ -22,9 +22,9 @@ from dataclasses import replace
 from functools import cached_property
 from typing import NamedTuple
 
-from checker.claims.fault_impact import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
+from checker.claims.fault_scope import CLOCKS, FOREVER, Impact, Impacts, nanoseconds
 from checker.lock.grant_intervals import LeaseTerms, calls_by_grant
-from checker.lock.ordered_exclusion import NEVER, Moment
+from checker.lock.token_order_exclusion import NEVER, Moment
 from checker.operations import GAVE_UP, LOST, OPEN, Operation
 from checker.promises import EVERYTHING, Promises
 from checker.timeline import NANOSECONDS, Timeline

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from checker.claims.exemptions import SETTLE_NS
-from checker.claims.fault_impact import DELAYING_FAULTS, Impact, Impacts
+from checker.claims.fault_scope import DELAYING_FAULTS, Impact, Impacts
 from checker.history import Operation
 from checker.timeline import NANOSECONDS
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from checker.history import Operation
 from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant, is_stray
-from checker.lock.ordered_exclusion import Hold
+from checker.lock.token_order_exclusion import Hold
 
 
 class Holders:

@@ -14,7 +14,7 @@ from heapq import heappop, heappush
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant
-from checker.lock.ordered_exclusion import Hold
+from checker.lock.token_order_exclusion import Hold
 from checker.verdict import ClaimResult, Finding, Verdict
 
 CLAIM = "protects"

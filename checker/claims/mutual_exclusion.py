@@ -22,8 +22,8 @@ from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock import precedence
 from checker.lock.grant_intervals import PROOFS, LeaseTerms
-from checker.lock.ordered_exclusion import NEVER, Overlap, Undecided
 from checker.lock.overlaps import find_overlaps
+from checker.lock.token_order_exclusion import NEVER, Overlap, Undecided
 from checker.operations import is_shared
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult, Fault, Finding, Verdict

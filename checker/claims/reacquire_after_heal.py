@@ -19,7 +19,7 @@ from dataclasses import replace
 from itertools import groupby
 
 from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
-from checker.claims.fault_impact import FOREVER, nanoseconds
+from checker.claims.fault_scope import FOREVER, nanoseconds
 from checker.claims.faults_during_calls import FaultWindows
 from checker.claims.holder_lookup import Holders
 from checker.claims.possible_holds import GRACE_NS, Span, possible_spans, refused, wait_end

@@ -17,13 +17,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from checker.claims.exemptions import Exemptions
-from checker.claims.fault_impact import CLOCKS, DELAYING_FAULTS, DROPS
+from checker.claims.fault_scope import CLOCKS, DELAYING_FAULTS, DROPS
 from checker.claims.faults_during_calls import FaultWindows
 from checker.claims.holder_lookup import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
-from checker.lock.ordered_exclusion import NEVER, Hold
+from checker.lock.token_order_exclusion import NEVER, Hold
 from checker.operations import LOST
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict

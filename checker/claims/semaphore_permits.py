@@ -13,8 +13,8 @@ from checker.claims.mutual_exclusion import Tally, grant_counts, with_exemptions
 from checker.explain.finding_messages import FindingBuilder
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms, by_time
-from checker.lock.ordered_exclusion import Overlap, Undecided
 from checker.lock.sharing_policies import Permits, SharingPolicy
+from checker.lock.token_order_exclusion import Overlap, Undecided
 from checker.lock.tokenless_exclusion import in_any_order
 from checker.verdict import ClaimResult
 

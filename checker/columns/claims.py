@@ -293,7 +293,7 @@ def _whole(columns: Columns, rows: Ints, place: int) -> Operation:
 
 
 def _one_after_the_other(columns: Columns, rows: Ints, clock_error: float) -> bool:
-    """Return True if a key's grants certainly did not overlap, by the rule of `ordered_exclusion.in_order`.
+    """Return True if a key's grants certainly did not overlap, by the rule of `token_order_exclusion.in_order`.
 
     Most grants are released before their lease can expire, whenever it began, and are handled by a running maximum.
     Only the others are visited one by one. Any unusual case returns False, which leaves it to the Python engine.

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from checker.lock.lease_constraints import lease_of
-from checker.lock.ordered_exclusion import NEVER, START, Hold, Moment
+from checker.lock.token_order_exclusion import NEVER, START, Hold, Moment
 from checker.operations import ENDED, LOST, OPEN, Operation, is_shared, thread_of
 
 #: Operations that show the token of a grant when they are `ok`.

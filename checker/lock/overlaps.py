@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from checker.lock import precedence
 from checker.lock.grant_intervals import LeaseTerms, by_time, by_token
-from checker.lock.ordered_exclusion import Hold, Overlap, Undecided, in_order
+from checker.lock.token_order_exclusion import Hold, Overlap, Undecided, in_order
 from checker.lock.tokenless_exclusion import in_any_order
 from checker.operations import Operation
 

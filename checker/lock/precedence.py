@@ -28,7 +28,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from typing import TYPE_CHECKING
 
-from checker.lock.ordered_exclusion import NEVER, START, Hold, Moment, Overlap
+from checker.lock.token_order_exclusion import NEVER, START, Hold, Moment, Overlap
 from checker.operations import Operation
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple, Protocol
 
-from checker.lock.ordered_exclusion import START, Hold, Moment, Overlap
+from checker.lock.token_order_exclusion import START, Hold, Moment, Overlap
 
 
 class Slot(NamedTuple):

@@ -16,8 +16,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker.lock.ordered_exclusion import Hold, Moment, Overlap, Undecided
 from checker.lock.sharing_policies import ALONE, Places, SharingPolicy, no_later
+from checker.lock.token_order_exclusion import Hold, Moment, Overlap, Undecided
 
 #: The number of ways to try before the result is `Undecided`.
 STATES_MAX = 200_000

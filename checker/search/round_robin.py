@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from checker.search.calls import Call
 from checker.search.models import Model
-from checker.search.register_windows import refutes
 from checker.search.wgl import Search, SearchResult
+from checker.search.window_refutation import refutes
 
 #: The length of a turn in the first round. It doubles with each round.
 TIME_SLICE_S = 0.05

@@ -6,7 +6,7 @@ A certificate lets a reader confirm a verdict without trusting the checker. It h
   precedence cycle, which is verified edge by edge (`cycles`, `cross_key_cycles`). If the proof depends on how many
   acquires had an unknown outcome, they are counted again (`reference_sweep`), case by case if necessary
   (`case_splits`).
-- `leases`: the same, with times (`lease_timing`); or two operations that show how long a lock outlived its lease.
+- `leases`: the same, with times (`time_model`); or two operations that show how long a lock outlived its lease.
 - `fencing`, `resource`, `mutual-exclusion`, `ghosts`: if invalid, a few operations that break a rule. If valid, the
   proof is empty, because the verifier can check the whole history in one pass (`token_order`, `mutual_exclusion`,
   `ghost_locks`).

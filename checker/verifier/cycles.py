@@ -28,7 +28,7 @@ from typing import NamedTuple
 import msgspec
 
 from checker.history import OPEN, Operation
-from checker.verifier.lease_timing import Clock, Lease
+from checker.verifier.time_model import Clock, Lease
 
 #: A moment ("enter" or "exit" with a token, or "never"), an event ("invoke" or "end" with an invoke position), or a
 #: time.

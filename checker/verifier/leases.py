@@ -19,8 +19,8 @@ from checker.verifier import cycles, witness
 from checker.verifier.case_splits import Cases
 from checker.verifier.certificate_format import Promises, Proof, Rejected, Witness
 from checker.verifier.cycles import shows_token
-from checker.verifier.lease_timing import Clock, Lease, leases, unreliable
 from checker.verifier.reference_sweep import Lock, count
+from checker.verifier.time_model import Clock, Lease, leases, unreliable
 
 NANOSECONDS = 1_000_000_000
 

@@ -20,7 +20,7 @@ from typing import NamedTuple
 from checker.history import OPEN, History, Operation
 from checker.verifier.certificate_format import Promises, Proof, Rejected
 from checker.verifier.cycles import shows_token
-from checker.verifier.lease_timing import Clock, Lease, unreliable
+from checker.verifier.time_model import Clock, Lease, unreliable
 
 #: The most grants whose permutations are tried.
 UNORDERED_MAX = 7
@@ -30,7 +30,7 @@ UNPROVABLE = "mutual exclusion cannot be proved for histories with nested acquir
 
 
 class Grant(NamedTuple):
-    """One grant of a key. Times are on the scale of `lease_timing.Clock`.
+    """One grant of a key. Times are on the scale of `time_model.Clock`.
 
     `asked` is when it was requested, `shown` when a client observed it, and `given_up` when its holder stopped relying
     on it. `lease` is None if no lease was promised.
@@ -45,7 +45,7 @@ class Grant(NamedTuple):
     def granted_by(self, left: int) -> int:
         """Return the latest time at which this grant can have started if the next grant started at time `left`.
 
-        Both times are on the scale of `lease_timing.Clock`.
+        Both times are on the scale of `time_model.Clock`.
         """
         latest = min(left, self.shown - 1)
         if self.lease is None or left >= self.given_up:

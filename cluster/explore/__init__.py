@@ -29,7 +29,7 @@ tests the log format), and liveness. A result holds only for its `Bounds` and th
 from cluster.explore.invariants import InvariantError
 from cluster.explore.search import Explored, InitialStateError, elect, explore
 from cluster.explore.state_space import Bounds, Event, Space
-from cluster.explore.trace_format import Line, lines, mermaid
+from cluster.explore.trace_rendering import Line, lines, mermaid
 
 __all__ = [
     "Bounds",

@@ -278,7 +278,7 @@ class LibraryClient:
         self._usage: Mapping[str, Any] = {}
 
     def using(self, **usage: Any) -> LibraryClient:
-        """Apply the fields of `cluster.libraries.call_context` to the next call."""
+        """Apply the fields of `cluster.libraries.call_options` to the next call."""
         self._usage = usage
         return self
 

@@ -25,7 +25,6 @@ from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Command, Expire, Expired, Grant, Granted, Release, Released, Result
 from cluster.node.members import Members
 from cluster.node.messages import Append, AppendReply, Batch
-from cluster.node.pending_requests import Client, Sessions
 from cluster.node.protocol import (
     Ack,
     Answer,
@@ -46,6 +45,7 @@ from cluster.node.protocol import (
 from cluster.node.raft import LEADER, PersistentState, Raft, Timing
 from cluster.node.raftlog import Entry
 from cluster.node.request_origins import Owners, Session
+from cluster.node.request_outcomes import Client, Sessions
 from cluster.node.snapshots import SNAPSHOT_EVERY, pack_state, unpack_owners, unpack_state
 
 LOG_COUNTERS = ("grants", "releases", "expiries")

@@ -18,7 +18,7 @@ Rules, and why they are correct:
 4. **Ghost grants are cleaned up safely.** A client must acknowledge its grant, and becomes the holder only when that is
    confirmed. If the client disconnects or does not acknowledge in time, the grant is released immediately under rule 1,
    and a later acknowledgement is not confirmed. An earlier leader's grant that was never confirmed to its client is
-   released when the client's node disowns it (`pending_requests`, rule 2).
+   released when the client's node disowns it (`request_outcomes`, rule 2).
 5. **Duplicates are dropped.** A session's requests arrive in order on one connection, so an id that does not exceed the
    last one marks a duplicate. A duplicate may arrive after its client or node is gone, so the last id is kept after
    that.
@@ -39,7 +39,6 @@ from cluster.node.leases import MS, Due, Leases
 from cluster.node.lock_table import LockTable
 from cluster.node.log_commands import Configure, Confirm, Expire, Grant, Granted, Release, Released, Result
 from cluster.node.members import Members
-from cluster.node.pending_requests import ACK_WITHIN
 from cluster.node.protocol import (
     Ack,
     Acquire,
@@ -61,6 +60,7 @@ from cluster.node.protocol import (
 from cluster.node.raft import Raft
 from cluster.node.raftlog import Entry
 from cluster.node.request_origins import Origin, Owners, Session
+from cluster.node.request_outcomes import ACK_WITHIN
 
 #: After this many ns of silence, the leader treats a node and all its clients as disconnected.
 NODE_SILENT_MAX = 1_500 * MS
@@ -311,7 +311,7 @@ class RequestHandler:
     def resign(self) -> list[tuple[Session, Answer]]:
         """Step down, and return the answers to the requests that have no log entry.
 
-        A request that has an entry is resolved by the node that its client is connected to (`pending_requests`, rule
+        A request that has an entry is resolved by the node that its client is connected to (`request_outcomes`, rule
         1).
         """
         for waiter in self._waiters():

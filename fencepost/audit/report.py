@@ -14,7 +14,7 @@ from fencepost import version
 from fencepost.audit.checksums import SUMS
 from fencepost.audit.result import Result
 from fencepost.suites.comparison import Change, Row
-from fencepost.suites.entries import Summary
+from fencepost.suites.entry_runner import Summary
 
 #: https://github.com/in-toto/attestation/blob/main/spec/predicates/test-result.md
 PREDICATE = "https://in-toto.io/attestation/test-result/v0.1"

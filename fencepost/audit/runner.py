@@ -26,7 +26,7 @@ from fencepost.scenario import Scenario, ScenarioError, release_artefacts
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import index
 from fencepost.suites import comparison, runner
-from fencepost.suites import entries as suite
+from fencepost.suites import entry_runner as suite
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Plan
 

@@ -29,7 +29,7 @@ from fencepost.runs.result_entry import Entry
 from fencepost.runs.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from fencepost.store import index
-from fencepost.suites.entries import entry_of
+from fencepost.suites.entry_runner import entry_of
 
 
 class _Resource(msgspec.Struct):

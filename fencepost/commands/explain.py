@@ -20,7 +20,7 @@ from fencepost.histories import check as checking
 from fencepost.histories import external_formats
 from fencepost.locktest import result
 from fencepost.report import explanation as story
-from fencepost.report import plain_text, timeline_drawing
+from fencepost.report import explanation_text, timeline_drawing
 from fencepost.run_folder import RunFolder
 from fencepost.scenario.reader import clock_error_of
 from fencepost.terminal_escaping import escape_controls
@@ -67,9 +67,9 @@ def explain(
     console.print()
     for line in timeline_drawing.lines(explanation, min(console.width, 120)):
         console.print(line, no_wrap=True, crop=True)
-    for step_text in plain_text.steps(explanation):
+    for step_text in explanation_text.steps(explanation):
         console.print(step_text, highlight=False, markup=False)
-    for step_text in plain_text.requests(explanation):
+    for step_text in explanation_text.requests(explanation):
         console.print(step_text, highlight=False, markup=False, soft_wrap=True)
     console.print()
     for paragraph in explanation.meaning:

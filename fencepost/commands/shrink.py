@@ -19,7 +19,7 @@ from fencepost.atomic_files import write_text
 from fencepost.commands.app import EPILOG, QuietOption, StoreOption, expect_writable, make_console, write_file
 from fencepost.commands.simulation_options import JobsOption, engine_named, seconds, with_mutant
 from fencepost.exits import Exit, Finished, UserError
-from fencepost.report import explanation, sequence_diagram
+from fencepost.report import explanation, operation_diagram
 from fencepost.runs import runner
 from fencepost.runs.interrupts import terminable
 from fencepost.scenario import adapters
@@ -68,7 +68,7 @@ def shrink(
     if claim is not None and claim not in CLAIMS:
         raise UserError(f"--claim: found {claim!r}; expected one of {', '.join(CLAIMS)}")
     target = out or Path(f"{scenario.stem}.min.yaml")
-    pictures = {".mmd": sequence_diagram.mermaid, ".svg": sequence_diagram.svg}
+    pictures = {".mmd": operation_diagram.mermaid, ".svg": operation_diagram.svg}
     if target.suffix in pictures:
         raise UserError(f"--out: found {out}, which is a diagram's name; expected a YAML file, such as small.yaml")
     expect_writable(target)

@@ -25,7 +25,7 @@ from fencepost.commands.app import (
 from fencepost.commands.simulation_options import EngineOption, engine_named
 from fencepost.exits import Finished, UserError
 from fencepost.findings import accepted as accepted_file
-from fencepost.suites import entries as suites
+from fencepost.suites import entry_runner as suites
 from fencepost.suites import findings_update, latest_releases, local_workers, runner, tables
 from fencepost.suites import junit as junit_xml
 from fencepost.suites import markdown as markdown_page

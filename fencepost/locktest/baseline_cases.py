@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from fencepost.locktest.case_builder import RIVAL, VICTIM, Case, Script
+from fencepost.locktest.case_scenario import RIVAL, VICTIM, Case, Script
 from fencepost.locktest.lock_under_test import LockUnderTest
 
 NO_FAULT = "no fault"

@@ -10,7 +10,7 @@ from itertools import pairwise
 from checker.history import History, Operation
 from cluster.wire.log import Record
 from fencepost.locktest.baseline_cases import Situation
-from fencepost.locktest.case_builder import KEY, RIVAL, VICTIM
+from fencepost.locktest.case_scenario import KEY, RIVAL, VICTIM
 from nemesis.faults.clients import client_name
 
 #: A longer gap between two requests of a waiter means that it slept or polled.

@@ -19,7 +19,7 @@ from cluster.wire import log
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
 from fencepost.locktest import case_directories, case_subprocess, proxy_false_alarms
-from fencepost.locktest.case_builder import Case
+from fencepost.locktest.case_scenario import Case
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.run_folder import RunFolder
 from fencepost.runs import analysis, phases

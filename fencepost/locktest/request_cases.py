@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from fencepost.locktest.baseline_cases import BLOCKER, CALL, QUEUE_S, WAIT_S, Situation
 from fencepost.locktest.baseline_requests import Request
-from fencepost.locktest.case_builder import CALL_S, EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
+from fencepost.locktest.case_scenario import CALL_S, EXPIRY_SLACK_S, OTHER_KEY, RIVAL, STUCK_S, WITNESS, Case, Suspect
 from fencepost.locktest.lock_under_test import LockUnderTest
 from nemesis.kinds import CLIENT_KILL, CLIENT_PAUSE, DROP_REPLY, DROP_REQUEST, DROPS, HOLD_REPLY, HOLD_REQUEST
 from nemesis.step_signals import HEALED, TIMEOUT

@@ -7,8 +7,8 @@ from typing import NamedTuple
 from checker import Finding, Verdict
 from cluster.wire import log
 from fencepost.locktest.baseline_cases import NO_FAULT
-from fencepost.locktest.case_builder import Suspect
 from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.case_scenario import Suspect
 from fencepost.locktest.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
 from fencepost.report import request_diagram
 

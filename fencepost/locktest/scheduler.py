@@ -28,8 +28,8 @@ from fencepost.locktest import (
 )
 from fencepost.locktest.baseline_cases import Situation
 from fencepost.locktest.baseline_requests import Request
-from fencepost.locktest.case_builder import Case
 from fencepost.locktest.case_executor import Attempt, Executor
+from fencepost.locktest.case_scenario import Case
 from fencepost.locktest.guarantee_states import EXCLUSION, state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.result import State

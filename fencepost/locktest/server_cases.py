@@ -10,7 +10,7 @@ from cluster.places.networks import privileges
 from cluster.systems.base import node_counts, roles
 from cluster.systems.server import Server
 from fencepost.locktest.baseline_cases import OWN
-from fencepost.locktest.case_builder import OTHER_KEY, RIVAL, VICTIM, Case, Script
+from fencepost.locktest.case_scenario import OTHER_KEY, RIVAL, VICTIM, Case, Script
 from fencepost.locktest.case_subprocess import needs_namespaces
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.locktest.standard_cases import JUMPS_NS, holding

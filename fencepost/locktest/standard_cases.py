@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost.locktest.baseline_cases import BLOCKER, CALL, NO_FAULT, OWN, QUEUE_S
-from fencepost.locktest.case_builder import (
+from fencepost.locktest.case_scenario import (
     EXPIRY_SLACK_S,
     KEY,
     OTHER_KEY,

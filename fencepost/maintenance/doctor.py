@@ -25,7 +25,7 @@ from rich.text import Text
 import workloads
 from cluster import systems
 from cluster.errors import PlaceError
-from cluster.optional_dependencies import install_command
+from cluster.install_hints import install_command
 from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
 from cluster.places.docker import engine as docker_engine
@@ -38,7 +38,7 @@ from cluster.systems import conda
 from cluster.systems.base import packages
 from cluster.systems.server import Server, missing
 from fencepost import scenario as scenarios
-from fencepost.maintenance import available_faults
+from fencepost.maintenance import machine_capabilities
 from fencepost.scenario import ScenarioError
 
 #: Each check normally answers at once. A hung engine or tool must not hang the doctor.
@@ -138,8 +138,8 @@ def examine(hosts: Sequence[Host] = (), *, accept_new_host_keys: bool = False) -
         checks,
         unable,
         len(files),
-        available_faults.unsupported_faults(failed),
-        available_faults.unusable_places(failed),
+        machine_capabilities.unsupported_faults(failed),
+        machine_capabilities.unusable_places(failed),
     )
 
 
@@ -148,7 +148,7 @@ def _why_cannot_run(path: Path, checks: Sequence[Check]) -> str | None:
         scenario = scenarios.load(path)
     except ScenarioError as problem:
         return str(problem)
-    lacking = available_faults.failed_requirements(scenario, [check.name for check in checks if not check.ok])
+    lacking = machine_capabilities.failed_requirements(scenario, [check.name for check in checks if not check.ok])
     reasons = [f"{check.name}: {check.says}" for check in checks if check.name in lacking]
     server = missing(systems.create(scenario.system, None, scenario.server_version))
     return "; ".join([*reasons, *([] if server is None else [server])]) or None

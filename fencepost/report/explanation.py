@@ -15,7 +15,7 @@ from checker.history import Event
 from checker.options import Options
 from checker.promises import EVERYTHING, Promises
 from cluster.wire.log import Record
-from fencepost.report import plot_data, slow_calls
+from fencepost.report import plot_data, suspect_slow_calls
 from fencepost.report.call_pairing import Call, Ending, pair
 from fencepost.report.glossary import MEANING_WITHOUT_LEASE, MEANINGS
 from fencepost.report.hold_intervals import Grant, grants_of
@@ -336,12 +336,12 @@ def _operations(scene: _ExplanationBuilder, finding: Mapping[str, Any], both: tu
 
 def _cause(
     claim: str, scene: _ExplanationBuilder, both: tuple[int, int] | None, calls: Sequence[Call], grants: Sequence[Grant]
-) -> slow_calls.Cause | None:
+) -> suspect_slow_calls.Cause | None:
     if both is not None:
         first, second = sorted([*scene.grants.values()][:2], key=lambda grant: grant.start)
-        return slow_calls.of_two_holders(first, second, calls, grants)
+        return suspect_slow_calls.of_two_holders(first, second, calls, grants)
     if claim == "available" and scene.calls:
-        return slow_calls.of_a_lock_without_holder(scene.calls[-1], calls)
+        return suspect_slow_calls.of_a_lock_without_holder(scene.calls[-1], calls)
     return None
 
 

@@ -10,8 +10,8 @@ from checker.check import exemptions_of
 from checker.history import Event
 from checker.lock import overlaps
 from checker.lock.grant_intervals import LeaseTerms, by_time, calls_by_grant, reentries
-from checker.lock.ordered_exclusion import Hold, Overlap, Undecided
 from checker.lock.sharing_policies import Permits, ReadersAndWriters
+from checker.lock.token_order_exclusion import Hold, Overlap, Undecided
 from checker.lock.tokenless_exclusion import in_any_order
 from checker.operations import Operation, readable_operations
 from checker.options import Options

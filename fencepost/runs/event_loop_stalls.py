@@ -15,7 +15,7 @@ from collections.abc import Callable, Coroutine
 from types import FrameType
 from typing import Any, TypeVar
 
-from cluster.systems.contract_checks import Stalled, calling
+from cluster.systems.contract_enforcement import Stalled, calling
 
 T = TypeVar("T")
 

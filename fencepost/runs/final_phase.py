@@ -26,7 +26,7 @@ from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
-from workloads.behaviours import Step, names
+from workloads.client_state_machine import Step, names
 from workloads.final_generator import PATIENCE_MS, per_thread_steps
 from workloads.generator import Generator
 from workloads.interpreter import Interpreter

@@ -1,7 +1,7 @@
 """Checks a history while it is recorded, so that a run can stop at the first violation.
 
 In simulated time each event is checked in-process, so the same seed stops at the same event. In real time a subprocess
-follows the growing history file (`checker.live.history_tail`), so checking does not slow the run.
+follows the growing history file (`checker.live.tail_checker`), so checking does not slow the run.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ class SubprocessMonitor:
             return
         python = python_here()
         self._process = subprocess.Popen(
-            [*python.command, "checker.live.history_tail", *self._command],
+            [*python.command, "checker.live.tail_checker", *self._command],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,

@@ -28,9 +28,9 @@ from cluster.errors import PlaceError
 from fencepost.run_folder import RunFolder
 from fencepost.runs import node_evidence
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.recorded_phases import Record, RecordedPhases
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, stop_budget_s
+from fencepost.runs.workload_phases import Record, RecordedPhases
 from fencepost.scenario import Scenario
 from nemesis.fault_ledger import Ledger
 from nemesis.spec import FaultSpec

@@ -10,11 +10,11 @@ from cluster.places.base import CutsClients, Equippable, KnowsVersion, Place
 from cluster.places.proxies.client_proxies import ClientProxies
 from cluster.places.simulation_options import SupportsSimulationOptions
 from cluster.systems.base import Address, LockClient, TakesSnapshots, client_nodes
-from cluster.systems.contract_checks import Contract
+from cluster.systems.contract_enforcement import Contract
 from cluster.systems.server import Server, serving
 from fencepost.run_folder import RunFolder
 from fencepost.runs import client_providers, recording_proxies
-from fencepost.runs.shared_connections import ConnectionPool, Open
+from fencepost.runs.connection_pool import ConnectionPool, Open
 from fencepost.runs.time_budgets import (
     PhaseError,
     bounded,

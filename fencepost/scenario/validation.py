@@ -22,7 +22,14 @@ from cluster.registry import UnknownNameError
 from cluster.systems import version_selection
 from cluster.systems.base import System, TakesSnapshots, client_nodes, node_counts, promises_of
 from cluster.systems.server import Server, has_client
-from fencepost.scenario import adapters, container_fields, credentials, fault_plan, step_validation, trigger_validation
+from fencepost.scenario import (
+    adapters,
+    container_fields,
+    credentials,
+    fault_plan,
+    step_capability_checks,
+    trigger_validation,
+)
 from fencepost.scenario.model import RECOVER_QUORUM, Scenario
 from fencepost.scenario.yaml_document import choice
 from nemesis.kinds import LOSE_REPLY, WIRE_FAULTS
@@ -192,7 +199,7 @@ def _credentials(scenario: Scenario) -> Iterator[RuleViolation]:
 
 def _usage(scenario: Scenario) -> Iterator[RuleViolation]:
     with contextlib.suppress(UnknownNameError):  # reported by _library
-        for field, found, remedy in step_validation.problems(scenario.workload, adapters.for_scenario(scenario)):
+        for field, found, remedy in step_capability_checks.problems(scenario.workload, adapters.for_scenario(scenario)):
             yield RuleViolation(field, found, remedy, ("library",))
 
 

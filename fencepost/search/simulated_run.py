@@ -20,7 +20,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.runs import analysis, event_loop, node_evidence, phases, time_budgets
 from fencepost.runs.interrupts import Interrupts
 from fencepost.scenario import Scenario
-from fencepost.search.client_coverage import call_edges
+from fencepost.search.history_coverage import call_edges
 from nemesis.spec import FaultSpec
 
 #: The prefix of temporary directories; the process ID follows it.

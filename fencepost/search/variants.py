@@ -7,7 +7,7 @@ state transition (starting an election, voting or becoming leader), which lasts 
 timed fault. Seed 0 and a quarter of the others run the scenario unchanged.
 
 A seed's variant must never change, so later features have their own seed ranges: seeds from `UNUSUAL_FROM` add edge
-cases (`fencepost.search.edge_cases`), and seeds from `SHORT_FROM` give short variants
+cases (`fencepost.search.edge_case_inputs`), and seeds from `SHORT_FROM` give short variants
 (`fencepost.search.short_variants`).
 """
 
@@ -25,7 +25,7 @@ from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
 from fencepost.scenario.validation import rule_violations
 from fencepost.scenario.value_parsers import SEED_MAX
 from fencepost.search import short_variants
-from fencepost.search.edge_cases import with_edge_cases
+from fencepost.search.edge_case_inputs import with_edge_cases
 from nemesis.kinds import CRASH_LOOP, KILL, MEMBERSHIP, PARTITION, PAUSE, RANDOM, TRANSFER
 from nemesis.spec import FaultSpec, Trigger
 from workloads.spec import WorkloadSpec

@@ -31,7 +31,7 @@ from fencepost.runs.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import layout
-from fencepost.suites.entries import run_entry
+from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.planning import Job, Plan
 from fencepost.terminal_escaping import quoted
 from fencepost.worker_pools import Engine, EngineError

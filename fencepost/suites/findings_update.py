@@ -14,7 +14,7 @@ from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
 from fencepost.runs.result_entry import Entry
 from fencepost.suites import sanity_checks
-from fencepost.suites.entries import Summary
+from fencepost.suites.entry_runner import Summary
 
 
 @dataclass(frozen=True, slots=True)

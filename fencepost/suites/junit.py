@@ -22,7 +22,7 @@ from fencepost.junit_file import write_suite, xml_safe
 from fencepost.run_folder import RunFolder
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
-from fencepost.suites.entries import Summary
+from fencepost.suites.entry_runner import Summary
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {
     Status.VIOLATION: Failure,

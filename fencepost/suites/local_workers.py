@@ -27,7 +27,7 @@ from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.suites.entries import run_entry
+from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.planning import Job
 
 Ended = Callable[[Job, Entry], None]

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from fencepost.findings.finding import State
 from fencepost.runs.bug_report import escaped
 from fencepost.runs.outcome import Status
-from fencepost.suites.entries import Summary
+from fencepost.suites.entry_runner import Summary
 from fencepost.suites.findings_update import SuiteFindings
 
 _SYMBOLS = {Status.PASSED: "✅", Status.VIOLATION: "❌", Status.NOT_RUN: "⏭️"}

@@ -13,7 +13,7 @@ from fencepost import run_or_test
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from fencepost.suites import dask_workers, local_workers, lock_test_failures
-from fencepost.suites.entries import run_entry
+from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan
 from fencepost.worker_pools import Engine

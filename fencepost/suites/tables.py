@@ -10,7 +10,7 @@ from fencepost.findings.finding import State
 from fencepost.runs.outcome import Status
 from fencepost.runs.result_entry import Entry
 from fencepost.runs.tables import row
-from fencepost.suites.entries import Summary
+from fencepost.suites.entry_runner import Summary
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.terminal_escaping import escape_controls
 

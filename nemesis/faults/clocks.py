@@ -19,7 +19,7 @@ from cluster.concurrency import all_of
 from cluster.errors import PlaceError
 from cluster.places.base import Clock, ClockSetting, Place, ProcessState, SupportsClockReadback, SupportsClockSkew
 from cluster.systems.base import Feature, NodeUnreachable, features
-from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
+from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CLOCK
 from nemesis.schedule import PlannedFault

@@ -14,7 +14,7 @@ from checker.run_warnings import ALREADY_LEADS
 from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import MovesLeadership
-from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
+from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import TRANSFER
 from nemesis.schedule import PlannedFault

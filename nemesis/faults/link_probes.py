@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from typing import TypeVar
 
 from cluster.places.base import CutsPorts, DetectsProxyBypass, Link, Place, PortCut, ProcessState
-from nemesis.faults.cut_links import CutLinks
+from nemesis.faults.cut_tracker import CutLinks
 from nemesis.injector import Skipped
 
 T = TypeVar("T")

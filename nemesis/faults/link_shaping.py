@@ -20,10 +20,10 @@ from collections.abc import Callable, Collection, Sequence
 from cluster.places.base import Link, LinkCounts, Place, ShapesLinks, Shaping
 from cluster.plurals import counted
 from nemesis import kinds
-from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
-from nemesis.faults.cut_links import CutLinks
+from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_probes import PASS_TIMEOUT_S, Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
+from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import RESET
 from nemesis.schedule import PlannedFault

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from cluster.places.base import Link, Place
 from cluster.plurals import counted
 from cluster.systems.base import MAIN_PORT
-from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
-from nemesis.faults.cut_links import CutLinks
+from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_probes import Probes, listing
 from nemesis.faults.link_selection import links_of, select_links
+from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import FLAPPING, PARTITION
 from nemesis.schedule import PlannedFault

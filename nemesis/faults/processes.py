@@ -18,7 +18,7 @@ from cluster.places.base import Place, ProcessState
 from cluster.plurals import counted
 from cluster.systems.base import NodeUnreachable
 from cluster.systems.server import answers_probes
-from nemesis.faults.background_tasks import BackgroundTasks, sleep_random
+from nemesis.faults.task_registry import BackgroundTasks, sleep_random
 from nemesis.injector import Fault, Skipped
 from nemesis.kinds import CRASH_LOOP, KILL, PAUSE, STOP
 from nemesis.schedule import PlannedFault

@@ -6,7 +6,7 @@ from cluster.places.base import Place
 from nemesis import kinds
 from nemesis.faults.clients import ClientPartitions
 from nemesis.faults.clocks import ClockBound, Clocks
-from nemesis.faults.cut_links import CutLinks
+from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.disks import MODES, Disks
 from nemesis.faults.file_corruption import BitFlips, Files, Rollbacks, Wipes
 from nemesis.faults.file_corruption import Truncations as FileCuts

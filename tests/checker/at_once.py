@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from checker.lock.ordered_exclusion import Hold, Moment
+from checker.lock.token_order_exclusion import Hold, Moment
 
 #: From when until when a grant was in force, and whether it was only asked for beside others.
 Span = tuple[Moment, Moment, bool]

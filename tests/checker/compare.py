@@ -39,9 +39,9 @@ from checker.lock import cross_grant_constraints as together
 from checker.lock import dense_tokens, precedence
 from checker.lock.grant_intervals import LeaseTerms, by_time, reentries
 from checker.lock.lease_constraints import TimedOperations
-from checker.lock.ordered_exclusion import Undecided
 from checker.lock.overlaps import find_overlaps, succession
 from checker.lock.sweep import decide
+from checker.lock.token_order_exclusion import Undecided
 from checker.operations import operation_of
 from checker.timeline import Timeline
 from checker.verdict import Verdict

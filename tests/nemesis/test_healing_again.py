@@ -10,7 +10,7 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.places.base import Limits, Link, Place, Shaping
 from nemesis.faults.clients import ClientPartitions
-from nemesis.faults.cut_links import CutLinks
+from nemesis.faults.cut_tracker import CutLinks
 from nemesis.faults.link_shaping import ActiveShaping
 from nemesis.faults.processes import ProcessOwners
 from nemesis.faults.starvation import ResourceStarvation

@@ -10,7 +10,7 @@ import pytest
 from cluster.places.base import Link, ProcessState
 from nemesis.faults import link_probes
 from nemesis.faults.client_processes import ClientKills
-from nemesis.faults.cut_links import CutLinks
+from nemesis.faults.cut_tracker import CutLinks
 from nemesis.injector import Fault
 from nemesis.spec import FaultSpec
 

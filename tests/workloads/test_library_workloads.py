@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from checker.history import Event
-from workloads.behaviours import Agenda
+from workloads.client_state_machine import Agenda
 from workloads.library_workloads import RELEASES_MAX, Worker
 from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cluster.systems.base import Outcome
 from tests.workloads.fake_clients import FakeClient, FakeCluster
-from workloads.behaviours import Agenda, Step, client, names, retried
+from workloads.client_state_machine import Agenda, Step, client, names, retried
 from workloads.seeds import Seed
 
 

@@ -12,7 +12,7 @@ from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.base import Capability, Link, Process
 from cluster.places.networks.async_process import PipedProcess
 from cluster.places.networks.egress_proxies import EgressProxies
-from cluster.places.networks.link_faults import HostLinks
+from cluster.places.networks.namespace_links import HostLinks
 from cluster.places.networks.virtual_hosts import HostError, Hosts
 from cluster.systems.base import MAIN_PORT, Address, Port
 

@@ -27,7 +27,7 @@ from cluster.places.base import Clock, ClockSetting, DiskReport, Limits, Process
 from cluster.places.sim.clocks import START_MAX_NS, SimClock
 from cluster.places.sim.coverage import Coverage, idle, state
 from cluster.places.sim.disk import SimDisk
-from cluster.places.sim.election_check import Elections
+from cluster.places.sim.election_quorum_check import Elections
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, Connection, Latency, SimLink
 from cluster.places.sim.random_streams import stream

@@ -34,7 +34,7 @@ from cluster.places.base import (
     Usage,
 )
 from cluster.places.sim.coverage import Coverage
-from cluster.places.sim.election_check import Elections
+from cluster.places.sim.election_quorum_check import Elections
 from cluster.places.sim.lock_table_check import differences
 from cluster.places.sim.loop import VirtualLoop
 from cluster.places.sim.network import MS, PLAIN, US, Connection, Duplication, Gateway, Latency, SimLink, connect

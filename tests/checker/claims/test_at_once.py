@@ -6,8 +6,8 @@ import pytest
 
 import checker
 from checker import Options, Promises
-from checker.lock.ordered_exclusion import NEVER, Hold
 from checker.lock.sharing_policies import ALONE, Permits, ReadersAndWriters
+from checker.lock.token_order_exclusion import NEVER, Hold
 from checker.lock.tokenless_exclusion import in_any_order
 from tests.checker import script
 from tests.checker.at_once import permits, possible, readers_and_writers

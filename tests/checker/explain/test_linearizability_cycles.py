@@ -23,7 +23,7 @@ from checker.lock import sweep
 from checker.operations import Operation
 from checker.verifier import cycles, reference_sweep
 from checker.verifier.cycles import NEVER, InvalidEdgeError, Key, Point, Step, Time
-from checker.verifier.lease_timing import Clock, leases
+from checker.verifier.time_model import Clock, leases
 from tests.checker import exhaustive, script
 from tests.checker.compare import history_of, timed_history_of
 from tests.checker.scripts import SCRIPTS

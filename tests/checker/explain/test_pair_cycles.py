@@ -9,8 +9,8 @@ import checker
 from checker import History, Options
 from checker.verifier import cross_key_cycles, cycles
 from checker.verifier.cycles import InvalidEdgeError, Step, Time
-from checker.verifier.lease_timing import Clock, leases
 from checker.verifier.reference_sweep import Lock
+from checker.verifier.time_model import Clock, leases
 from tests.checker import script
 from tests.checker.compare import history_of, timed_history_of
 

@@ -14,7 +14,7 @@ from checker import Verdict, search
 from checker.search import wgl
 from checker.search.calls import OPEN, Call
 from checker.search.models import Model, ModelError, create
-from checker.search.register_windows import refutes
+from checker.search.window_refutation import refutes
 from tests.checker.all_orders import try_everything
 from tests.patience import PATIENCE_S
 

@@ -10,7 +10,7 @@ import pytest
 
 import checker
 from checker.promises import Promises
-from fencepost.report import RunInfo, explanation, render, sequence_diagram, timeline_drawing
+from fencepost.report import RunInfo, explanation, operation_diagram, render, timeline_drawing
 from tests.fencepost.pages import HOSTILE, Page
 from tests.fencepost.synthetic import Script
 from tests.fencepost.typed import fencepost, written
@@ -275,4 +275,4 @@ def test_a_client_keeps_its_number_after_an_unknown_outcome():
     assert "- client 1 (n1) acquire" in page.text
     assert not re.search("(?i)(client|process) 3", page.text)
     assert sorted(map(str, page.data["processes"])) == ["0", "1"]
-    assert "client_1" in sequence_diagram.mermaid(script.events(), results.claims["mutual-exclusion"].findings[0])
+    assert "client_1" in operation_diagram.mermaid(script.events(), results.claims["mutual-exclusion"].findings[0])

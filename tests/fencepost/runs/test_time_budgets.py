@@ -11,7 +11,7 @@ from checker.history import read_events
 from fencepost.commands.app import make_console
 from fencepost.runs import place_health, runner, time_budgets
 from fencepost.runs.outcome import Outcome, Status
-from fencepost.suites.entries import describe
+from fencepost.suites.entry_runner import describe
 from nemesis import nemesis
 
 SCENARIO = """

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from checker.history import read_events
-from cluster.systems import base, contract_checks
+from cluster.systems import base, contract_enforcement
 from cluster.systems.lockd import Lockd
 from fencepost.commands.app import make_console
 from fencepost.commands.shrink import shrink
@@ -92,7 +92,7 @@ def test_no_call_of_a_system_is_forgotten() -> None:
     asked = {name for protocol in protocols for name, member in vars(protocol).items() if inspect.isfunction(member)}
     asked = {name for name in asked if not name.startswith("_")}
     limited = Lockd()
-    contract_checks.Contract().enforce(limited)
+    contract_enforcement.Contract().enforce(limited)
     assert {"status", "launch", "move_leadership"} <= asked
     assert {name for name in asked if hasattr(limited, name)} == asked & vars(type(limited)).keys()
 

@@ -6,7 +6,7 @@ import pytest
 
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import Suite, SuiteEntry, is_suite, load
-from fencepost.suites.entries import collect
+from fencepost.suites.entry_runner import collect
 
 S = 1_000_000_000
 

@@ -23,7 +23,7 @@ from fencepost import worker_pools
 from fencepost.commands import fuzz as fuzz_command
 from fencepost.commands import shrink as shrink_command
 from fencepost.exits import Exit, Finished
-from fencepost.report import explanation, sequence_diagram
+from fencepost.report import explanation, operation_diagram
 from fencepost.runs import quorum_recovery, runner
 from fencepost.scenario import Expectation, Scenario
 from fencepost.scenario.validation import rule_violations
@@ -308,12 +308,12 @@ def test_a_failure_is_made_small_and_fails_the_same_way(tmp_path: Path) -> None:
     assert len(again.nemesis) <= 3
     assert run.results is not None
     finding = run.results.claims["mutual-exclusion"].findings[0]
-    story = sequence_diagram.mermaid(run.events, finding)
+    story = operation_diagram.mermaid(run.events, finding)
     assert story.startswith("sequenceDiagram\n")
     assert "part of the finding" in story
     tokens = {operation.token for operation in finding.operations}
     assert all(f", token {token}\n" in story for token in tokens), "where they came from"
-    picture = sequence_diagram.svg(run.events, finding)
+    picture = operation_diagram.svg(run.events, finding)
     assert ElementTree.fromstring(picture).tag == "{http://www.w3.org/2000/svg}svg"
     assert "part of the finding" in picture
 
@@ -337,7 +337,7 @@ def test_a_story_tells_the_token_of_a_grant_that_nobody_was_told_of() -> None:
     ]
     lost = CitedOperation(0, 1, 1, "n1", "acquire", "k1", "info", 7, "connection-lost", 0.0, 0.001, "took effect")
     finding = Finding("mutual-exclusion", Verdict.INVALID, "", "k1", (lost,))
-    assert "n1--xclient_1: 0.001 s info connection-lost, token 7\n" in sequence_diagram.mermaid(events, finding)
+    assert "n1--xclient_1: 0.001 s info connection-lost, token 7\n" in operation_diagram.mermaid(events, finding)
 
 
 def test_steps_that_were_held_up_need_not_be_held_up_again() -> None:

@@ -14,7 +14,7 @@ import pytest
 from cluster.places.base import Link, LinkCounts, Shaping
 from cluster.places.networks import privileges
 from cluster.places.networks.async_process import PipedProcess
-from cluster.places.networks.link_faults import HostLinks
+from cluster.places.networks.namespace_links import HostLinks
 from cluster.places.networks.virtual_hosts import Hosts
 from cluster.systems.base import MAIN_PORT, Address
 from tests.patience import PATIENCE_S

@@ -17,7 +17,7 @@ import pytest
 from cluster.errors import PlaceError
 from cluster.places.base import Link, PortCut
 from cluster.places.networks import privileges
-from cluster.places.networks.link_faults import HostLinks
+from cluster.places.networks.namespace_links import HostLinks
 from cluster.places.networks.virtual_hosts import GATEWAY, HostError, Hosts
 from cluster.systems.base import MAIN_PORT, Address
 from tests import ordinary_user

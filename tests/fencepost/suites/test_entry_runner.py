@@ -19,7 +19,7 @@ from fencepost.runs.violation_rate import Repetition
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.scenario.yaml_document import Problem
-from fencepost.suites import entries as suite
+from fencepost.suites import entry_runner as suite
 from fencepost.suites import junit, runner, sanity_checks
 from fencepost.suites.journal import Journal
 from fencepost.suites.planning import Job, Plan

@@ -8,9 +8,9 @@ import pytest
 
 from cluster import places
 from cluster.places.processes import vdso_clock
-from fencepost.maintenance import available_faults, doctor
-from fencepost.maintenance.available_faults import failed_requirements, unsupported_faults, unusable_places
+from fencepost.maintenance import doctor, machine_capabilities
 from fencepost.maintenance.doctor import Check
+from fencepost.maintenance.machine_capabilities import failed_requirements, unsupported_faults, unusable_places
 from fencepost.scenario import load
 
 SCENARIOS = Path(__file__).parents[3] / "workloads" / "scenarios"
@@ -50,8 +50,8 @@ def test_a_place_or_a_host_that_was_asked_for_decides_the_exit_code() -> None:
 
 
 def test_every_name_is_that_of_a_check() -> None:
-    named = {name for names in available_faults.NEEDED_BY_PLACE.values() for name in names}
-    named |= {name for names in available_faults.NEEDED_BY_CAPABILITY.values() for name in names}
+    named = {name for names in machine_capabilities.NEEDED_BY_PLACE.values() for name in names}
+    named |= {name for names in machine_capabilities.NEEDED_BY_CAPABILITY.values() for name in names}
     assert named <= {look.__name__.removeprefix("_").replace("_", " ") for look in doctor.CHECKS} | {"proc mem"}
 
 

@@ -13,9 +13,9 @@ from cluster.places.simulation_options import SimulationOptions
 from cluster.systems.base import Outcome
 from fencepost import scenario as scenarios
 from fencepost.runs import runner
-from fencepost.runs.shared_connections import ConnectionPool
+from fencepost.runs.connection_pool import ConnectionPool
 from fencepost.scenario.validation import rule_violations
-from fencepost.search import edge_cases as things
+from fencepost.search import edge_case_inputs as things
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import UNUSUAL_FROM, all_seeds, variant
 from workloads.similar_keys import ALIKE

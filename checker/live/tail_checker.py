@@ -1,6 +1,6 @@
 """Checks a history file while it is being written, in a separate process so that the writer is not slowed down.
 
-    python -m checker.live.history_tail HISTORY [--clock-error E] [--tokens-span-keys]
+    python -m checker.live.tail_checker HISTORY [--clock-error E] [--tokens-span-keys]
 
 It follows the file until its standard input closes, and then reads the rest. At the first violation it prints one line
 of JSON and exits; see `checker.live.safety_monitor` for what an alarm means.
@@ -68,7 +68,7 @@ def _input_ends(seconds: float) -> bool:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m checker.live.history_tail", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m checker.live.tail_checker", description=__doc__)
     parser.add_argument("history", type=Path)
     parser.add_argument("--clock-error", type=float, default=0.0)
     parser.add_argument("--tokens-span-keys", action="store_true")
