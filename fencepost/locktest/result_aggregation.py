@@ -107,7 +107,7 @@ def _failures(findings: Findings, folder: Path) -> Iterator[Failure]:
         ordered = [label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels]
         yield Failure(
             cause.claim,
-            f"{' and '.join(ordered)} in {cause.origin}" if ordered else None,
+            f"{' and '.join(ordered)} in {cause.origin}" if ordered else root_causes.dropped_request(attempt),
             attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt),
             guarantee_states.headline(root_causes.finding_of(attempt, cause.claim)),
             tuple(sorted(one.case.name for one in findings.by_cause[cause])),

@@ -57,6 +57,18 @@ def suspect(attempt: Attempt) -> Suspect | None:
     return None if missed_fault(attempt) else attempt.case.request
 
 
+def dropped_request(attempt: Attempt) -> str | None:
+    """Return a name such as "DEL in release" for the request that was dropped during a step of the case, or None.
+
+    Some cases drop the first request of a step without knowing its label in advance.
+    """
+    scenario = attempt.case.scenario
+    steps = {fault.step for fault in scenario.nemesis} - {None}
+    call = next((step.do for step in scenario.workload.steps or () if step.id in steps), None)
+    label = next((one.label for one in log.read(attempt.outcome.folder.wire) if one.kind == "dropped"), None)
+    return f"{label} in {call}" if label and call else None
+
+
 def missed_fault(attempt: Attempt) -> bool:
     """Return whether the case has faults, none of which took effect."""
     assert attempt.outcome.results is not None

@@ -89,13 +89,20 @@ class Fallback(Correct):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("adapter", "causes"), [("Fallback", [("mutual-exclusion", "DEL in release")]), ("Correct", [])]
+    ("adapter", "causes"),
+    [
+        ("Fallback", [("mutual-exclusion", "DEL in release")]),
+        ("SwallowsReleaseError", [("answers", "EVAL fab5 in release")]),
+        ("Correct", []),
+    ],
 )
-def test_a_release_that_falls_back_to_a_plain_delete_is_found(adapter, causes, tmp_path):
+def test_a_mishandled_release_after_expiry_is_found_and_named(adapter, causes, tmp_path):
     (tmp_path / "mine.py").write_text(PLANTED + FALLBACK)
     result = result_of(tmp_path, f"mine:{adapter}", "-k", "late-release-lost")
     assert [(failure["claim"], failure["request"]) for failure in result["failures"]] == causes
-    assert result["guarantees"]["client disconnected"]["mutual-exclusion"] == ("broken" if causes else "held")
+    assert result["guarantees"]["client disconnected"][causes[0][0] if causes else "mutual-exclusion"] == (
+        "broken" if causes else "held"
+    )
 
 
 USES = """
