@@ -24,7 +24,7 @@ from multiprocessing import active_children, get_context
 from typing import Any, Protocol
 
 from checker.parallel import end_with_parent
-from cluster.install_hints import install_command
+from cluster.optional_dependencies import install_command
 
 #: Raised by a future whose worker or pool was lost. The work can be submitted to a new pool.
 LOST: tuple[type[BaseException], ...] = (BrokenExecutor, CancelledError)

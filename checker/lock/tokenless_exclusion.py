@@ -70,9 +70,10 @@ class _Search:
         return clashes
 
     def _with_early(self, ways: States, waiting: Sequence[int], shown: Moment) -> States:
-        """Return the partial schedules `ways`, plus their extensions by any subset of the grants in `waiting`.
+        """Return the partial schedules `ways`, plus their extensions by grants that may have been made early.
 
-        A grant is added only if it can end before the moment `shown`.
+        `waiting` has the indexes of grants that were requested before the current grant's reply, but answered after it.
+        One is added only if it can end before `shown`, the moment of that reply.
         """
         reached: States = {}
         left = [(came, way) for came, several in ways.items() for way in several]

@@ -69,9 +69,10 @@ class Lock:
             self.earliest["exit", token] = max((o.index for o in own if o.f != "acquire"), default=BEFORE_ALL)
 
     def reaches(self, latest: Gaps, earliest: Gaps) -> Iterator[PositionBounds]:
-        """Yield the possible history positions of the start and the end of each grant in turn, within these bounds.
+        """Yield the possible history positions of each grant's start and then its end, in token order.
 
-        The last item is the end of the final free interval, or the first start or end that cannot be placed.
+        `earliest` and `latest` limit them. Stop after the first item that has no possible position. If all have one,
+        yield one more item, which has a position only if the key can stay free until the history ends.
         """
         ways = {0: BEFORE_ALL}
         for place, token in enumerate(self.tokens):

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.errors import PlaceError
-from cluster.install_hints import install_command
+from cluster.optional_dependencies import install_command
 from cluster.places import host_maintenance_script
 from cluster.places.networks import privileges as namespaces
 from cluster.places.networks.async_process import PipedProcess, start_piped_process

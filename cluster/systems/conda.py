@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cluster.errors import PlaceError
-from cluster.install_hints import install_command
+from cluster.optional_dependencies import install_command
 from cluster.systems.base import python_here
 
 #: The URL or path of a mirror.

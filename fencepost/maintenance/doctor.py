@@ -25,7 +25,7 @@ from rich.text import Text
 import workloads
 from cluster import systems
 from cluster.errors import PlaceError
-from cluster.install_hints import install_command
+from cluster.optional_dependencies import install_command
 from cluster.places import fuse_mount
 from cluster.places.agents.packet_filter import Blocked, Iptables, Nft, Step
 from cluster.places.docker import engine as docker_engine

@@ -134,9 +134,9 @@ class Provenance:
         return {"subject": chosen.to_dict(), "components": listed, "locations": self._locations}
 
     def _watch_launches(self, system: Server) -> None:
-        """Wrap `system.launch` to check which server executable it starts.
+        """Wrap `system.launch` so that versions.json does not name a server executable that never ran.
 
-        If that is not the executable recorded earlier, the record is dropped.
+        If a node's command line does not use `system.installed()`, that executable's identity is discarded.
         """
         launch, program = system.launch, Path(system.installed() or "")
 
