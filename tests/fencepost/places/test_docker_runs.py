@@ -55,10 +55,10 @@ nodes: 3
 time_limit: 6s
 workload: {kind: mutex, clients: 3, keys: 2, rate: 50/s, lease: 500ms, hold: 5ms..20ms, timeout: 500ms}
 nemesis:
-  - {fault: partition, shape: one, at: 200ms, for: 1s}
-  - {fault: kill, target: one, at: 1s, for: 1s}
-  - {fault: pause, target: one, at: 1500ms, for: 1s}
-  - {fault: loss, target: all, share: 20%, at: 2s, for: 500ms}
+  - {id: loss, fault: loss, target: all, share: 20%, at: 200ms, for: 500ms}  # while all links carry traffic
+  - {fault: partition, shape: one, after: loss.healed, for: 1s}
+  - {fault: kill, target: n1, after: loss.healed, at: 800ms, for: 1s}
+  - {fault: pause, target: n2, after: loss.healed, at: 1300ms, for: 1s}
 """
 
 

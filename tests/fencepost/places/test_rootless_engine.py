@@ -19,7 +19,7 @@ MORE = """\
   - {fault: clock, clock: wall, target: one, jump: +5s, at: 5s, for: 1s}
   - {fault: pause, target: one, at: 7s, for: 1s}
   - {fault: starve, target: one, cpu: 20%, at: 9s, for: 1s}
-coverage: {partitions: 1, kills: 1, clocks: 1}
+coverage: {partitions: 1, kills: 1, clocks: 1, fault_kinds: 3}
 """
 
 
