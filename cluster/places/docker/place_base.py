@@ -184,12 +184,15 @@ class ContainerPlace(LinkDelegation, ABC, Generic[N]):
         await self._node(node).reset_wall_clock()
 
     async def lost(self) -> str | None:
-        """Describe the agent containers that have exited, or return None. No fault ever stops an agent."""
+        """Describe a lost engine or exited agent containers, or return None. No fault ever stops an agent."""
         engine = self._engine
         if engine is None:
             return None
-        what, role = "the Docker engine no longer responds", docker_engine.AGENT_ROLE
-        alive = await engine.call(what, docker_engine.alive, engine.client, self.run, role)
+        role = docker_engine.AGENT_ROLE
+        try:
+            alive = await engine.call("a health check failed", docker_engine.alive, engine.client, self.run, role)
+        except PlaceError as problem:
+            return f"the Docker engine no longer responds: {problem}"
         ended = [node for node in self.nodes if node not in alive]
         if not ended:
             return None
