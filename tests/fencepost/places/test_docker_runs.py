@@ -52,7 +52,7 @@ BRIEF = """
 name: brief
 place: docker
 nodes: 3
-time_limit: 6s
+time_limit: 12s
 workload: {kind: mutex, clients: 3, keys: 2, rate: 50/s, lease: 500ms, hold: 5ms..20ms, timeout: 500ms}
 nemesis:
   - {id: loss, fault: loss, target: all, share: 20%, at: 200ms, for: 500ms}  # while all links carry traffic
