@@ -11,5 +11,5 @@ nemesis:
   - {fault: crash-loop, target: majority, down: 20ms..60ms, up: 200ms..600ms, at: 1s, every: 6s, for: 5s}
   - {fault: pause, target: leader, at: 2s, every: 3s, for: 1200ms}
 checks: [linearizable, mutual-exclusion, fencing, leases, recovery, beliefs]
-coverage: {leader_changes: 1, links: 1, stops: 1}
+coverage: {leader_changes: 1, links: 1, stops: 1, fault_kinds: 2}  # real nodes may never have a leader to pause
 expect: valid
