@@ -12,5 +12,5 @@ nemesis:
   - {fault: disk-flip, target: [n2], share: 60%, at: 3s, for: 3s}
   - {fault: disk-truncate, target: [n2], share: 60%, at: 10s, for: 3s}
 checks: [linearizable, mutual-exclusion, fencing, recovery, beliefs]
-coverage: {operations: 100, files: 1, kills: 1}
+coverage: {operations: 100, files: 1, kills: 1, transfers: 0}  # n1 may already be the leader
 expect: valid

@@ -9,5 +9,5 @@ nemesis:
   - {fault: transfer, target: [n1], at: 500ms, for: 500ms}
   - {fault: partition, cuts: [[n2, n1], [n3, n1]], at: 2s, for: 16s}
 checks: [linearizable, mutual-exclusion, fencing, recovery, progress]
-coverage: {operations: 60, partitions: 1, leader_changes: 1}
+coverage: {operations: 60, partitions: 1, leader_changes: 1, transfers: 0}  # n1 may already be the leader
 expect: valid

@@ -13,5 +13,5 @@ nemesis:
   - {fault: kill, target: [n1], at: 4900ms, for: 2500ms}
   - {fault: membership, change: replace, target: leader, at: 17s, for: 2s}
 checks: [linearizable, mutual-exclusion, fencing, recovery, beliefs]
-coverage: {operations: 100, members: 1, partitions: 1, kills: 1}
+coverage: {operations: 100, members: 1, partitions: 1, kills: 1, transfers: 0}  # n1 may already be the leader
 expect: valid
