@@ -199,7 +199,7 @@ def test_doctor_tells_what_there_is_and_what_would_enable_the_rest(
     assert code == 0
     assert re.search(r"^docker +no +Docker can't be reached", stdout, re.MULTILINE)
     assert "install and start Docker" in stdout
-    assert "no node can run at docker: see docker and image" in stdout
+    assert "no node can run at docker: see the failed check of docker and image" in stdout
     assert "at docker: all are supported" not in stdout
     code, stdout, _ = finish(start("doctor", "--place", "docker", "--json", cwd=tmp_path))
     assert (code, json.loads(stdout)["places"]["impossible"]) == (255, {"docker": ["docker", "image"]})

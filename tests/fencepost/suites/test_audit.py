@@ -63,7 +63,7 @@ def test_an_audit_is_whole_until_a_byte_changes(audits):
 
 
 def test_the_signer_is_checked_only_against_a_list_of_signers(audits):
-    assert "signer      not checked" in fencepost("audit", "verify", audits / "good").stdout
+    assert "whose owner was not checked" in fencepost("audit", "verify", audits / "good").stdout
     key = (audits / "key.pub").read_text()
     (audits / "signers").write_text(f"release@example.org {key}")
     arguments = ["audit", "verify", audits / "good", "--signers", audits / "signers", "--identity"]

@@ -58,5 +58,5 @@ async def test_one_port_is_cut_and_the_other_is_not(place: DockerPlace, cuts: Se
 
 
 async def test_a_port_that_there_is_not(place: DockerPlace) -> None:
-    with pytest.raises(PlaceError, match="no port admin at n2"):
+    with pytest.raises(PlaceError, match="n2 has no port named admin"):
         await place.cut_ports([PortCut(THERE, "admin")])
