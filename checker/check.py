@@ -36,8 +36,8 @@ from checker.claims import (
     replica_agreement,
     semaphore_permits,
 )
-from checker.claims.exemptions import STATE_LOSSES, Exemptions
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.exemptions import STATE_LOSSES, Exemptions
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
 from checker.operations import LOST

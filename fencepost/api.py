@@ -23,11 +23,11 @@ from fencepost import command_hints
 from fencepost.command_hints import CALLED, NAME
 from fencepost.exits import Exit, UserError
 from fencepost.import_isolation import own_packages
-from fencepost.locktest import result as locktest
-from fencepost.locktest.terminal import details
+from fencepost.locktest.results import result as locktest
+from fencepost.locktest.results.terminal import details
 from fencepost.report import explanation, explanation_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs.caveats import caveats
+from fencepost.runs.results.caveats import caveats
 from fencepost.scenario.reader import clock_error_of
 
 

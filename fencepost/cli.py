@@ -106,7 +106,7 @@ def _explain(problem: Exception) -> int:
     """Print the message for an exception, and return the exit code for bad input or a harness failure."""
     from checker import HistoryError, OptionsError
     from cluster.errors import PlaceError
-    from fencepost.scenario.yaml_document import ScenarioError
+    from fencepost.scenario.syntax.yaml_document import ScenarioError
 
     match problem:
         case ScenarioError():

@@ -8,7 +8,7 @@ from rich.console import Console
 
 from fencepost.locktest import runner as locktest
 from fencepost.runs import runner
-from fencepost.runs.outcome import Outcome
+from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
 
 

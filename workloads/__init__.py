@@ -2,6 +2,8 @@
 
 - `spec`: a scenario's workload as data.
 - `kinds`: the workload kinds by name; `kinds.build` creates one.
-- `generator`: the generator protocol. `combinators`, `threads` and `client_state_machine` build generators.
+- `generators`: the generator protocol and its combinators. `behaviours` builds each kind of workload from them.
 - `op_dispatch`: tracks free threads and process numbers for the `interpreter`.
 """
+
+import checker.moved_modules  # noqa: F401

@@ -49,7 +49,7 @@ from cluster.systems.base import (
     TagsRequests,
 )
 from cluster.systems.contract_enforcement import SLACK_S, call_third_party
-from workloads.generator import CallFault, Generator, Nothing, Op
+from workloads.generators.generator import CallFault, Generator, Nothing, Op
 from workloads.op_dispatch import Dispatcher, Invocation, Recorder, WorkloadError
 
 #: Opens a client, given a node and a thread number.

@@ -8,26 +8,26 @@ from functools import partial
 from types import MappingProxyType
 
 from workloads import script_thread_mapping
-from workloads.abandoned_locks import AbandonsLocks
-from workloads.client_state_machine import Behaviour, client
-from workloads.combinators import limit, stagger, time_limit
-from workloads.disconnecting_clients import Ghost
-from workloads.final_generator import recovery
-from workloads.generator import Generator
-from workloads.guarded_resource import GuardedResource
-from workloads.hedged_releases import HedgedReleases
-from workloads.holder_queries import HolderQueries
+from workloads.behaviours.abandoned_locks import AbandonsLocks
+from workloads.behaviours.disconnecting_clients import Ghost
+from workloads.behaviours.final_generator import recovery
+from workloads.behaviours.guarded_resource import GuardedResource
+from workloads.behaviours.hedged_releases import HedgedReleases
+from workloads.behaviours.holder_queries import HolderQueries
+from workloads.behaviours.library_workloads import Worker
+from workloads.behaviours.mixed_leases import LONG_LEASES, MixedLeases
+from workloads.behaviours.mutex import Mutex
+from workloads.behaviours.protected_register import Resource
+from workloads.behaviours.retrying_clients import Retries
+from workloads.behaviours.waiters import WAITER_LEASES_MAX, Waiters
+from workloads.generators.client_state_machine import Behaviour, client
+from workloads.generators.combinators import limit, stagger, time_limit
+from workloads.generators.generator import Generator
+from workloads.generators.seeds import Seed
+from workloads.generators.thread_combinators import each_thread, groups
 from workloads.interpreter import Call
-from workloads.library_workloads import Worker
-from workloads.mixed_leases import LONG_LEASES, MixedLeases
-from workloads.mutex import Mutex
-from workloads.protected_register import Resource
-from workloads.retrying_clients import Retries
 from workloads.scripted_steps import Notify, scripted
-from workloads.seeds import Seed
 from workloads.spec import WorkloadSpec
-from workloads.thread_combinators import each_thread, groups
-from workloads.waiters import WAITER_LEASES_MAX, Waiters
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,11 +16,11 @@ from checker.history import Event, EventType
 from checker.operations import LOST
 from cluster.libraries.call_options import FORK
 from cluster.systems.base import Outcome
-from workloads.generator import Context, Generator, Op, Wait, earliest
+from workloads.generators.generator import Context, Generator, Op, Wait, earliest
 
 
 class WorkloadError(Exception):
-    """A generator broke the contract in `workloads.generator`."""
+    """A generator broke the contract in `workloads.generators.generator`."""
 
 
 class Recorder(Protocol):

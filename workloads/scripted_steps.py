@@ -15,8 +15,8 @@ import msgspec
 from msgspec.structs import replace
 
 from checker.history import Event
-from workloads.client_state_machine import names
-from workloads.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, earliest
+from workloads.generators.client_state_machine import names
+from workloads.generators.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, earliest
 from workloads.spec import Step
 
 #: What a step may do.

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections import Counter
 
-from checker.claims.exemptions import Exemptions
-from checker.claims.faults_during_calls import DISTURBED, FaultWindows, by_process
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.exemptions import Exemptions
+from checker.faults.faults_during_calls import DISTURBED, FaultWindows, by_process
 from checker.history import History
 from checker.timeline import NANOSECONDS
 from checker.verdict import ClaimResult, Finding, Verdict

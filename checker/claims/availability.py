@@ -21,12 +21,12 @@ from itertools import zip_longest
 from typing import NamedTuple
 
 from checker.claims import reacquire_after_heal
-from checker.claims.exemptions import SETTLE_NS, Exemptions
-from checker.claims.fault_scope import FOREVER
-from checker.claims.faults_during_calls import DISTURBED, FaultWindows
 from checker.claims.possible_holds import Span, possible_spans, refused, wait_end
 from checker.claims.reacquire_after_heal import FREE_NS
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.exemptions import SETTLE_NS, Exemptions
+from checker.faults.fault_scope import FOREVER
+from checker.faults.faults_during_calls import DISTURBED, FaultWindows
 from checker.history import History, Operation
 from checker.operations import was_leading
 from checker.options import Options

@@ -14,9 +14,9 @@ during which the old leader was able to run.
 
 from __future__ import annotations
 
-from checker.claims.exemptions import Exemptions, lifetime_ns
 from checker.claims.holder_lookup import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.exemptions import Exemptions, lifetime_ns
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
 from checker.operations import LOST, was_leading

@@ -16,9 +16,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from checker.claims.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.explain import two_op_cycles
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.exemptions import CLOCK_ERROR, Exemptions, broken_assumption
 from checker.history import History, Operation
 from checker.lock import precedence
 from checker.lock.grant_intervals import PROOFS, LeaseTerms

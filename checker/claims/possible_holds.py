@@ -17,8 +17,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
-from checker.claims.fault_scope import CLOCKS, FOREVER
+from checker.faults.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.faults.fault_scope import CLOCKS, FOREVER
 from checker.lock.grant_intervals import calls_by_grant, is_stray
 from checker.operations import CANCELLED, GAVE_UP, LOST, NANOSECONDS_PER_MS, Operation
 from checker.timeline import NANOSECONDS

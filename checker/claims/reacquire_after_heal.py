@@ -18,12 +18,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
 
-from checker.claims.exemptions import SETTLE_NS, Exemptions, lifetime_ns
-from checker.claims.fault_scope import FOREVER, nanoseconds
-from checker.claims.faults_during_calls import FaultWindows
 from checker.claims.holder_lookup import Holders
 from checker.claims.possible_holds import GRACE_NS, Span, possible_spans, refused, wait_end
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.faults.fault_scope import FOREVER, nanoseconds
+from checker.faults.faults_during_calls import FaultWindows
 from checker.history import History, Operation
 from checker.operations import CANCELLED, STEPPED_DOWN
 from checker.options import Options

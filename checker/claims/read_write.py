@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from checker.claims.exemptions import Exemptions
 from checker.claims.semaphore_permits import judge
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.exemptions import Exemptions
 from checker.history import History
 from checker.lock.sharing_policies import ReadersAndWriters
 from checker.verdict import ClaimResult

@@ -16,11 +16,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker.claims.exemptions import Exemptions
-from checker.claims.fault_scope import CLOCKS, DELAYING_FAULTS, DROPS
-from checker.claims.faults_during_calls import FaultWindows
 from checker.claims.holder_lookup import Holders
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.exemptions import Exemptions
+from checker.faults.fault_scope import CLOCKS, DELAYING_FAULTS, DROPS
+from checker.faults.faults_during_calls import FaultWindows
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms
 from checker.lock.token_order_exclusion import NEVER, Hold

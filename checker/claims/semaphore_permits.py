@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from checker.claims.exemptions import Exemptions
 from checker.claims.mutual_exclusion import Tally, grant_counts, with_exemptions
 from checker.explain.finding_messages import FindingBuilder
+from checker.faults.exemptions import Exemptions
 from checker.history import History, Operation
 from checker.lock.grant_intervals import LeaseTerms, by_time
 from checker.lock.sharing_policies import Permits, SharingPolicy

@@ -1,26 +1,5 @@
-"""Network addresses as text: HOST:PORT, with an IPv6 host in brackets."""
+"""The released import path of `cluster.address`. Nodes run without `checker`, which keeps the other old paths."""
 
-from __future__ import annotations
+from cluster.address import is_loopback, join_address, split_address
 
-import ipaddress
-
-
-def join_address(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-
-
-def split_address(text: str) -> tuple[str, int] | None:
-    """Return the host and port, or None if `text` is not HOST:PORT."""
-    host, colon, port = text.rpartition(":")
-    if not colon or not host or not port.isdigit() or not 0 < int(port) < 65536:
-        return None
-    return host.removeprefix("[").removesuffix("]"), int(port)
-
-
-def is_loopback(host: str) -> bool:
-    if host == "localhost":
-        return True
-    try:
-        return ipaddress.ip_address(host).is_loopback
-    except ValueError:
-        return False
+__all__ = ["is_loopback", "join_address", "split_address"]

@@ -16,9 +16,9 @@ from typing import Annotated, Any, NoReturn, TypeVar
 
 import typer
 
+from cluster.address import join_address
 from cluster.cli_common import program
 from cluster.node import log_dump
-from cluster.node.address import join_address
 from cluster.node.cli_arguments import (
     Json,
     Node,

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from cluster.node.address import split_address
+from cluster.address import split_address
 from cluster.node.authentication import SECRET_BYTES_MIN
 from cluster.node.protocol import NODE_ID
 from cluster.quantities import parse_duration_ns

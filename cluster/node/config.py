@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from cluster.node.address import join_address
+from cluster.address import join_address
 from cluster.node.members import Members
 from cluster.node.snapshots import SNAPSHOT_EVERY
 

@@ -12,7 +12,7 @@ from typing import Annotated
 
 import typer
 
-from cluster.node.address import is_loopback
+from cluster.address import is_loopback
 from cluster.node.cli_arguments import SecretFile, address, node_id, peer_addresses, secret_in
 from cluster.node.clock import ClockFileError, FileClock
 from cluster.node.config import Config

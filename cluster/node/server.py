@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from cluster.node.address import split_address
+from cluster.address import split_address
 from cluster.node.applied_log import AppliedLogWriter
 from cluster.node.config import Config
 from cluster.node.core import Core, Outputs

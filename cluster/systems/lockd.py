@@ -10,8 +10,8 @@ from types import MappingProxyType
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from cluster.address import is_loopback
 from cluster.node import client as node_client
-from cluster.node.address import is_loopback
 from cluster.node.core import Core
 from cluster.node.storage import LOG_NAME, Storage
 from cluster.systems.base import (

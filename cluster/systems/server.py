@@ -22,8 +22,8 @@ from contextvars import ContextVar
 from dataclasses import replace
 from typing import Literal, NamedTuple
 
+from cluster.address import is_loopback
 from cluster.errors import PlaceError
-from cluster.node.address import is_loopback
 from cluster.redaction import redact_bytes
 from cluster.systems import conda
 from cluster.systems.base import Address, Launch, LockClient, NodeCounts, NodeStatus, NodeUnreachable, NodeView

@@ -8,7 +8,7 @@ import checker
 from checker.claims.coverage import FAULT_KINDS
 from checker.promises import missing
 from checker.verdict import Verdict
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, adapters, fault_plan
 from nemesis import kinds
 

@@ -8,8 +8,8 @@ from typing import Any
 
 from cluster.plurals import counted
 from fencepost.run_folder import RunFolder
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import sanity_checks
 
 #: in-toto's result values. WARNED means "passed with warnings", so an inconclusive audit is FAILED.

@@ -20,8 +20,8 @@ from fencepost.audit.result import AuditedRun, Result
 from fencepost.exits import UserError
 from fencepost.histories import certificates
 from fencepost.run_folder import RunFolder
-from fencepost.runs.result_entry import Entry
-from fencepost.runs.stored_run import StoredRun
+from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, ScenarioError, release_artefacts
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import index

@@ -21,12 +21,12 @@ from fencepost.atomic_files import document
 from fencepost.audit import checksums, signing
 from fencepost.audit.result import FAILED, PASSED, WARNED, AuditedRun, Result
 from fencepost.exits import UserError
-from fencepost.locktest import result as lock_test
-from fencepost.locktest.result import LockTestResult, State
+from fencepost.locktest.results import result as lock_test
+from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.run_folder import RunFolder
-from fencepost.runs.outcome import Outcome, Status
-from fencepost.runs.result_entry import Entry
-from fencepost.runs.stored_run import StoredRun
+from fencepost.runs.results.outcome import Outcome, Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 from fencepost.store import index
 from fencepost.suites.entry_runner import entry_of

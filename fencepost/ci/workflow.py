@@ -21,7 +21,7 @@ from fencepost.exits import UserError
 from fencepost.scenario import Scenario, ScenarioError, adapters, load, suite_file
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
-from fencepost.scenario.yaml_document import open_yaml
+from fencepost.scenario.syntax.yaml_document import open_yaml
 
 SUITE = Path("ci/fencepost.yaml")
 WORKFLOWS = {"github": Path(".github/workflows/fencepost.yml"), "gitlab": Path(".gitlab-ci.yml")}

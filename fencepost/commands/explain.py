@@ -18,7 +18,7 @@ from fencepost.commands.app import JsonOption, make_console, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.histories import check as checking
 from fencepost.histories import external_formats
-from fencepost.locktest import result
+from fencepost.locktest.results import result
 from fencepost.report import explanation as story
 from fencepost.report import explanation_text, timeline_drawing
 from fencepost.run_folder import RunFolder

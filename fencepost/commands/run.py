@@ -25,9 +25,11 @@ from fencepost.commands.app import (
 )
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.run_folder import RunFolder
-from fencepost.runs import runner, tables, tested_code
-from fencepost.runs.outcome import Outcome
-from fencepost.runs.violation_rate import Repetition
+from fencepost.runs import runner
+from fencepost.runs.provenance import tested_code
+from fencepost.runs.results import tables
+from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import adapters, release_artefacts
 from fencepost.store import index
 from fencepost.terminal_escaping import escape_controls

@@ -24,7 +24,8 @@ from fencepost.commands.app import (
     write_file,
 )
 from fencepost.exits import Finished, UserError
-from fencepost.locktest import html_report, junit, runner
+from fencepost.locktest import runner
+from fencepost.locktest.results import html_report, junit
 from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import A_LEASE, LEASE_MS, LEASES_MS, LockTestSpec
 from fencepost.scenario.reader import for_test, override

@@ -13,7 +13,7 @@ from fencepost.commands.app import EPILOG, JsonOption, print_json
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.runs.plan_display import describe_fault
 from fencepost.scenario import Scenario, ScenarioError, fault_plan, hosts_file, shipped, suite_file
-from fencepost.scenario.yaml_document import open_yaml
+from fencepost.scenario.syntax.yaml_document import open_yaml
 from fencepost.terminal_escaping import escape_controls
 
 app = typer.Typer()

@@ -18,7 +18,7 @@ from packaging.version import InvalidVersion, Version
 
 from fencepost.findings.finding import Finding
 from fencepost.scenario import Problem, ScenarioError
-from fencepost.scenario.yaml_document import InvalidValueError, Item, open_yaml
+from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, open_yaml
 
 FIELDS = ("signature", "reason", "until")
 _AN_END = "a date as YYYY-MM-DD, or a version such as 1.2"

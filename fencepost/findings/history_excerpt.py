@@ -20,8 +20,9 @@ from fencepost.findings.signature import separate_bugs
 from fencepost.report import explanation
 from fencepost.report.explanation import Explanation
 from fencepost.run_folder import RunFolder
-from fencepost.runs import node_evidence, source_files
-from fencepost.runs.stored_run import StoredRun
+from fencepost.runs.provenance import source_files
+from fencepost.runs.results import node_evidence
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import ScenarioError
 
 

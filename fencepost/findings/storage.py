@@ -26,11 +26,11 @@ from fencepost.findings.finding import Finding, Size, State, SuiteRunCounts
 from fencepost.findings.signature import Signature, separate_bugs
 from fencepost.report import explanation, timeline_drawing
 from fencepost.run_folder import RunFolder
-from fencepost.runs import bug_report
-from fencepost.runs.bug_report import escaped
-from fencepost.runs.caveats import below_floor
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results import bug_report
+from fencepost.runs.results.bug_report import escaped
+from fencepost.runs.results.caveats import below_floor
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario.reader import clock_error_of
 
 #: Runs with these statuses are evidence of whether a bug still exists.

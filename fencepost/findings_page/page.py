@@ -9,7 +9,7 @@ from functools import partial
 
 from fencepost.findings_page.facts import Entry, Facts, Kind, violated
 from fencepost.findings_page.run_summaries import LockTestSummary, RunCounts
-from fencepost.locktest.result import State
+from fencepost.locktest.results.result import State
 
 HEAD = """\
 # Findings

@@ -12,8 +12,8 @@ from pathlib import Path
 import msgspec
 
 from cluster import pip_requirements
-from fencepost.locktest import result
-from fencepost.locktest.result import State
+from fencepost.locktest.results import result
+from fencepost.locktest.results.result import State
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario, ScenarioError, adapters, load, read
 from fencepost.store import index

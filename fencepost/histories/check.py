@@ -71,7 +71,7 @@ def request(
 
 def _refuse_lock_test(path: Path) -> None:
     """Raise UserError, naming a run to check instead, if `path` is the directory of a `fencepost test`."""
-    from fencepost.locktest import result
+    from fencepost.locktest.results import result
 
     if (test := result.read(path)) is not None:
         case = next((failure.folder for failure in test.failures if failure.folder), "cases/CASE")
@@ -157,7 +157,7 @@ def about(request: Request) -> report.RunInfo:
 
 def write_report(path: Path, events: Sequence[Event], results: dict[str, object], request: Request) -> Iterator[str]:
     """Write the report and yield a line with its path. Raises UserError."""
-    from fencepost.runs import analysis
+    from fencepost.runs.results import analysis
 
     warning = analysis.write_report(path, events, results, about(request))
     if warning is not None:

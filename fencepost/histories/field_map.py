@@ -21,8 +21,8 @@ from checker.recordings.logs.field_map import (
     Source,
 )
 from fencepost.exits import UserError
-from fencepost.scenario import value_parsers
-from fencepost.scenario.yaml_document import InvalidValueError, Item, Problem, ScenarioError, one_of, open_yaml
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, Problem, ScenarioError, one_of, open_yaml
 
 T = TypeVar("T")
 

@@ -12,8 +12,8 @@ from cluster.registry import UnknownNameError
 from fencepost.exits import UserError
 from fencepost.histories.check_options import Request
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis, node_evidence
-from fencepost.runs.outcome import cut_short
+from fencepost.runs.results import analysis, node_evidence
+from fencepost.runs.results.outcome import cut_short
 from fencepost.scenario import Scenario, ScenarioError, read
 
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from checker import Promises
-from checker.claims.exemptions import RENEWED_WITH_LEFT
+from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.operations import STEPPED_DOWN
 from checker.promises import Lease
 from cluster.errors import PlaceError

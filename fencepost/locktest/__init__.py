@@ -9,3 +9,5 @@ Every case is an ordinary scenario, judged by the ordinary checker. Each step wa
 a fixed time, so a case behaves the same on a slow machine. `case_executor` runs one case, `scheduler` runs all of them,
 and `result_aggregation` builds the result.
 """
+
+import checker.moved_modules  # noqa: F401

@@ -10,11 +10,11 @@ import checker
 from fencepost import scenario as scenarios
 from fencepost.atomic_files import write_json, write_text
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis, bug_report
-from fencepost.runs.outcome import Outcome
+from fencepost.runs.provenance.tested_code import Provenance
+from fencepost.runs.provenance.versions import versions
+from fencepost.runs.results import analysis, bug_report
+from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
-from fencepost.runs.tested_code import Provenance
-from fencepost.runs.versions import versions
 from fencepost.scenario import Scenario
 
 

@@ -19,12 +19,13 @@ from cluster.wire import log
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
 from fencepost.locktest import case_directories, case_subprocess, proxy_false_alarms
-from fencepost.locktest.case_scenario import Case
+from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis, phases
+from fencepost.runs import phases
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.outcome import Outcome
+from fencepost.runs.results import analysis
+from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario

@@ -5,8 +5,8 @@ from __future__ import annotations
 from checker import COVERAGE, Finding, Verdict
 from checker.verdict import ASSUMPTION_BROKEN, ClaimResult
 from fencepost.locktest.case_executor import Attempt
-from fencepost.locktest.case_scenario import KEY
-from fencepost.locktest.result import State
+from fencepost.locktest.cases.case_scenario import KEY
+from fencepost.locktest.results.result import State
 
 #: Kinds of `unknown` that follow from the lock's own terms: it never expires, or relies on the server's clock.
 _BY_DESIGN = ("held-forever", ASSUMPTION_BROKEN)

@@ -12,19 +12,13 @@ from cluster.libraries.adapter_metadata import SECOND_RELEASE
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.libraries.adapter_checks import CheckStatus
-from fencepost.locktest import (
-    baseline_cases,
-    guarantee_states,
-    request_cases,
-    root_causes,
-    server_cases,
-    standard_cases,
-)
+from fencepost.locktest import guarantee_states, root_causes
 from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.result import BASICS, CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.result import BASICS, CaseResult, Failure, LockTestResult, State
 from fencepost.locktest.scheduler import Findings, starved
-from fencepost.runs.caveats import caveats
+from fencepost.runs.results.caveats import caveats
 
 _REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
 _ROWS = (baseline_cases.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)

@@ -6,10 +6,10 @@ from typing import NamedTuple
 
 from checker import Finding, Verdict
 from cluster.wire import log
-from fencepost.locktest.baseline_cases import NO_FAULT
 from fencepost.locktest.case_executor import Attempt
-from fencepost.locktest.case_scenario import Suspect
-from fencepost.locktest.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
+from fencepost.locktest.cases.baseline_cases import NO_FAULT
+from fencepost.locktest.cases.case_scenario import Suspect
+from fencepost.locktest.cases.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
 from fencepost.report import request_diagram
 
 #: Claims by severity, safety before liveness.

@@ -19,16 +19,17 @@ from cluster.libraries.fork_launcher import shared_launcher
 from cluster.systems.server import missing
 from fencepost.atomic_files import unwritable, write_json, write_text
 from fencepost.exits import Exit, UserError
-from fencepost.locktest import case_directories, html_report, result, result_aggregation, terminal
+from fencepost.locktest import case_directories, result_aggregation
 from fencepost.locktest.case_executor import Executor, started
 from fencepost.locktest.lock_under_test import LockUnderTest, subject_of
-from fencepost.locktest.merged_outcome import merged
-from fencepost.locktest.result import LockTestResult, State
+from fencepost.locktest.results import html_report, result, terminal
+from fencepost.locktest.results.merged_outcome import merged
+from fencepost.locktest.results.result import LockTestResult, State
 from fencepost.locktest.scheduler import Findings, Scheduler
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
-from fencepost.runs.outcome import Outcome
+from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario, adapters, dump

@@ -18,21 +18,15 @@ from cluster.libraries.fork_launcher import shared_launcher
 from cluster.plurals import counted
 from cluster.wire import log
 from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
-from fencepost.locktest import (
-    baseline_cases,
-    baseline_requests,
-    request_cases,
-    root_causes,
-    server_cases,
-    standard_cases,
-)
-from fencepost.locktest.baseline_cases import Situation
-from fencepost.locktest.baseline_requests import Request
+from fencepost.locktest import root_causes
 from fencepost.locktest.case_executor import Attempt, Executor
-from fencepost.locktest.case_scenario import Case
+from fencepost.locktest.cases import baseline_cases, baseline_requests, request_cases, server_cases, standard_cases
+from fencepost.locktest.cases.baseline_cases import Situation
+from fencepost.locktest.cases.baseline_requests import Request
+from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.guarantee_states import EXCLUSION, state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.result import State
+from fencepost.locktest.results.result import State
 from fencepost.locktest.root_causes import Cause
 
 #: Runs to confirm a violation: per case, and per cause. Those of one cause run one after another.

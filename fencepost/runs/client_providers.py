@@ -14,7 +14,7 @@ from cluster.libraries.clients import LibraryClients, Server
 from cluster.places.base import Place
 from cluster.systems.base import Address, LockClient, System, client_nodes
 from cluster.systems.server import access_of
-from fencepost.runs.tested_code import Provenance
+from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.time_budgets import LIBRARY_BUDGET_S, PhaseError, bounded
 from fencepost.scenario import Scenario, adapters
 from nemesis.cluster_monitor import INTERVAL_S, LONE_INTERVAL_S

@@ -26,9 +26,9 @@ from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario, adapters
 from nemesis.faults.clients import client_name
 from workloads import kinds, script_thread_mapping
-from workloads.client_state_machine import Step, names
-from workloads.final_generator import PATIENCE_MS, per_thread_steps
-from workloads.generator import Generator
+from workloads.behaviours.final_generator import PATIENCE_MS, per_thread_steps
+from workloads.generators.client_state_machine import Step, names
+from workloads.generators.generator import Generator
 from workloads.interpreter import Interpreter
 
 #: Above this many pairs of client and key, each client takes only some keys; the first and last rounds take all.

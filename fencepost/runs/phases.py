@@ -26,8 +26,8 @@ from typing import Any
 from checker.history import Event, EventType, HistoryWriter, Recorder
 from cluster.errors import PlaceError
 from fencepost.run_folder import RunFolder
-from fencepost.runs import node_evidence
 from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.results import node_evidence
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError, stop_budget_s
 from fencepost.runs.workload_phases import Record, RecordedPhases

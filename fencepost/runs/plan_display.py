@@ -8,7 +8,7 @@ from rich.text import Text
 from cluster.plurals import counted
 from cluster.quantities import format_duration
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis
+from fencepost.runs.results import analysis
 from fencepost.scenario import Scenario, adapters, fault_plan
 from fencepost.terminal_escaping import escape_controls
 from nemesis.schedule import PlannedFault

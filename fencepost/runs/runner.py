@@ -29,24 +29,14 @@ from fencepost.atomic_files import DISK_FULL_ERRORS, unwritable, write_json, wri
 from fencepost.console.progress import Progress, shown
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
-from fencepost.runs import (
-    analysis,
-    bug_report,
-    event_loop,
-    loopback_fallback,
-    node_evidence,
-    phases,
-    plan_display,
-    tables,
-    time_budgets,
-    userns_fork,
-)
+from fencepost.runs import event_loop, loopback_fallback, phases, plan_display, time_budgets, userns_fork
 from fencepost.runs.event_loop_stalls import StallDetector
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, watchdog
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
-from fencepost.runs.outcome import Outcome
-from fencepost.runs.tested_code import Provenance, differences
-from fencepost.runs.versions import versions
+from fencepost.runs.provenance.tested_code import Provenance, differences
+from fencepost.runs.provenance.versions import versions
+from fencepost.runs.results import analysis, bug_report, node_evidence, tables
+from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped
 from fencepost.store import layout
 from nemesis.spec import FaultSpec

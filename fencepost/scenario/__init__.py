@@ -7,10 +7,11 @@ text = dump(scenario)                     # YAML that load reads back as an equa
 scenario.expect.met_by(results)           # whether a run had the expected verdict
 """
 
+import checker.moved_modules  # noqa: F401
 from fencepost.scenario.model import Expectation, Scenario
 from fencepost.scenario.reader import load, override, read
-from fencepost.scenario.validation import resolved
+from fencepost.scenario.rules.validation import resolved
+from fencepost.scenario.syntax.yaml_document import Problem, ScenarioError
 from fencepost.scenario.writer import dump
-from fencepost.scenario.yaml_document import Problem, ScenarioError
 
 __all__ = ["Expectation", "Problem", "Scenario", "ScenarioError", "dump", "load", "override", "read", "resolved"]

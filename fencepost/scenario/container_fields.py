@@ -14,10 +14,11 @@ from cluster import redaction, systems
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
 from cluster.quantities import format_duration
-from fencepost.scenario import credentials, value_parsers
+from fencepost.scenario import credentials
 from fencepost.scenario.credentials import Auth, CredentialError
 from fencepost.scenario.model import Scenario
-from fencepost.scenario.yaml_document import Document, Fields, InvalidValueError, Item
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.yaml_document import Document, Fields, InvalidValueError, Item
 
 _AN_IMAGE = "an image, such as redis:7.2"
 _A_SERVICE = "a service's name, or NAME:PORT"

@@ -14,13 +14,13 @@ from pathlib import Path
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from cluster import redaction
-from cluster.node.address import split_address
+from cluster.address import split_address
 from cluster.systems.base import Address
 from cluster.systems.credentials import Access, Tls, tls_context
 from cluster.systems.server import Server
-from fencepost.scenario import value_parsers
-from fencepost.scenario.yaml_decoding import text_of
-from fencepost.scenario.yaml_document import InvalidValueError, Item
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.yaml_decoding import text_of
+from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item
 
 A_SERVER = "HOST:PORT, such as 127.0.0.1:6379, or a URL, such as redis://:$PASSWORD@127.0.0.1:6379/0"
 A_REFERENCE = "$VARIABLE, or `password_file` in `auth`, because scenarios are copied into stored runs"

@@ -15,7 +15,7 @@ from cluster import places
 from cluster.places.agents.packet_filter import NODE_PORT
 from cluster.places.ssh.host_config import FOLDER, SSH_PORT, Host, known_hosts
 from fencepost.scenario.model import Scenario
-from fencepost.scenario.yaml_document import Fields, InvalidValueError, Item, Problem, ScenarioError, open_yaml
+from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, Problem, ScenarioError, open_yaml
 
 #: Fields that can be set for all hosts and overridden for one.
 COMMON_FIELDS = ("port", "user", "key", "sudo", "systemd", "node_port", "python", "folder", "known_hosts")

@@ -7,8 +7,8 @@ from fnmatch import fnmatchcase
 from typing import Any
 
 from cluster.quantities import NS_PER_MS, format_duration
-from fencepost.scenario import value_parsers
-from fencepost.scenario.yaml_document import InvalidValueError, Item, one_of
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of
 
 FIELDS = ("thorough", "lease", "only", "fork")
 #: The scenario's fields that each case sets for itself.

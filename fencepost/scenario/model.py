@@ -7,8 +7,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from checker.verdict import ASSUMPTION_BROKEN, BELOW_FLOOR, COVERAGE, NEUTRAL, ClaimResult, Results, Verdict
+from cluster.address import split_address
 from cluster.container_spec import Deployment
-from cluster.node.address import split_address
 from cluster.places import node_names
 from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.systems.base import Address

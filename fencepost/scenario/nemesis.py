@@ -10,9 +10,9 @@ from cluster import quantities
 from cluster.places.base import Clock
 from cluster.quantities import normalize_characters
 from cluster.trigger_spec import Trigger
-from fencepost.scenario import value_parsers
-from fencepost.scenario.value_parsers import COUNT_MAX
-from fencepost.scenario.yaml_document import Fields, InvalidValueError, Item, choice, match_name, one_of
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.value_parsers import COUNT_MAX
+from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, choice, match_name, one_of
 from nemesis.kinds import DROPS, KINDS, RANDOM, Form, TargetType, Value, parameters
 from nemesis.random_faults import RANDOM_THROUGHOUT
 from nemesis.spec import CLIENT, CLIENT_TARGETS, FOR_NS_MIN, ROLES, SHAPES, TARGETS, FaultSpec

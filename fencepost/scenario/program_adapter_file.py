@@ -19,7 +19,15 @@ from cluster.libraries.adapter_metadata import NEEDED_CALLS, OPTIONAL_CLAIMS, SA
 from cluster.libraries.program_adapter import Program, matches
 from cluster.libraries.runtime.command_wrapper import PLACEHOLDERS, SUBSTITUTION
 from cluster.registry import UnknownNameError
-from fencepost.scenario.yaml_document import Fields, InvalidValueError, Item, ScenarioError, choice, one_of, open_yaml
+from fencepost.scenario.syntax.yaml_document import (
+    Fields,
+    InvalidValueError,
+    Item,
+    ScenarioError,
+    choice,
+    one_of,
+    open_yaml,
+)
 
 SUFFIXES = (".yaml", ".yml")
 FIELDS = (

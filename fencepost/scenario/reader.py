@@ -12,22 +12,14 @@ from typing import NamedTuple
 from checker import CLAIMS
 from checker.claims.coverage import MINIMUM_KEYS
 from cluster import mutants, places, quantities, registry, systems
-from cluster.node.address import split_address
+from cluster.address import split_address
 from cluster.node.follower_progress import DEFAULT_SIZES
 from cluster.places.networks.selection import NAMES as NETWORKS
 from cluster.places.simulation_options import DEFAULT_OPTIONS, SimulationOptions
 from cluster.plurals import counted
 from cluster.venvs.interpreters import A_PYTHON, specifier
 from fencepost.run_folder import RunFolder
-from fencepost.scenario import (
-    adapters,
-    container_fields,
-    credentials,
-    hosts_file,
-    lock_test,
-    replay_code_lookup,
-    value_parsers,
-)
+from fencepost.scenario import adapters, container_fields, credentials, hosts_file, lock_test, replay_code_lookup
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
     OVERTAKING_NS,
@@ -40,11 +32,11 @@ from fencepost.scenario.model import (
     Scenario,
 )
 from fencepost.scenario.nemesis import read_nemesis
-from fencepost.scenario.truncation import with_time_limit
-from fencepost.scenario.validation import rule_violations
-from fencepost.scenario.value_parsers import COUNT_MAX, SEED_MAX
-from fencepost.scenario.workload import LIBRARY_PLACEHOLDER, PLACEHOLDER, WORKLOAD_FIELDS, read_workload
-from fencepost.scenario.yaml_document import (
+from fencepost.scenario.rules.truncation import with_time_limit
+from fencepost.scenario.rules.validation import rule_violations
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.value_parsers import COUNT_MAX, SEED_MAX
+from fencepost.scenario.syntax.yaml_document import (
     Document,
     InvalidValueError,
     Item,
@@ -55,6 +47,7 @@ from fencepost.scenario.yaml_document import (
     one_of,
     open_yaml,
 )
+from fencepost.scenario.workload import LIBRARY_PLACEHOLDER, PLACEHOLDER, WORKLOAD_FIELDS, read_workload
 from workloads import kinds
 from workloads.spec import WorkloadSpec
 

@@ -24,11 +24,12 @@ from cluster import places
 from cluster.places.networks.selection import NAMES as NETWORKS
 from cluster.quantities import A_DURATION, A_RANGE, parse_duration_ns, parse_numbers
 from fencepost import scenario as scenarios
-from fencepost.scenario import release_artefacts, shipped, value_parsers
+from fencepost.scenario import release_artefacts, shipped
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import NODES_MAX, for_test
-from fencepost.scenario.value_parsers import SEED_MAX
-from fencepost.scenario.yaml_document import InvalidValueError, Item, one_of, open_yaml
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.value_parsers import SEED_MAX
+from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of, open_yaml
 
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit", "server_version")

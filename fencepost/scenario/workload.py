@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cluster import quantities
-from fencepost.scenario import value_parsers
 from fencepost.scenario.nemesis import read_signals, read_trigger
-from fencepost.scenario.value_parsers import COUNT_MAX, SEED_MAX
-from fencepost.scenario.yaml_document import Fields, Item, one_of
+from fencepost.scenario.syntax import value_parsers
+from fencepost.scenario.syntax.value_parsers import COUNT_MAX, SEED_MAX
+from fencepost.scenario.syntax.yaml_document import Fields, Item, one_of
 from workloads import kinds
 from workloads.scripted_steps import ACTIONS
 from workloads.similar_keys import ALIKE, PLAIN

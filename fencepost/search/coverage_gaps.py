@@ -13,7 +13,7 @@ from typing import Any
 
 from checker.run_warnings import message_kind
 from cluster.plurals import counted
-from fencepost.runs.caveats import below_floor, caveats
+from fencepost.runs.results.caveats import below_floor, caveats
 from fencepost.terminal_escaping import escape_controls
 
 #: Kinds of caveat that are printed; `--json` lists them all.

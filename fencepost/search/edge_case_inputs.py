@@ -14,7 +14,7 @@ from dataclasses import replace
 from cluster.places.simulation_options import SimulationOptions
 from cluster.quantities import NS_PER_MS
 from fencepost.scenario import Scenario
-from workloads.abandoned_locks import FEW
+from workloads.behaviours.abandoned_locks import FEW
 from workloads.similar_keys import ALIKE
 
 #: The possible numbers of edge cases per run.

@@ -23,8 +23,8 @@ from pathlib import Path
 from checker.claims import guarded_resource
 from checker.verdict import COVERAGE, Verdict
 from cluster.plurals import counted
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Expectation, Scenario, adapters
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.search.coverage_gaps import RunGaps

@@ -20,7 +20,7 @@ from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
 from nemesis.dense_schedule import dense_faults
 from workloads import kinds
-from workloads.abandoned_locks import FEW
+from workloads.behaviours.abandoned_locks import FEW
 from workloads.similar_keys import ALIKE, PLAIN
 from workloads.spec import WorkloadSpec
 

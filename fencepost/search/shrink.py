@@ -27,7 +27,7 @@ from itertools import islice
 from cluster.plurals import counted
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Expectation, Scenario
-from fencepost.scenario.validation import rule_violations
+from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search.shrink_candidates import PASSES
 from fencepost.search.simulated_run import SimulatedRun, simulate
 from nemesis.spec import FaultSpec

@@ -17,8 +17,9 @@ from checker.history import Event, paused_collector
 from cluster import places
 from cluster.places.sim import SimPlace
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis, event_loop, node_evidence, phases, time_budgets
+from fencepost.runs import event_loop, phases, time_budgets
 from fencepost.runs.interrupts import Interrupts
+from fencepost.runs.results import analysis, node_evidence
 from fencepost.scenario import Scenario
 from fencepost.search.history_coverage import call_edges
 from nemesis.spec import FaultSpec

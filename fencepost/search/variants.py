@@ -22,8 +22,8 @@ from cluster.quantities import parse_numbers
 from cluster.registry import UnknownNameError
 from fencepost.scenario import Scenario
 from fencepost.scenario.model import RECOVER_ALL, RECOVER_QUORUM
-from fencepost.scenario.validation import rule_violations
-from fencepost.scenario.value_parsers import SEED_MAX
+from fencepost.scenario.rules.validation import rule_violations
+from fencepost.scenario.syntax.value_parsers import SEED_MAX
 from fencepost.search import short_variants
 from fencepost.search.edge_case_inputs import with_edge_cases
 from nemesis.kinds import CRASH_LOOP, KILL, MEMBERSHIP, PARTITION, PAUSE, RANDOM, TRANSFER

@@ -26,8 +26,8 @@ from fencepost import run_or_test
 from fencepost.atomic_files import write_json
 from fencepost.job_dispatch import Dispatcher
 from fencepost.run_folder import RunFolder
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.store import layout

@@ -15,12 +15,12 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from checker.claims.exemptions import STARVATION
+from checker.faults.exemptions import STARVATION
 from checker.verdict import NEUTRAL, Verdict
 from fencepost.exits import Exit, UserError, worst
 from fencepost.run_folder import RunFolder
-from fencepost.runs.outcome import Outcome, Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Outcome, Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import ScenarioError, shipped, suite_file
 from fencepost.scenario.suite_file import SuiteEntry
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from fencepost.findings import accepted, storage
 from fencepost.findings.accepted import Accepted
 from fencepost.findings.finding import Finding, State
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import sanity_checks
 from fencepost.suites.entry_runner import Summary
 

@@ -17,8 +17,8 @@ from typing import Any
 from fencepost.atomic_files import document
 from fencepost.exits import UserError
 from fencepost.run_folder import RunFolder
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.store import layout
 from fencepost.suites.planning import Job
 

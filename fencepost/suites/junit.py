@@ -20,8 +20,8 @@ from junitparser import Error, Failure, Skipped, TestCase
 from fencepost import command_hints
 from fencepost.junit_file import write_suite, xml_safe
 from fencepost.run_folder import RunFolder
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.suites.entry_runner import Summary
 
 _ELEMENTS: dict[Status, type[Failure] | type[Error] | type[Skipped]] = {

@@ -23,8 +23,8 @@ from rich.console import Console
 from checker.parallel import end_with_parent
 from fencepost import run_or_test
 from fencepost.job_dispatch import Dispatcher
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
 from fencepost.suites.entry_runner import run_entry

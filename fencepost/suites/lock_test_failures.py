@@ -7,10 +7,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from fencepost.atomic_files import document, write_json
-from fencepost.locktest import result
-from fencepost.locktest.result import Failure, State
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.locktest.results import result
+from fencepost.locktest.results.result import Failure, State
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.store import layout
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from fencepost.findings.finding import State
-from fencepost.runs.bug_report import escaped
-from fencepost.runs.outcome import Status
+from fencepost.runs.results.bug_report import escaped
+from fencepost.runs.results.outcome import Status
 from fencepost.suites.entry_runner import Summary
 from fencepost.suites.findings_update import SuiteFindings
 

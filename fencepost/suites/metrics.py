@@ -8,7 +8,7 @@ from prometheus_client import CollectorRegistry, Gauge
 from prometheus_client.openmetrics.exposition import generate_latest
 
 from fencepost.findings.finding import State
-from fencepost.runs.outcome import Status
+from fencepost.runs.results.outcome import Status
 from fencepost.suites.entry_runner import Summary
 from fencepost.suites.findings_update import SuiteFindings
 

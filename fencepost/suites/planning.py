@@ -15,7 +15,7 @@ from functools import cache
 
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.scenario.value_parsers import SEED_MAX
+from fencepost.scenario.syntax.value_parsers import SEED_MAX
 
 #: The initial estimate of a run's time beyond its time limit, for starting, stopping and checking.
 OVERHEAD_S = 6.0

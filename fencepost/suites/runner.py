@@ -10,8 +10,8 @@ from rich.console import Console
 
 from cluster.plurals import counted
 from fencepost import run_or_test
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.suites import dask_workers, local_workers, lock_test_failures
 from fencepost.suites.entry_runner import run_entry
 from fencepost.suites.journal import Journal

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from cluster.plurals import counted
-from fencepost.runs.caveats import below_floor
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.caveats import below_floor
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 
 _VERDICTS = frozenset({Status.PASSED, Status.VIOLATION, Status.UNMET, Status.COVERAGE})
 

@@ -7,9 +7,9 @@ from rich.table import Table
 from rich.text import Text
 
 from fencepost.findings.finding import State
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
-from fencepost.runs.tables import row
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
+from fencepost.runs.results.tables import row
 from fencepost.suites.entry_runner import Summary
 from fencepost.suites.findings_update import SuiteFindings
 from fencepost.terminal_escaping import escape_controls

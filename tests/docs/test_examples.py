@@ -17,7 +17,7 @@ from cluster.places.base import Capability, usable
 from cluster.systems.base import Feature
 from cluster.systems.lockd import Lockd
 from fencepost import scenario
-from fencepost.runs.outcome import Status
+from fencepost.runs.results.outcome import Status
 from fencepost.scenario import fault_plan, suite_file
 from fencepost.scenario.nemesis import FAULT_FIELDS, MOMENT_FIELDS
 from fencepost.scenario.reader import FIELDS

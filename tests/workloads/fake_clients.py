@@ -10,7 +10,7 @@ import msgspec
 
 from checker.history import Event, HistoryWriter
 from cluster.systems.base import LockClient, NodeUnreachable, Outcome
-from workloads.generator import Op
+from workloads.generators.generator import Op
 from workloads.interpreter import Call, Interpreter
 
 Behave = Callable[["FakeClient", str], Awaitable[Outcome]]

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from checker.history import Event
-from workloads.generator import PENDING, Answer, Context, Generator, Op, Wait
+from workloads.generators.generator import PENDING, Answer, Context, Generator, Op, Wait
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ from typing import Any
 
 from checker.history import Event, EventType
 from cluster.systems.base import Outcome
-from workloads.generator import Generator
+from workloads.generators.generator import Generator
 from workloads.op_dispatch import Dispatcher, Invocation
 
 #: Gives an invocation at a time (ns) its latency (ns) and its outcome; asked in the order of the invocations.

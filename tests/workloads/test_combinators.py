@@ -12,10 +12,10 @@ from cluster.systems.base import Outcome
 from tests.workloads.generators import Delay, Repeat
 from tests.workloads.simulate import Respond, simulate
 from tests.workloads.virtual import MS, S, constant, invokes, well_formed
-from workloads.combinators import limit, phases, sequence, stagger, synchronize, time_limit
-from workloads.generator import PENDING, Context, Generator, Nothing, Op, Wait
-from workloads.seeds import Seed
-from workloads.thread_combinators import each_thread, groups, per_key
+from workloads.generators.combinators import limit, phases, sequence, stagger, synchronize, time_limit
+from workloads.generators.generator import PENDING, Context, Generator, Nothing, Op, Wait
+from workloads.generators.seeds import Seed
+from workloads.generators.thread_combinators import each_thread, groups, per_key
 
 latencies = st.integers(1, 50 * MS)
 

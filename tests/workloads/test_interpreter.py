@@ -17,11 +17,11 @@ from tests.workloads.fake_clients import FakeClient, FakeCluster, at_once, inspe
 from tests.workloads.generators import Delay, Repeat
 from tests.workloads.virtual import MS, S, invokes, well_formed
 from workloads import kinds
-from workloads.combinators import limit, stagger, time_limit
-from workloads.generator import PENDING, Answer, Context, Generator, Op
+from workloads.generators.combinators import limit, stagger, time_limit
+from workloads.generators.generator import PENDING, Answer, Context, Generator, Op
+from workloads.generators.seeds import Seed
 from workloads.interpreter import ABANDONED, CLOSE_S_MAX, NOT_CONNECTED, HarnessError
 from workloads.scripted_steps import scripted
-from workloads.seeds import Seed
 from workloads.spec import Step, WorkloadSpec
 
 

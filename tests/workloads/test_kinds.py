@@ -13,8 +13,8 @@ from cluster.systems.base import Outcome
 from tests.workloads.simulate import simulate
 from tests.workloads.virtual import MS, LockService, S, constant, invokes, well_formed
 from workloads import kinds
-from workloads.final_generator import ATTEMPTS_MAX, PATIENCE_MS, recovery
-from workloads.mutex import RELEASE_ATTEMPTS_MAX
+from workloads.behaviours.final_generator import ATTEMPTS_MAX, PATIENCE_MS, recovery
+from workloads.behaviours.mutex import RELEASE_ATTEMPTS_MAX
 from workloads.op_dispatch import Invocation
 from workloads.spec import WorkloadSpec
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from checker.history import Event
-from workloads.client_state_machine import Agenda
-from workloads.library_workloads import RELEASES_MAX, Worker
-from workloads.seeds import Seed
+from workloads.behaviours.library_workloads import RELEASES_MAX, Worker
+from workloads.generators.client_state_machine import Agenda
+from workloads.generators.seeds import Seed
 from workloads.spec import WorkloadSpec
 
 SPEC = WorkloadSpec("worker", 1, 3, 10.0, 1000, (10, 20), wait_ms=400)

@@ -5,7 +5,7 @@ import pytest
 from checker.history import Event, EventType
 from cluster.systems.base import Outcome
 from tests.workloads.generators import Repeat
-from workloads.generator import PENDING, Answer, Context, Generator, Nothing, Op, Wait
+from workloads.generators.generator import PENDING, Answer, Context, Generator, Nothing, Op, Wait
 from workloads.op_dispatch import Dispatcher, Invocation, WorkloadError
 
 

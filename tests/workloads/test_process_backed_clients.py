@@ -7,8 +7,8 @@ from pathlib import Path
 
 from cluster.systems.base import Outcome
 from tests.workloads.fake_clients import FakeClient, FakeCluster
-from workloads.client_state_machine import Agenda, Step, client, names, retried
-from workloads.seeds import Seed
+from workloads.generators.client_state_machine import Agenda, Step, client, names, retried
+from workloads.generators.seeds import Seed
 
 
 class Holder:

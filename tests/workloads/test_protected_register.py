@@ -6,9 +6,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.systems.base import Outcome
-from workloads.generator import Op
-from workloads.protected_register import STALE_TOKEN, Register, Resource
-from workloads.seeds import Seed
+from workloads.behaviours.protected_register import STALE_TOKEN, Register, Resource
+from workloads.generators.generator import Op
+from workloads.generators.seeds import Seed
 
 writes = st.lists(st.tuples(st.integers(1, 9), st.integers()), max_size=30)
 

@@ -5,7 +5,7 @@ from collections import Counter
 from hypothesis import given
 from hypothesis import strategies as st
 
-from workloads.seeds import Seed
+from workloads.generators.seeds import Seed
 
 seeds = st.integers(0, 2**64 - 1).map(Seed)
 

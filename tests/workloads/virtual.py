@@ -5,9 +5,9 @@ from __future__ import annotations
 from checker.history import Event
 from cluster.systems.base import Outcome
 from tests.workloads.simulate import Respond
-from workloads.generator import Op
+from workloads.generators.generator import Op
+from workloads.generators.seeds import Seed
 from workloads.op_dispatch import Invocation
-from workloads.seeds import Seed
 
 MS = 1_000_000
 S = 1_000 * MS

@@ -12,8 +12,8 @@ from contextlib import AbstractAsyncContextManager
 
 import psutil
 
+from cluster.address import is_loopback
 from cluster.errors import PlaceError
-from cluster.node.address import is_loopback
 from cluster.places.base import Link, LinkCounts, PortCut, Shaping
 from cluster.places.link_interface import Links
 from cluster.places.networks.proxied import ProxyLinks, connections

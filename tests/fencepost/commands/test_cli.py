@@ -16,7 +16,8 @@ import pytest
 from rich.console import Console
 
 from fencepost.run_folder import RunFolder
-from fencepost.runs import analysis, runner
+from fencepost.runs import runner
+from fencepost.runs.results import analysis
 from fencepost.store import layout
 from tests.fencepost.synthetic import chaos
 from tests.fencepost.typed import ROOT, TINY, fencepost, written

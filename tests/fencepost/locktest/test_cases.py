@@ -3,12 +3,13 @@
 import pytest
 
 from fencepost.libraries import starter_files
-from fencepost.locktest import baseline_cases, request_cases, server_cases, standard_cases
-from fencepost.locktest.baseline_requests import Request
+from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
+from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.lock_under_test import subject_of
-from fencepost.scenario import ScenarioError, dump, load, trigger_validation
+from fencepost.scenario import ScenarioError, dump, load
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.reader import for_test
+from fencepost.scenario.rules import trigger_validation
 from tests.docs.markdown import DOCS, blocks
 
 EXAMPLE = blocks(DOCS / "guides/test.md", "yaml")[0].text

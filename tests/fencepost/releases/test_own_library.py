@@ -14,8 +14,8 @@ from fencepost.findings import history_excerpt, storage
 from fencepost.findings.finding import State
 from fencepost.report import explanation
 from fencepost.run_folder import RunFolder
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import adapters
 from fencepost.store import index
 from tests.checker import script

@@ -12,8 +12,8 @@ from fencepost.findings.finding import Finding, Size, SuiteRunCounts
 from fencepost.findings.signature import Signature
 from fencepost.report import explanation
 from fencepost.runs import runner
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import ScenarioError
 from fencepost.suites.findings_update import conclude
 from tests.fencepost.suites.calm import CALM

@@ -15,8 +15,8 @@ import pytest
 
 from cluster.places.ownership_markers import Harness
 from fencepost.findings import storage
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from tests.fencepost.violations import two_holders
 from tests.patience import PATIENCE_S, until
 

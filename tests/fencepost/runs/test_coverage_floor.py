@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from fencepost.runs import runner
-from fencepost.runs.caveats import caveats
+from fencepost.runs.results.caveats import caveats
 from fencepost.search.coverage_gaps import Gaps, RunGaps
 from fencepost.search.simulated_run import simulate
 from tests.fencepost.typed import ROOT, fencepost

@@ -15,7 +15,7 @@ from rich.text import Text
 from checker.verdict import Verdict
 from fencepost import report
 from fencepost.console import verdicts
-from fencepost.runs import analysis, tables
+from fencepost.runs.results import analysis, tables
 from tests.fencepost.outcomes import outcome, results
 from tests.fencepost.synthetic import chaos
 from tests.patience import PATIENCE_S

@@ -19,7 +19,7 @@ from fencepost.commands.app import make_console
 from fencepost.commands.shrink import shrink
 from fencepost.exits import Finished
 from fencepost.runs import event_loop_stalls, runner, time_budgets
-from fencepost.runs.outcome import Outcome
+from fencepost.runs.results.outcome import Outcome
 
 SCENARIO = """
 name: unruly

@@ -18,8 +18,8 @@ from cluster import mutants, places, systems
 from fencepost.scenario import ScenarioError, load
 from fencepost.scenario.nemesis import FAULT_FIELDS, FAULT_OPTIONS
 from fencepost.scenario.reader import FIELDS
+from fencepost.scenario.syntax.yaml_document import BYTES_MAX, VALUES_MAX
 from fencepost.scenario.workload import RESOURCE_FIELDS, WORKLOAD_FIELDS
-from fencepost.scenario.yaml_document import BYTES_MAX, VALUES_MAX
 from nemesis.kinds import KINDS
 
 GOLDEN = sorted((Path(__file__).parent / "problems").glob("*.yaml"))

@@ -14,7 +14,7 @@ from cluster.systems.base import Outcome
 from fencepost import scenario as scenarios
 from fencepost.runs import runner
 from fencepost.runs.connection_pool import ConnectionPool
-from fencepost.scenario.validation import rule_violations
+from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search import edge_case_inputs as things
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import UNUSUAL_FROM, all_seeds, variant

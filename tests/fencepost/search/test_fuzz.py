@@ -26,7 +26,7 @@ from fencepost.exits import Exit, Finished
 from fencepost.report import explanation, operation_diagram
 from fencepost.runs import quorum_recovery, runner
 from fencepost.scenario import Expectation, Scenario
-from fencepost.scenario.validation import rule_violations
+from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search import fuzz, shrink
 from fencepost.search import kill_matrix as matrix
 from fencepost.search import shrink_candidates as simpler

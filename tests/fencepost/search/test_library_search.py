@@ -9,10 +9,10 @@ import pytest
 
 from bench import libraries as bench
 from fencepost.findings_page.facts import FIELD
-from fencepost.runs.outcome import Status
-from fencepost.runs.result_entry import Entry
+from fencepost.runs.results.outcome import Status
+from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import load
-from fencepost.scenario.validation import rule_violations
+from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search import library_fuzz
 from fencepost.search.fuzz import JobResult
 from fencepost.suites.planning import Job

@@ -14,13 +14,13 @@ from cluster.node.members import Members
 from cluster.node.messages import VoteReply
 from cluster.places.sim.election_quorum_check import Elections
 from fencepost import scenario as scenarios
-from fencepost.scenario.validation import rule_violations
+from fencepost.scenario.rules.validation import rule_violations
 from fencepost.search import fuzz, fuzz_scheduler
 from fencepost.search.simulated_run import simulate
 from fencepost.search.variants import SHORT_FROM, is_short, mutate, variant
 from nemesis.spec import FaultSpec
 from tests.fencepost.search.test_edge_case_inputs import shipped
-from workloads.client_state_machine import names
+from workloads.generators.client_state_machine import names
 
 
 def test_short_variants_and_their_changes_are_sound_and_survive_a_file(tmp_path):

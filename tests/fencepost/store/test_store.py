@@ -16,8 +16,8 @@ from fencepost.atomic_files import write_text
 from fencepost.exits import Exit, UserError
 from fencepost.run_folder import RunFolder
 from fencepost.runs import runner
-from fencepost.runs.outcome import Outcome
-from fencepost.runs.versions import versions
+from fencepost.runs.provenance.versions import versions
+from fencepost.runs.results.outcome import Outcome
 from fencepost.scenario import Scenario
 from fencepost.store import layout
 from tests.fencepost.outcomes import results, scenario

@@ -13,12 +13,12 @@ from rich.console import Console
 
 from checker.verdict import Verdict
 from fencepost.exits import Exit, UserError, worst
-from fencepost.runs import tables
-from fencepost.runs.outcome import Outcome, Status
-from fencepost.runs.violation_rate import Repetition
+from fencepost.runs.results import tables
+from fencepost.runs.results.outcome import Outcome, Status
+from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import ScenarioError
 from fencepost.scenario.suite_file import SuiteEntry
-from fencepost.scenario.yaml_document import Problem
+from fencepost.scenario.syntax.yaml_document import Problem
 from fencepost.suites import entry_runner as suite
 from fencepost.suites import junit, runner, sanity_checks
 from fencepost.suites.journal import Journal

@@ -1,0 +1,1 @@
+"""What the faults in a history reached, and which violations they exempt."""

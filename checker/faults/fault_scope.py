@@ -1,0 +1,193 @@
+"""Estimates which clients and servers each fault of a run can have affected, when, and how severely.
+
+Whether that exempts a lock from a claim is decided in `checker.faults.exemptions`. A fault kind that is not listed
+here, such as a plugin's, is assumed to interrupt its targets and close their connections.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from checker.faults import affected_clients
+from checker.operations import Operation
+from checker.timeline import NANOSECONDS, Timeline
+from checker.verdict import Fault
+
+FOREVER = 1 << 62
+
+#: Faults that end a server's process.
+RESTARTS = frozenset(
+    {"kill", "stop", "crash-loop", "restart", "membership", "disk-error", "disk-full", "disk-lose-unsynced",
+     "disk-restore", "disk-wipe", "disk-flip", "disk-truncate"}
+)  # fmt: skip
+#: Faults that lose one message and close its connection.
+DROPS = frozenset({"lose-reply", "drop-request", "drop-reply"})
+#: Faults that hold up a process or its messages without losing any.
+DELAYING_FAULTS = frozenset({"pause", "client-pause", "client-partition", "delay", "hold-request", "hold-reply"})
+CLOCKS = frozenset({"clock", "client-clock"})
+#: Faults that drop packets. TCP backs off exponentially, so a connection can stay silent for as long again afterwards.
+_PACKETS = frozenset({"partition", "flapping", "loss", "large-packets"})
+_KEEP_CONNECTIONS = DELAYING_FAULTS | CLOCKS | _PACKETS | {
+    "throttle", "stall", "duplicate", "reorder", "starve", "disk-stall", "disk-slow", "transfer"
+}  # fmt: skip
+#: Faults that name servers but affect only their client connections.
+_CLIENT_FACING = frozenset({"lose-reply", "client-partition"})
+
+#: A call or a renewal is assumed to need at most two round trips, or as many disk syncs.
+MESSAGES_PER_CALL = 4
+#: A smaller added latency is within the jitter of a healthy system.
+NEGLIGIBLE_NS = NANOSECONDS // 20
+#: Linux's shortest and longest TCP retransmission timeouts.
+_RETRANSMIT_NS_MIN, _RETRANSMIT_NS_MAX = NANOSECONDS // 5, 120 * NANOSECONDS
+#: How long a majority that has just formed again may take to elect a leader.
+_ELECTION_NS = 2 * NANOSECONDS
+#: A series of lost packets that is less likely than this is not expected in a run.
+_UNLIKELY = 1e-4
+
+
+class Impact(NamedTuple):
+    """The period, severity and reach of one fault. All times are in nanoseconds."""
+
+    kind: str
+    start: int
+    #: When healing began, and when it was confirmed.
+    heals: int
+    end: int
+    #: The only clients that it reached; None for a server fault.
+    clients: frozenset[int] | None
+    #: The servers that could not serve their clients normally.
+    nodes: frozenset[str]
+    #: Whether these servers were also lost to their peers.
+    outage: bool
+    #: Whether the service as a whole was affected: its leader, or so many servers that no majority was left.
+    quorum: bool
+    #: The most that it adds to a call, or shifts a clock by; FOREVER if nothing gets through.
+    lag: int
+    closes: bool
+    restarts: bool
+
+    @property
+    def delivered(self) -> int:
+        """Return the time (ns) by which the messages that this fault delayed have arrived."""
+        if self.kind in _PACKETS:
+            return self.end + min(self.end - self.start, self.lag, _RETRANSMIT_NS_MAX)
+        return self.end + (self.lag if self.kind == "delay" and self.lag < FOREVER else 0)
+
+
+class Impacts:
+    """The faults of a run that were severe enough to affect a lock or a call, ordered by start time."""
+
+    def __init__(self, timeline: Timeline, operations: Sequence[Operation]) -> None:
+        self._timeline = timeline
+        faults = timeline.with_attempts().faults
+        self._clients = timeline.clients or affected_clients.count(operations)
+        named = {name for fault in faults for name in _servers(fault)} | {one.node for one in timeline.leaders}
+        self.servers = max(timeline.nodes or 1, len(named))
+        found = [one for one in map(self._impact, faults) if one.lag >= NEGLIGIBLE_NS or one.closes]
+        found = [one._replace(quorum=one.outage and self._reaches_quorum(one)) for one in found]
+        minor = [one for one in found if one.outage and not one.quorum]
+        joint = [part for one in minor for part in self._joint_losses(one, minor)]
+        self.all = sorted([*found, *joint], key=lambda one: one.start)
+
+    def client(self, operation: Operation) -> int:
+        """Return the number of the client that made the call."""
+        return operation.process % self._clients
+
+    def affecting(self, operation: Operation) -> list[Impact]:
+        """Return the faults that can affect the operation: all server faults, and those of its own client."""
+        client = self.client(operation)
+        return [one for one in self.all if one.clients is None or client in one.clients]
+
+    def leaders(self, start: int, end: int) -> set[str]:
+        """Return the servers that were seen to lead between two times."""
+        seen = [(nanoseconds(one.time_s), one.node) for one in self._timeline.leaders]
+        before = [node for time, node in seen if time <= start][-1:] or [node for _, node in seen[:1]]
+        return {*before, *(node for time, node in seen if start < time <= end)}
+
+    def _impact(self, fault: Fault) -> Impact:
+        kind, detail = fault.kind, self._timeline.details.get(fault.id, {})
+        start = nanoseconds(fault.start_s)
+        end = FOREVER if fault.end_s is None else nanoseconds(fault.end_s)
+        heals = end if fault.healing_s is None else nanoseconds(fault.healing_s)
+        touched = affected_clients.affected_by(fault)
+        nodes = _servers(fault)
+        if fault.cuts and not any(name.startswith(affected_clients.CLIENT) for link in fault.cuts for name in link):
+            nodes = self._isolated(fault.cuts, self.leaders(start, end)) or nodes
+        outage = touched is None and kind not in _CLIENT_FACING and kind not in CLOCKS
+        restarts = outage and (kind in RESTARTS or "memory" in detail)
+        closes = detail.get("closes", kind not in _KEEP_CONNECTIONS and detail.get("mode") != "silent")
+        lag = _lag_ns(kind, detail)
+        return Impact(kind, start, heals, end, touched, nodes, outage, False, lag, restarts or bool(closes), restarts)
+
+    def _isolated(self, cuts: Iterable[tuple[str, str]], leaders: Collection[str]) -> frozenset[str]:
+        """Return the servers that are cut off from a majority, or from a leader that has one."""
+        apart: dict[str, set[str]] = {}
+        for source, target in cuts:
+            apart.setdefault(source, set()).add(target)
+            apart.setdefault(target, set()).add(source)
+        isolated = {node for node, others in apart.items() if self._no_majority_without(others)}
+        return frozenset(isolated.union(*(apart.get(node, ()) for node in leaders if node not in isolated)))
+
+    def _reaches_quorum(self, one: Impact) -> bool:
+        if not one.nodes or one.kind == "transfer" or one.nodes & self.leaders(one.start, one.end):
+            return True
+        return self._no_majority_without(one.nodes)
+
+    def _joint_losses(self, one: Impact, outages: Sequence[Impact]) -> Iterator[Impact]:
+        """Yield the periods in which the minority outage `one` and other `outages` together left no quorum.
+
+        Only outages that are at least as severe as `one` count.
+        """
+        others = [other for other in outages if other.lag >= one.lag and other.start <= one.end]
+        for start in sorted({max(one.start, other.start) for other in others}):
+            active = [other for other in others if other.start <= start <= other.end]
+            ends = [
+                last.end
+                for last in active
+                if self._no_majority_without(
+                    {node for other in active if other.end >= last.end for node in other.nodes}
+                )
+            ]
+            if ends:
+                end = min(one.end, max(ends) + _ELECTION_NS)
+                yield one._replace(start=start, heals=max(start, min(one.heals, end)), end=end, quorum=True)
+
+    def _no_majority_without(self, nodes: Collection[str]) -> bool:
+        return 2 * len(nodes) >= self.servers
+
+
+def _servers(fault: Fault) -> frozenset[str]:
+    names = [name for link in fault.cuts for name in link] or fault.targets
+    return frozenset(name for name in names if not name.startswith(affected_clients.CLIENT))
+
+
+def _lag_ns(kind: str, detail: Mapping[str, Any]) -> int:
+    if kind in DROPS:
+        return 0
+    if kind in ("delay", "disk-slow"):
+        return min(FOREVER, MESSAGES_PER_CALL * _duration_ns(detail.get("delay", detail.get("slow_ms"))))
+    if kind in CLOCKS:
+        step_ns = detail.get("jump", detail.get("strobe"))
+        return abs(step_ns) if isinstance(step_ns, int) else FOREVER
+    if kind == "loss" and isinstance(share := detail.get("share"), float) and 0 < share < 0.5:
+        return round(_RETRANSMIT_NS_MIN * 2 ** math.log(_UNLIKELY, share))
+    return FOREVER
+
+
+def _duration_ns(value: object) -> int:
+    """Convert a fault's duration option to ns; FOREVER if it cannot be parsed.
+
+    It may be a number of milliseconds, a range of them (the upper end counts), or text such as "1ms".
+    """
+    if isinstance(value, list | tuple):
+        return max(map(_duration_ns, value), default=FOREVER)
+    if isinstance(value, str) and (found := re.search(r"(\d+(?:\.\d+)?) ?(ms|s)$", value)):
+        value = float(found[1]) * (1000 if found[2] == "s" else 1)
+    return round(min(FOREVER, abs(value) * 1_000_000)) if isinstance(value, int | float) else FOREVER
+
+
+def nanoseconds(seconds: float) -> int:
+    return round(seconds * NANOSECONDS)

@@ -1,0 +1,88 @@
+"""Keeps the released import paths of modules that have moved.
+
+An old path yields the same module object as the new one, so classes and patches are shared. The finder runs last, and
+therefore only for imports that would otherwise fail. It is in `checker` because every other package may import that.
+"""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from importlib.abc import Loader, MetaPathFinder
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+
+#: (old package, new package): the modules that moved between them.
+_MOVES = {
+    ("checker.claims", "checker.faults"): ("affected_clients", "exemptions", "fault_scope", "faults_during_calls"),
+    ("fencepost.runs", "fencepost.runs.provenance"): ("source_files", "tested_code", "versions"),
+    ("fencepost.runs", "fencepost.runs.results"): (
+        "analysis",
+        "bug_report",
+        "caveats",
+        "node_evidence",
+        "outcome",
+        "result_entry",
+        "stored_run",
+        "tables",
+        "violation_rate",
+    ),
+    ("workloads", "workloads.generators"): (
+        "client_state_machine",
+        "combinators",
+        "generator",
+        "seeds",
+        "thread_combinators",
+    ),
+    ("workloads", "workloads.behaviours"): (
+        "abandoned_locks",
+        "disconnecting_clients",
+        "final_generator",
+        "guarded_resource",
+        "hedged_releases",
+        "holder_queries",
+        "library_workloads",
+        "mixed_leases",
+        "mutex",
+        "protected_register",
+        "retrying_clients",
+        "waiters",
+    ),
+    ("fencepost.scenario", "fencepost.scenario.syntax"): ("value_parsers", "yaml_decoding", "yaml_document"),
+    ("fencepost.scenario", "fencepost.scenario.rules"): (
+        "step_capability_checks",
+        "trigger_validation",
+        "truncation",
+        "validation",
+    ),
+    ("fencepost.locktest", "fencepost.locktest.cases"): (
+        "baseline_cases",
+        "baseline_requests",
+        "case_scenario",
+        "request_cases",
+        "server_cases",
+        "standard_cases",
+    ),
+    ("fencepost.locktest", "fencepost.locktest.results"): (
+        "html_report",
+        "junit",
+        "merged_outcome",
+        "result",
+        "terminal",
+    ),
+}
+MOVED = {f"{old}.{name}": f"{new}.{name}" for (old, new), names in _MOVES.items() for name in names}
+
+
+class _OldPaths(MetaPathFinder, Loader):
+    """A finder and loader for the keys of `MOVED`."""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        return ModuleSpec(name, self) if name in MOVED else None
+
+    def exec_module(self, module: ModuleType) -> None:
+        # An import returns whatever its loader leaves in `sys.modules`.
+        sys.modules[module.__name__] = importlib.import_module(MOVED[module.__name__])
+
+
+sys.meta_path.append(_OldPaths())

@@ -1,0 +1,1 @@
+"""Builds the cases of `fencepost test`. Each is an ordinary scenario."""

@@ -1,0 +1,1 @@
+"""The result of `fencepost test`, and the forms in which it is shown."""

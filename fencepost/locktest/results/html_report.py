@@ -1,0 +1,47 @@
+"""The result of a test as one self-contained HTML page."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any
+
+import checker
+from cluster.wire import log
+from fencepost import command_hints, report
+from fencepost.atomic_files import document
+from fencepost.locktest.results.result import Failure, LockTestResult, State
+from fencepost.report import explanation, request_diagram
+from fencepost.report.glossary import CLAIMS, VERDICTS
+from fencepost.run_folder import RunFolder
+
+_CHIPS = {State.HELD: "valid", State.BROKEN: "invalid", State.UNKNOWN: "unknown", State.ERROR: "unknown"}
+
+
+def render(result: LockTestResult, directory: Path) -> str:
+    """Return the page, with links that are relative to `directory`."""
+    return (
+        report.templates()
+        .get_template("test.html")
+        .render(
+            result=result,
+            verdict=VERDICTS[result.verdict],
+            failures=[(failure, _evidence(failure, Path(result.folder), directory)) for failure in result.failures],
+            cases=[(state, [case for case in result.cases if case.state is state]) for state in reversed(State)],
+            chips=_CHIPS,
+            meanings=CLAIMS,
+        )
+    )
+
+
+def _evidence(failure: Failure, folder: Path, directory: Path) -> dict[str, Any] | None:
+    if failure.folder is None:
+        return None
+    run = RunFolder(folder / failure.folder)
+    found = explanation.first_violation(document(run.results), failure.claim)
+    return {
+        "diagram": found and request_diagram.diagram(found[1], checker.read(run.history).events, log.read(run.wire)),
+        "report": os.path.relpath(run.report, directory),
+        "command": command_hints.command(["repro", str(run.repro)]),
+        "repro": run.repro.read_text("utf-8"),
+    }

@@ -1,0 +1,200 @@
+"""Records what a run tested: its identity in versions.json, and a copy from which the run can be repeated.
+
+Every piece of code that took part is a *component*. The *subject* is the one that findings and comparisons are about:
+the user's own code if there is any, otherwise the adapter's first package, otherwise the server.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+import shutil
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import cluster.node
+from cluster import code_identity, registry, venvs
+from cluster.code_identity import Subject, SupportsSubjects
+from cluster.libraries.adapter_metadata import Adapter
+from cluster.libraries.program_adapter import Program, prepare
+from cluster.pip_requirements import is_folder
+from cluster.systems.base import Launch, NodeView
+from cluster.systems.server import Server
+from fencepost.atomic_files import write_text
+from fencepost.run_folder import RunFolder
+from fencepost.runs.provenance import source_files
+from fencepost.scenario import Scenario, adapters, release_artefacts, replay_code_lookup
+from fencepost.scenario.replay_code_lookup import LIBRARY, SYSTEM
+
+#: A program's sources are copied into each run directory only up to this size.
+PROGRAM_BYTES_MAX = 20_000_000
+#: The subject is the first component of the earliest kind.
+_PRECEDENCE = (("wheel", "sdist", "folder"), ("program",), ("image",), ("package",), ("file", "server"))
+
+
+@dataclass
+class Provenance:
+    """Records the identity and a copy of the code that a run tests.
+
+    Create it before the nodes start, so that later edits to that code do not change what is recorded.
+    """
+
+    scenario: Scenario
+    folder: RunFolder
+    _clients: list[Subject] = field(default_factory=list)
+    _system_files: list[Subject] = field(default_factory=list)
+    _program: Subject | None = None
+    _locations: dict[str, Any] = field(default_factory=dict)
+
+    def add_library(self, adapter: Adapter, environment: venvs.Environment) -> dict[str, Any]:
+        """Store the adapter and its packages. Return the `library` section of versions.json. Raises OSError."""
+        if adapter.program is not None:
+            return self._add_program(adapter, adapter.program)
+        installed = venvs.installed(environment.python)
+        stored = {}
+        for source, wheel in environment.wheels.items():
+            # Not "wheels", which the usual .gitignore for Python would leave out of a committed finding.
+            source_files.copy([wheel.file], wheel.file.parent, self.folder.code / "built")
+            stored[source] = f"./{self.folder.code.name}/built/{wheel.file.name}{wheel.extras}"
+            self._clients.append(wheel.subject)
+        lines = [_without_credentials(pin) for pin in environment.pins]
+        write_text(self.folder.requirements, "".join(f"{line}\n" for line in [*lines, *stored.values()]))
+        built = {one.name for one in self._clients}
+        published = (environment.subject(package) for package in adapter.packages if not is_folder(package))
+        self._clients += [one for one in published if one is not None and one.name not in built]
+        self._clients += self._store(
+            LIBRARY, source_files.of_module(adapter.file, adapter.root, installed), adapter.root
+        )
+        substitute = stored.get(adapters.substitute(self.scenario) or "")
+        return {
+            "name": adapter.name,
+            "folder": str(adapter.root),
+            "promises": adapters.promised(adapter).to_dict(),
+            "packages": installed,
+            "adapter": f"{adapter.module}:{adapter.class_name}",
+            "shipped": adapter.root == adapters.SHIPPED.resolve(),
+            "python": environment.python_version,
+            "wheels": [stored.get(package, substitute) for package in adapter.packages if is_folder(package)],
+            "substitute": substitute,
+        }
+
+    def _add_program(self, adapter: Adapter, client: Program) -> dict[str, Any]:
+        identity = prepare(client, lambda _: None)
+        local = [file for file in client.sources() if file.is_relative_to(adapter.root)]
+        # Hidden files, such as .env, may hold secrets.
+        files = [file for file in local if "/." not in f"/{file.relative_to(adapter.root)}"]
+        if sum(file.stat().st_size for file in files) > PROGRAM_BYTES_MAX:
+            files = [adapter.file]
+        source_files.copy(files, adapter.root, self.folder.code / LIBRARY)
+        self._locations[LIBRARY] = replay_code_lookup.location(adapter.root)
+        self._clients.append(identity)
+        return {
+            "name": adapter.name,
+            "folder": str(adapter.root),
+            "promises": adapters.promised(adapter).to_dict(),
+            "packages": {identity.name: identity.version} if identity.version else {},
+            "adapter": adapter.module,
+            "shipped": adapter.root == adapters.SHIPPED.resolve(),
+        }
+
+    def add_system(self, system: object) -> None:
+        """Store the user's system module, if there is one, and identify the server's program. Raises OSError."""
+        name = self.scenario.system
+        root = registry.home(name.partition(":")[0]) if registry.is_own(name) else None
+        if root is not None and not root.name.endswith("-packages"):
+            file = Path(inspect.getfile(inspect.getmodule(type(system)) or type(system))).resolve()
+            self._system_files = self._store(SYSTEM, source_files.of_module(file, root, ("cluster", "checker")), root)
+        if isinstance(system, Server) and self.scenario.place == "local":
+            if (program := shutil.which(system.installed() or "")) is not None:
+                # A program given by its path is the user's own build; one found by name or version is only context.
+                if "/" in (self.scenario.server_version or (system.program if root else "")):
+                    self._program = Subject.of_path("program", Path(program), system.name)
+                    if root is not None and self.scenario.server_version:
+                        self._watch_launches(system)
+                else:
+                    self._program = Subject("server", name, sha256=code_identity.digest(Path(program)))
+        elif name == "lockd":
+            self._program = Subject("server", name, sha256=code_identity.digest(Path(cluster.node.__file__).parent))
+        elif self._system_files:
+            code = code_identity.combined((one.name, one.sha256 or "") for one in self._system_files)
+            self._program = replace(self._system_files[0], kind="server", name=name, sha256=code)
+
+    def to_dict(self, server_version: str, place: object) -> dict[str, Any]:
+        """Return the `subject`, `components` and `locations` sections of versions.json."""
+        server = replace(self._program or Subject("server", self.scenario.system), version=server_version)
+        if server.kind == "program":
+            server = replace(server, version=server_version.removeprefix(server.name).strip() or None)
+        reported = place.subjects() if isinstance(place, SupportsSubjects) else ()
+        parts = [server, *self._clients] if self._system_files else [*self._clients, server]
+        components = [self._as_first_recorded(one) for one in (*parts, *reported, *self._system_files)]
+        chosen = next(one for kinds in _PRECEDENCE for one in components if one.kind in kinds)
+        listed = [one.to_dict() for one in components]
+        return {"subject": chosen.to_dict(), "components": listed, "locations": self._locations}
+
+    def _watch_launches(self, system: Server) -> None:
+        """Wrap `system.launch` so that versions.json does not name a server executable that never ran.
+
+        If a node's command line does not use `system.installed()`, that executable's identity is discarded.
+        """
+        launch, program = system.launch, Path(system.installed() or "")
+
+        def watched(node: NodeView) -> Launch:
+            started = launch(node)
+            if not any(str(program) in word or str(program.parent) == word for word in map(str, started.argv)):
+                self._program = None
+            return started
+
+        system.launch = watched  # type: ignore[method-assign]
+
+    def _store(self, part: str, files: Sequence[Path], root: Path) -> list[Subject]:
+        source_files.copy(files, root, self.folder.code / part)
+        self._locations[part] = replay_code_lookup.location(root)
+        first, *others = files
+        helpers = [Subject("file", str(file.relative_to(root)), sha256=code_identity.digest(file)) for file in others]
+        return [Subject.of_path("file", first), *helpers]
+
+    def _as_first_recorded(self, component: Subject) -> Subject:
+        """When reproducing a run from its stored code, return the original run's record of `component`.
+
+        Unlike the stored copy, that record has the Git commit.
+        """
+        earlier = adapters.replayed_directory(self.scenario)
+        if earlier is None or component.kind not in ("wheel", "file") or not adapters.uses_stored_code(self.scenario):
+            return component
+        same = (one for one in earlier.components() if one.release == component.release and one.same_code(component))
+        return next(same, component)
+
+
+def differences(scenario: Scenario, folder: RunFolder) -> Iterator[str]:
+    """Yield a warning for each way in which this run's code differs from that of the run it repeats."""
+    if scenario.subject is not None and not folder.section(LIBRARY).get("substitute"):
+        wanted, _ = release_artefacts.identify(scenario.subject)
+        if all(one.sha256 != wanted.sha256 for one in folder.components()):
+            yield f"--subject was not tested: the scenario uses nothing that {wanted.name} can replace"
+    earlier = adapters.replayed_directory(scenario)
+    if earlier is None:
+        return
+    recorded = {(one.kind == "server", one.name): one for one in earlier.components()}
+    for now in folder.components():
+        then = recorded.get((now.kind == "server", now.name))
+        if then is not None and not then.same_code(now):
+            ran = now.label if now.label != then.label else f"another build of {now.label}"
+            yield f"the code differs from what was recorded: {ran} ran instead of {then.label}"
+    old, new = (_environment(run) for run in (earlier, folder))
+    for name in sorted(old.keys() & new.keys()):
+        if old[name] != new[name] and (False, name) not in recorded:
+            yield f"the environment differs from what was recorded: {name} {new[name]} ran instead of {old[name]}"
+    if adapters.uses_stored_code(scenario) and not Path.cwd().is_relative_to(earlier.path.resolve()):
+        yield f"this run tested the code stored in {earlier.code}, not a working copy"
+
+
+def _environment(run: RunFolder) -> dict[str, str]:
+    library = run.section(LIBRARY)
+    python = {"Python": str(library["python"]).rpartition(".")[0]} if "python" in library else {}
+    return {**library.get("packages", {}), **python}
+
+
+def _without_credentials(requirement: str) -> str:
+    return re.sub(r"(https?://)[^/@\s]+@", r"\1", requirement)

@@ -1,0 +1,1 @@
+"""Judges a run, and presents and reads back its outcome."""

@@ -1,0 +1,143 @@
+"""Turns a scenario and its outcome into checker options, warnings and the HTML report."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from pathlib import Path
+
+import checker
+from checker.history import Event
+from checker.timeline import NANOSECONDS, Timeline
+from cluster.wire import log as wire_log
+from fencepost import command_hints, report
+from fencepost.atomic_files import write_text
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome
+from fencepost.scenario import Scenario, adapters
+
+#: The claim that needs evidence from inside the nodes.
+AGREEMENT = "agreement"
+
+logger = logging.getLogger(__name__)
+
+
+def replay_command(scenario: Scenario, folder: RunFolder) -> str:
+    """Return the command that repeats the run with the same overrides.
+
+    A scenario without a file is repeated from its copy in the run directory.
+    """
+    if scenario.path is None:
+        return command_hints.command(["repro", str(folder.scenario)])
+    arguments = ["run", str(scenario.path), "--place", scenario.place]
+    if scenario.hosts is not None:
+        arguments += ["--hosts", scenario.hosts]
+    if scenario.network is not None:
+        arguments += ["--network", scenario.network]
+    arguments += ["--seed", str(scenario.seed), "--nodes", str(scenario.nodes)]
+    arguments += ["--time-limit", f"{scenario.time_limit_ns / 1e9:g}s"]
+    return command_hints.command(arguments)
+
+
+def options(scenario: Scenario, tokens_span_keys: bool, evidence: checker.Evidence | None = None) -> checker.Options:
+    """Build the checker's options from the scenario's assumptions and limits and the nodes' evidence."""
+    return checker.Options(
+        clock_error=scenario.clock_error,
+        tokens_span_keys=tokens_span_keys,
+        coverage=scenario.coverage,
+        late_s_max=None if scenario.late_ns is None else scenario.late_ns / 1e9,
+        leader_changes_max=scenario.leader_changes_max,
+        progress_s_max=scenario.progress_ns / 1e9,
+        overtaking_s_min=scenario.overtaking_ns / 1e9,
+        evidence=evidence,
+        settle=scenario.settle,
+        promises=adapters.promises(scenario),
+        nodes=scenario.nodes,
+        outlive=scenario.workload.overrun > 0,
+        plan=checker.Plan(
+            clients=scenario.workload.clients,
+            scripted=scenario.workload.steps is not None,
+            faults=tuple(dict.fromkeys(spec.fault for spec in scenario.nemesis)),
+        ),
+    )
+
+
+def claims(scenario: Scenario, evidence: checker.Evidence | None) -> tuple[str, ...]:
+    """Return the claims to check: the scenario's, plus `agreement` if the nodes provided evidence."""
+    return tuple(dict.fromkeys([*scenario.checks, *([] if evidence is None else [AGREEMENT])]))
+
+
+def overload_warning(events: Sequence[Event]) -> tuple[str, ...]:
+    """Return a warning if the machine was overloaded, because failures during that time are not judged."""
+    seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
+    message = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
+    return (message,) if seconds else ()
+
+
+def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
+    """Return a warning if the tested `version` differs from the one that the scenario was written for."""
+    if version is None or scenario.version in (None, version):
+        return ()
+    return (f"the scenario targets {scenario.version}, but this run used {version}",)
+
+
+def run_info(outcome: Outcome) -> report.RunInfo:
+    """Collect the run's metadata and notices for the report."""
+    scenario = outcome.scenario
+    promises = adapters.promises(scenario)
+    leased = promises is None or promises.lease != "never"
+    subject = outcome.folder.subject()
+    facts = {
+        **({} if subject is None else {"subject": subject.label}),
+        **({} if scenario.library is None else {"library": scenario.library}),
+        "system": scenario.system + (f", mutant {scenario.mutant}" if scenario.mutant else ""),
+        "place": scenario.place,
+        **({"network": str(network)} if (network := outcome.folder.recorded().get("network")) else {}),
+        "nodes": str(scenario.nodes),
+        "seed": str(scenario.seed),
+        "workload": scenario.workload.kind,
+        "clients": str(scenario.workload.clients),
+        "keys": str(scenario.workload.keys),
+        **({"lease": f"{scenario.workload.lease_ms / 1000:g} s"} if leased else {}),
+        "clock error": f"{scenario.clock_error:.3g}",
+    }
+    notices = []
+    if outcome.failure is not None:
+        notices.append(f"The harness failed, so this report covers only what was recorded: {outcome.failure}")
+    if outcome.interrupted is not None:
+        notices.append(f"{outcome.interrupted} ended this run early: this report covers what was recorded until then.")
+    if outcome.enough is not None:
+        notices.append(f"The workload was stopped at the first violation: {outcome.enough}.")
+    if outcome.results is not None:
+        notices += [f"Coverage is too low: {cause}" for cause in outcome.results.below_floor]
+        notices += outcome.results.warnings
+    return report.RunInfo(
+        title=scenario.name,
+        facts=facts,
+        command=command_hints.command(["repro", str(outcome.folder.repro)]),
+        repro=outcome.folder.repro.read_text("utf-8") if outcome.folder.repro.exists() else None,
+        notices=notices,
+        expectation=_expectation(outcome),
+        minimums=scenario.coverage,
+        wire=wire_log.read(outcome.folder.wire),
+        options=options(scenario, tokens_span_keys=False),
+        clock_error=scenario.clock_error,
+    )
+
+
+def _expectation(outcome: Outcome) -> str | None:
+    expected = outcome.scenario.expect.invalid
+    if not expected:
+        return None
+    message = f"this scenario expects a violation of {', '.join(expected)}"
+    return f"As expected: {message}." if outcome.expected else f"Not as expected: {message}."
+
+
+def write_report(path: Path, events: Sequence[Event], results: dict[str, object], about: report.RunInfo) -> str | None:
+    """Write the HTML report. A failure must not change the verdict, so log it and return its description."""
+    try:
+        write_text(path, report.render(events, results, about))
+    except Exception as problem:
+        logger.exception("the report could not be written")
+        return f"the report could not be written ({type(problem).__name__}: {problem})"
+    return None

@@ -1,0 +1,75 @@
+"""The result of one run as plain data, which can be sent between processes and stored in a journal."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from fencepost.exits import Exit
+from fencepost.runs.results.caveats import caveats
+from fencepost.runs.results.outcome import Status
+
+#: The exit code that a run with each status would have on its own.
+EXITS = {
+    Status.PASSED: Exit.VALID,
+    Status.VIOLATION: Exit.VIOLATED,
+    Status.UNMET: Exit.UNKNOWN,
+    Status.UNKNOWN: Exit.UNKNOWN,
+    Status.COVERAGE: Exit.COVERAGE,
+    Status.HARNESS: Exit.HARNESS,
+    Status.BAD_FILE: Exit.BAD_INPUT,
+    Status.NOT_RUN: Exit.UNKNOWN,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """One run of a suite, or the reason why it did not run.
+
+    `results` is the run's `results.json`. `disturbed` is whether a fault took effect, or None if none was planned.
+    `planted` is whether the scenario expects a violation. `known` is set if the run's violations do not fail the suite,
+    because all their findings are accepted or not new; it lists the IDs of those findings.
+    """
+
+    file: Path
+    name: str
+    status: Status
+    message: str = ""
+    results: Mapping[str, Any] | None = None
+    seconds: float = 0.0
+    disturbed: bool | None = None
+    planted: bool = False
+    known: str | None = None
+
+    @property
+    def exit(self) -> Exit:
+        return Exit.VALID if self.known is not None and self.status is Status.VIOLATION else EXITS[self.status]
+
+    @property
+    def run(self) -> Mapping[str, Any]:
+        """The `run` section of the results, with the seed and the run directory."""
+        found = (self.results or {}).get("run")
+        return found if isinstance(found, Mapping) else {}
+
+    @property
+    def folder(self) -> Path | None:
+        folder = self.run.get("folder")
+        return Path(folder) if isinstance(folder, str) else None
+
+    @property
+    def caveats(self) -> tuple[str, ...]:
+        """What qualifies the verdict: exempted violations, skipped faults, library exceptions and vacuous claims."""
+        return caveats(self.results)
+
+    def to_dict(self) -> dict[str, Any]:
+        return {
+            "file": str(self.file),
+            "scenario": self.name,
+            "status": str(self.status),
+            "message": self.message,
+            "caveats": list(self.caveats),
+            "seconds": round(self.seconds, 3),
+            "results": self.results,
+        }

@@ -1,0 +1,81 @@
+"""Console tables for the outcome of a run and for a list of runs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from rich.console import Group, RenderableType
+from rich.table import Table
+from rich.text import Text
+
+from checker.verdict import Verdict
+from fencepost import command_hints
+from fencepost.console import verdicts
+from fencepost.runs.results.outcome import Outcome
+from fencepost.store.index import Run
+from fencepost.terminal_escaping import escape_controls
+
+_STYLES = {
+    Verdict.VALID: "bold green",
+    Verdict.INVALID: "bold red",
+    Verdict.UNKNOWN: "bold yellow",
+    Verdict.NOT_PROMISED: "dim",
+    Verdict.NOT_JUDGED: "dim",
+}
+
+
+def outcome_table(outcome: Outcome) -> RenderableType:
+    """Render the summary that is printed after a run."""
+    parts: list[RenderableType] = [Text()]
+    if outcome.scenario.library is not None and (subject := outcome.folder.subject()) is not None:
+        python = subject.code_sha256 and outcome.folder.section("library").get("python")
+        parts.insert(0, row("subject", f"{subject.label} on Python {python}" if python else subject.label))
+    results = outcome.results
+    if results is not None:
+        if outcome.failure is not None:
+            line = verdicts.no_verdict_line(results, "HARNESS FAILED", "magenta")
+        elif outcome.cut_short:
+            line = verdicts.no_verdict_line(results, "UNKNOWN: interrupted")
+        else:
+            line = verdicts.verdict_line(results)
+        lines = [*verdicts.results_lines(results, outcome.scenario.coverage), "", line]
+        parts.append(Text.from_ansi("\n".join(lines)))
+    if outcome.scenario.expect.invalid:
+        expected = ", ".join(outcome.scenario.expect.invalid)
+        parts.append(row("expected", f"a violation of {expected}: {'met' if outcome.expected else 'NOT met'}"))
+    if outcome.scenario.expect.excused and outcome.expected:
+        excused = ", ".join(outcome.scenario.expect.excused)
+        parts.append(row("expected", f"{excused} may be unknown, as a fault breaks an assumption: met"))
+    if outcome.enough is not None:
+        parts.append(row("stopped", f"at the first violation: {outcome.enough}"))
+    if outcome.interrupted is not None:
+        partial = ": there is no verdict" if results is None else "; the results cover what was recorded until then"
+        parts.append(row("interrupted", f"by {outcome.interrupted}{partial}"))
+    if outcome.folder.report.exists():
+        parts.append(row("report", str(outcome.folder.report)))
+    if outcome.folder.repro.exists():
+        parts.append(row("again", command_hints.command(["repro", str(outcome.folder.repro)])))
+    if outcome.failure is not None:
+        parts.append(Text(escape_controls(f"the harness failed: {outcome.failure}"), style="bold magenta"))
+        parts.append(row("log", str(outcome.folder.log)))
+    return Group(*parts)
+
+
+def runs_table(runs: Sequence[Run], states: Mapping[str, str], store: Path) -> RenderableType:
+    """Render a list of runs. `states` maps the directory of each run without a verdict to its state."""
+    table = Table(box=None, padding=(0, 2, 0, 0), pad_edge=False, header_style="dim")
+    for column in ("began", "scenario", "seed", "place", "verdict", "exit", "folder"):
+        table.add_column(column, justify="right" if column in ("seed", "exit") else "left")
+    for run in runs:
+        verdict = run.verdict or states.get(run.folder)
+        values = [run.time, run.scenario, run.seed, run.place, verdict, run.exit_code, store / run.folder]
+        style = _STYLES.get(Verdict(run.verdict), "") if run.verdict in tuple(Verdict) else ""
+        cells = [Text("-" if word is None else escape_controls(str(word))) for word in values]
+        cells[4].stylize(style)
+        table.add_row(*cells)
+    return table
+
+
+def row(name: str, text: str) -> Text:
+    return Text.assemble((f"{name:<12}", "dim"), escape_controls(text))

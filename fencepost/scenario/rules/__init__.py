@@ -1,0 +1,1 @@
+"""The rules that a scenario must satisfy as a whole."""

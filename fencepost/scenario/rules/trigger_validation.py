@@ -1,0 +1,64 @@
+"""Validates the ids in `after`, `until` and `step`, by which steps and faults wait for one another."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from graphlib import CycleError, TopologicalSorter
+
+from fencepost.scenario.model import Scenario
+from fencepost.scenario.syntax.yaml_document import choice
+from nemesis.kinds import HOLDS
+from nemesis.spec import Problem
+from nemesis.step_signals import HEALED, STARTED, TIMEOUT
+
+
+def problems(scenario: Scenario) -> Iterator[Problem]:
+    steps = {f"workload.steps[{position}]": step for position, step in enumerate(scenario.workload.steps or ())}
+    faults = {f"nemesis[{position}]": fault for position, fault in enumerate(scenario.nemesis)}
+    ids = {path: step.id for path, step in steps.items()} | {path: fault.id for path, fault in faults.items()}
+    signals: list[str] = []
+    for path, name in ids.items():
+        if name is None:
+            continue
+        if name in signals or name == TIMEOUT or "." in name:
+            yield Problem(f"{path}.id", repr(name), f"a unique name without a dot, other than {TIMEOUT!r}")
+        signals += [name, name + (STARTED if path in steps else HEALED)]
+    waits = {f"{path}.after": step.after for path, step in steps.items()}
+    clients = {step.id: f"client-{step.client}" for step in steps.values() if step.id is not None}
+    for path, fault in faults.items():
+        waits[f"{path}.after"] = fault.after
+        waits[f"{path}.until"] = tuple(name for name in fault.until if name != TIMEOUT or fault.fault not in HOLDS)
+        if fault.step is not None and fault.step not in clients:
+            yield Problem(f"{path}.step", repr(fault.step), "the id of a step")
+        elif fault.step is not None and fault.target != (clients[fault.step],):
+            yield Problem(
+                f"{path}.target", "another target", f"{clients[fault.step]}, which runs the step {fault.step}"
+            )
+    for path, names in waits.items():
+        for name in names:
+            if name not in signals:
+                remedy = choice(name, tuple(signals)) if signals else "the id of a step or fault"
+                yield Problem(path, repr(name), remedy)
+    if signals:
+        yield from _cycles(scenario)
+
+
+def _cycles(scenario: Scenario) -> Iterator[Problem]:
+    """Yield a problem if steps and faults wait for one another in a cycle.
+
+    A fault's `until` is ignored: it cannot cause a deadlock, because `for` limits the wait.
+    """
+    graph: TopologicalSorter[str] = TopologicalSorter()
+    for step in scenario.workload.steps or ():
+        if step.id is not None:
+            graph.add(step.id + STARTED, *step.after)
+            graph.add(step.id, step.id + STARTED)
+    for fault in scenario.nemesis:
+        if fault.id is not None:
+            graph.add(fault.id, *fault.waits_for)
+            graph.add(fault.id + HEALED, fault.id)
+    try:
+        graph.prepare()
+    except CycleError as cycle:
+        field = "workload.steps" if scenario.workload.steps else "nemesis"
+        yield Problem(field, f"a cycle: {' before '.join(cycle.args[1])}", "an order without cycles")

@@ -1,0 +1,1 @@
+"""What clients do in each kind of workload."""

@@ -1,0 +1,1 @@
+"""The generator protocol, and the parts from which generators are built."""
