@@ -10,15 +10,19 @@ A malformed history raises HistoryError, and an unknown claim OptionsError. Both
 """
 
 from checker.check import CLAIMS, DEFAULT_CLAIMS, EXCUSABLE, NEVER_INVALID, Engine, check, check_file, precedence_graph
+from checker.claims.catalog import CATALOG
+from checker.claims.claim import Claim, Family, Severity
 from checker.claims.coverage import COVERAGE_KEYS
 from checker.committed_log import Applied, Evidence, Proposal
 from checker.history import Event, History, HistoryError, HistoryWriter, Operation, read
 from checker.options import Options, OptionsError, Plan
 from checker.promises import PromiseError, Promises
+from checker.severity import headline, severity_of
 from checker.timeline import Timeline
 from checker.verdict import COVERAGE, CitedOperation, ClaimResult, Fault, Finding, Results, Verdict
 
 __all__ = [
+    "CATALOG",
     "CLAIMS",
     "COVERAGE",
     "COVERAGE_KEYS",
@@ -27,10 +31,12 @@ __all__ = [
     "NEVER_INVALID",
     "Applied",
     "CitedOperation",
+    "Claim",
     "ClaimResult",
     "Engine",
     "Event",
     "Evidence",
+    "Family",
     "Fault",
     "Finding",
     "History",
@@ -44,10 +50,13 @@ __all__ = [
     "Promises",
     "Proposal",
     "Results",
+    "Severity",
     "Timeline",
     "Verdict",
     "check",
     "check_file",
+    "headline",
     "precedence_graph",
     "read",
+    "severity_of",
 ]

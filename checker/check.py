@@ -4,45 +4,22 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum
-from functools import partial
 from typing import TYPE_CHECKING
 
-import msgspec
-
 from checker import run_warnings
-from checker.claims import (
-    acquire_timeouts,
-    availability,
-    believed_overlaps,
-    coverage,
-    coverage_floor,
-    fairness,
-    fencing,
-    ghost_locks,
-    guarded_resource,
-    leases,
-    linearizable,
-    lost_lock,
-    lost_updates,
-    mutual_exclusion,
-    progress,
-    reacquire_after_heal,
-    read_write,
-    recovery,
-    release_answers,
-    replica_agreement,
-    semaphore_permits,
-)
+from checker.claims import coverage, coverage_floor, fencing
+from checker.claims.catalog import CATALOG, EXCLUSION, of_family
+from checker.claims.claim import Case, Family
 from checker.explain.finding_messages import FindingBuilder
 from checker.faults.exemptions import STATE_LOSSES, Exemptions
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
 from checker.operations import LOST
 from checker.options import Options, OptionsError
-from checker.promises import BY_TOKENS, EVERYTHING, Promises, missing, seen_in
+from checker.promises import EVERYTHING, Promises, seen_in
 from checker.timeline import Timeline
 from checker.unknown_outcomes import Settled, settle
 from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
@@ -50,117 +27,20 @@ from checker.verdict import COVERAGE, ClaimResult, Finding, Results, Verdict
 if TYPE_CHECKING:
     import networkx as nx
 
-#: Longer histories are prefiltered, so that the precedence graph is built only for their suspect parts.
-GRAPH_OPERATIONS_MAX = 20_000
-
-
-class _Case(msgspec.Struct, frozen=True):
-    """The input of every claim: the recorded history, a copy with unknown outcomes resolved, and derived data."""
-
-    history: History
-    settled: Settled
-    timeline: Timeline
-    narrator: FindingBuilder
-    options: Options
-    promises: Promises
-    found: Mapping[str, int]
-    exemptions: Exemptions
-    wanted: list[str]
-
-    @property
-    def prefilter(self) -> bool:
-        return self.options.prefilter or len(self.history.operations) > GRAPH_OPERATIONS_MAX
-
-
-def _mutual_exclusion(case: _Case) -> ClaimResult:
-    claim, history, ordered = mutual_exclusion, case.settled.history, case.promises.tokens != "none"
-    decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered, prefilter=case.prefilter)
-    return claim.with_exemptions(
-        history, case.exemptions, decide, partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
-    )
-
-
-def _recovery(case: _Case) -> ClaimResult:
-    options = case.options
-    result = recovery.check(
-        case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
-    )
-    # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
-    if "available" in case.wanted:
-        return result
-    keys = reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted="ghosts" in case.wanted)
-    return reacquire_after_heal.add(result, "recovery", case.history, case.narrator, case.exemptions, options, keys)
-
-
-_CLAIMS: dict[str, Callable[[_Case], ClaimResult]] = {
-    "linearizable": lambda case: linearizable.check(
-        case.settled.history,
-        case.narrator,
-        tokens_span_keys=case.options.tokens_span_keys,
-        tokens_dense=case.options.tokens_dense,
-    ),
-    "mutual-exclusion": _mutual_exclusion,
-    "permits": lambda case: semaphore_permits.check(case.settled.history, case.narrator, case.exemptions),
-    "read-write": lambda case: read_write.check(case.settled.history, case.narrator, case.exemptions),
-    "fencing": lambda case: fencing.check(
-        case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys, prefilter=case.prefilter
-    ),
-    "resource": lambda case: guarded_resource.check(case.history, case.narrator),
-    "leases": lambda case: leases.check(
-        case.settled.history,
-        case.narrator,
-        case.timeline,
-        clock_error=case.options.clock_error,
-        late_s_max=case.options.late_s_max,
-    ),
-    "ghosts": lambda case: ghost_locks.check(case.history, case.narrator, case.timeline),
-    "agreement": lambda case: replica_agreement.check(
-        case.history,
-        case.narrator,
-        case.timeline,
-        case.options.evidence,
-        clock_error=case.options.clock_error,
-        late_s_max=case.options.late_s_max,
-    ),
-    "recovery": _recovery,
-    "progress": lambda case: progress.check(
-        case.history, case.narrator, case.timeline, seconds_max=case.options.progress_s_max
-    ),
-    "order": lambda case: fairness.check(
-        case.history, case.narrator, case.timeline, margin_s=case.options.overtaking_s_min
-    ),
-    "beliefs": lambda case: believed_overlaps.check(case.history, case.narrator),
-    "available": lambda case: availability.check(case.history, case.narrator, case.exemptions, case.options),
-    "told": lambda case: case.exemptions.judge(partial(lost_lock.check, case.history, case.narrator, case.exemptions)),
-    "answers": lambda case: case.exemptions.judge(
-        partial(release_answers.check, case.history, case.narrator, case.exemptions)
-    ),
-    "timely": lambda case: acquire_timeouts.check(case.history, case.narrator, case.exemptions),
-    "protects": lambda case: lost_updates.check(
-        case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive
-    ),
-    COVERAGE: lambda case: coverage.check(
-        case.found,
-        case.options.coverage,
-        case.timeline,
-        coverage_floor.shortfalls(
-            case.found, case.history.operations, case.history.events, case.timeline, case.options
-        ),
-    ),
-}
+_CHECKS = {claim.name: claim.check for claim in CATALOG.values() if claim.check is not None}
 
 #: Every claim that can be checked.
-CLAIMS = tuple(_CLAIMS)
+CLAIMS = tuple(_CHECKS)
 
 #: The safety claims, which need no nemesis events. They are checked by default, together with `told` if a holder
 #: asked whether it had lost its lock.
 DEFAULT_CLAIMS: tuple[str, ...] = ("linearizable", "mutual-exclusion", "fencing", "resource")
 
 #: Claims that are never `invalid`, whatever the service does.
-NEVER_INVALID = ("beliefs", COVERAGE)
+NEVER_INVALID = of_family(Family.INFORMATION)
 
 #: Claims that depend on the declared clock error. A violation during a fault that exceeds it makes them `unknown`.
-EXCUSABLE = ("mutual-exclusion", "leases", "permits", "read-write")
+EXCUSABLE = tuple(claim.name for claim in CATALOG.values() if claim.by_clocks)
 
 
 def check(
@@ -185,16 +65,16 @@ def check(
         if coverage_floor.applies(options):
             found |= coverage_floor.measure(history.by_key.values(), history.events, timeline, options)
         settled = _settled(history, options)
-        case = _Case(history, settled, timeline, FindingBuilder(timeline), options, promises, found, exemptions, wanted)
+        case = Case(history, settled, timeline, FindingBuilder(timeline), options, promises, found, exemptions, wanted)
         bare = [] if promises.tokens == "none" else [one for one in granted(history) if one.token is None]
         results = {}
         for claim in wanted:
-            if (reason := missing(claim, promises)) is not None:
+            if (reason := CATALOG[claim].missing(promises)) is not None:
                 results[claim] = _not_promised(claim, reason)
-            elif bare and claim in BY_TOKENS:
+            elif bare and CATALOG[claim].by_tokens:
                 results[claim] = _token_missing(claim, bare, case.narrator, promised=options.promises is not None)
             else:
-                results[claim] = _CLAIMS[claim](case)
+                results[claim] = _CHECKS[claim](case)
         if settles(options) and "linearizable" in results:
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
@@ -239,7 +119,7 @@ def precedence_graph(history: History | Iterable[Event], options: Options | None
 
 def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
     """Yield a warning if two clients held a lock at once after a fault that the lock does not promise to survive."""
-    for claim in ("mutual-exclusion", "permits", "read-write"):
+    for claim in EXCLUSION:
         exempted = results[claim].exempted if claim in results else {}
         if count := sum(exempted.values()):
             advice = (
@@ -298,7 +178,7 @@ def _with_vacuity_warnings(results: Results, options: Options) -> Results:
 
 def _wanted(claims: Iterable[str], options: Options) -> list[str]:
     wanted = list(dict.fromkeys(claims))
-    if unknown := [claim for claim in wanted if claim not in _CLAIMS]:
+    if unknown := [claim for claim in wanted if claim not in _CHECKS]:
         raise OptionsError(f"unknown claim {', '.join(map(repr, unknown))}; expected one of {', '.join(CLAIMS)}")
     if (options.coverage or options.plan) and COVERAGE not in wanted:
         wanted.append(COVERAGE)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, fields
+from importlib import import_module
 from typing import Any, Literal, get_args
 
 from checker.operations import Operation, is_shared
@@ -100,34 +101,11 @@ def seen_in(operations: Iterable[Operation]) -> Promises:
     return Promises(tokens="none" if bare else "per-key", survives=EVERYTHING, shared=any(map(is_shared, grants)))
 
 
-def missing(claim: str, promises: Promises) -> str | None:
-    """Return why the claim does not apply to a lock with these promises; None if it applies."""
-    if claim == "permits" and promises.permits == 1:
-        return "the lock is not a semaphore"
-    if claim == "read-write" and not promises.shared:
-        return "the lock is not a read-write lock"
-    if promises.several and claim in OF_ONE_HOLDER:
-        judged = "read-write" if promises.shared else "permits"
-        return f"several clients may hold the lock at once; {judged!r} checks that instead"
-    if promises.tokens == "none" and claim in BY_TOKENS:
-        return f"the lock promises no tokens, which {claim!r} needs; 'mutual-exclusion' checks the lock by time instead"
-    if promises.tokens == "none" and claim == "resource":
-        return (
-            "the lock promises no tokens, which a guard needs to detect a stale holder; 'protects' judges lost updates"
-        )
-    if claim == "order" and not promises.fair:
-        return "the lock does not promise to serve waiters in order"
-    return None
-
-
-#: Claims that compare tokens.
-BY_TOKENS = ("linearizable", "fencing", "leases", "order")
-
-#: Claims about locks that several clients may hold at once.
-OF_SEVERAL = ("permits", "read-write")
-
-#: Claims that assume an exclusive lock.
-OF_ONE_HOLDER = ("mutual-exclusion", *BY_TOKENS, "resource", "protects", "told", "beliefs")
+def __getattr__(name: str) -> Any:
+    """Return the released names that are now derived from the claims' records, which import this module."""
+    if name in ("missing", "BY_TOKENS", "OF_SEVERAL", "OF_ONE_HOLDER"):
+        return getattr(import_module("checker.claims.catalog"), name)
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def _one_of(name: str, value: object, known: tuple[str, ...]) -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 import checker
+from checker.claims.catalog import missing
 from checker.claims.coverage import FAULT_KINDS
-from checker.promises import missing
 from checker.verdict import Verdict
 from fencepost.runs.results.result_entry import Entry
 from fencepost.scenario import Scenario, adapters, fault_plan

@@ -11,7 +11,7 @@ import typer
 from rich.text import Text
 
 from checker import PromiseError
-from checker.promises import OF_SEVERAL
+from checker.claims.catalog import OF_SEVERAL
 from cluster.pip_requirements import INSTALLED
 from cluster.registry import UnknownNameError, extend_import_path
 from cluster.venvs import InstallError

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from checker.claims import catalog
 from checker.history import Event
 from checker.options import Options
 from checker.promises import EVERYTHING, Promises
@@ -23,24 +24,6 @@ from fencepost.report.leaders import LeadershipPeriod, leaders
 from fencepost.report.phrases import asked_and_answered, describe_fault, format_seconds, headline
 from fencepost.report.request_diagram import Diagram, diagram
 
-#: The order in which violations are explained: those that directly harm a client come first.
-EXPLAINED_FIRST = (
-    "alone",
-    "mutual-exclusion",
-    "permits",
-    "read-write",
-    "protects",
-    "resource",
-    "available",
-    "told",
-    "leases",
-    "answers",
-    "timely",
-    "fencing",
-    "ghosts",
-    "recovery",
-    "linearizable",
-)
 #: Limits that keep an explanation short.
 STEPS_MAX = 8
 FAULTS_MAX = 3
@@ -134,7 +117,7 @@ class _ExplanationBuilder:
 
 def rank(claim: str) -> int:
     """Return a claim's priority when choosing which violation to explain; lower comes first."""
-    return EXPLAINED_FIRST.index(claim) if claim in EXPLAINED_FIRST else len(EXPLAINED_FIRST)
+    return catalog.rank(claim)
 
 
 def violations(results: Mapping[str, Any], claim: str | None = None) -> list[tuple[str, Mapping[str, Any]]]:

@@ -22,7 +22,7 @@ from checker.claims import (
     release_answers,
     semaphore_permits,
 )
-from checker.promises import missing
+from checker.claims.catalog import missing
 from cluster import systems, venvs
 from cluster.libraries import adapter_metadata, program_adapter
 from cluster.libraries.adapter_metadata import Adapter

@@ -1,0 +1,381 @@
+"""Every claim, described once. A new claim is a module in this package and a record here; other tables are derived."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from checker.claims import (
+    acquire_timeouts,
+    availability,
+    believed_overlaps,
+    coverage,
+    coverage_floor,
+    fairness,
+    fencing,
+    ghost_locks,
+    guarded_resource,
+    leases,
+    linearizable,
+    lost_lock,
+    lost_updates,
+    mutual_exclusion,
+    progress,
+    reacquire_after_heal,
+    read_write,
+    recovery,
+    release_answers,
+    replica_agreement,
+    semaphore_permits,
+)
+from checker.claims.claim import Case, Claim, Family, Severity
+from checker.lock import overlaps
+from checker.promises import Promises
+from checker.verdict import COVERAGE, ClaimResult
+
+#: The rank of claims that are explained last, in the order in which the results list them.
+UNRANKED = 100
+
+_LEASE = (
+    "A lock is granted for a limited time: its lease. Until the lease expires or the holder releases the lock, no "
+    "other client may get it."
+)
+
+_TWO_TRUSTED = (
+    "Here another client got it. Two programs that rely on this lock could have changed the same data at once."
+)
+
+#: The meaning of an overlap for a lock that never expires.
+MEANING_WITHOUT_LEASE = ("Until the holder releases the lock, no other client may get it.", _TWO_TRUSTED)
+
+
+def _mutual_exclusion(case: Case) -> ClaimResult:
+    claim, history, ordered = mutual_exclusion, case.settled.history, case.promises.tokens != "none"
+    decide = partial(claim.check, history, case.narrator, case.timeline, ordered=ordered, prefilter=case.prefilter)
+    return claim.with_exemptions(
+        history, case.exemptions, decide, partial(overlaps.find_overlaps, ordered=ordered, prefilter=True)
+    )
+
+
+def _recovery(case: Case) -> ClaimResult:
+    options = case.options
+    result = recovery.check(
+        case.timeline, seconds_max=options.recovery_s_max, leader_changes_max=options.leader_changes_max
+    )
+    # One defect should violate one claim: `available` applies the same rules, and `ghosts` reports stuck keys.
+    if "available" in case.wanted:
+        return result
+    keys = reacquire_after_heal.unserved_keys(case.history, case.timeline.final, only_granted="ghosts" in case.wanted)
+    return reacquire_after_heal.add(result, "recovery", case.history, case.narrator, case.exemptions, options, keys)
+
+
+def _unfenced(promises: Promises) -> str | None:
+    if promises.tokens != "none":
+        return None
+    return "the lock promises no tokens, which a guard needs to detect a stale holder; 'protects' judges lost updates"
+
+
+_RECORDS = (
+    Claim(
+        name="linearizable",
+        check=lambda case: linearizable.check(
+            case.settled.history,
+            case.narrator,
+            tokens_span_keys=case.options.tokens_span_keys,
+            tokens_dense=case.options.tokens_dense,
+        ),
+        severity=Severity.SAFETY,
+        family=Family.STATE,
+        rank=14,
+        description="Each key behaved like one lock that changed atomically, in one order for all clients.",
+        harm="the answers fit no single order of events",
+        meaning=(
+            "To its clients, a lock service must look like a single lock that changes atomically, in one order.",
+            "Here no such order exists: at least one client was told something that was not true.",
+        ),
+        one_holder=True,
+        by_tokens=True,
+    ),
+    Claim(
+        name="mutual-exclusion",
+        check=_mutual_exclusion,
+        severity=Severity.SAFETY,
+        family=Family.EXCLUSION,
+        rank=1,
+        description="No grant took effect while another client's grant was still in force.",
+        harm="two clients held the lock",
+        meaning=(_LEASE, _TWO_TRUSTED),
+        one_holder=True,
+        by_clocks=True,
+    ),
+    Claim(
+        name="permits",
+        check=lambda case: semaphore_permits.check(case.settled.history, case.narrator, case.exemptions),
+        severity=Severity.SAFETY,
+        family=Family.EXCLUSION,
+        rank=2,
+        description="A semaphore never had more holders than permits.",
+        harm="the semaphore had more holders than permits",
+        meaning=(
+            "A semaphore admits a fixed number of clients. Others wait until one of them leaves.",
+            "Here one more was admitted, so the shared resource had more users than it allows.",
+        ),
+        unless=lambda promises: "the lock is not a semaphore" if promises.permits == 1 else None,
+        by_clocks=True,
+    ),
+    Claim(
+        name="read-write",
+        check=lambda case: read_write.check(case.settled.history, case.narrator, case.exemptions),
+        severity=Severity.SAFETY,
+        family=Family.EXCLUSION,
+        rank=3,
+        description="No other client held a lock while a writer held it.",
+        harm="a writer shared the lock",
+        meaning=(
+            "Readers may share the lock, but a writer must hold it alone.",
+            "Here a writer held it together with another client: data may have been read half-changed, or overwritten.",
+        ),
+        unless=lambda promises: None if promises.shared else "the lock is not a read-write lock",
+        by_clocks=True,
+    ),
+    Claim(
+        name="fencing",
+        check=lambda case: fencing.check(
+            case.history, case.narrator, tokens_span_keys=case.options.tokens_span_keys, prefilter=case.prefilter
+        ),
+        severity=Severity.SAFETY,
+        family=Family.STATE,
+        rank=11,
+        description="Tokens are unique, and a later grant has the larger token.",
+        harm="a grant had a stale or duplicate fencing token",
+        meaning=(
+            "Each grant has a token, a number that only increases, so that a resource can reject earlier holders.",
+            "Here the tokens do not order the holders: an old holder's write can be taken for the new holder's.",
+        ),
+        one_holder=True,
+        by_tokens=True,
+    ),
+    Claim(
+        name="resource",
+        check=lambda case: guarded_resource.check(case.history, case.narrator),
+        severity=Severity.SAFETY,
+        family=Family.DATA,
+        rank=5,
+        description="The guarded resource accepted no write with a token lower than one it had accepted before.",
+        harm="the resource accepted a stale write",
+        meaning=(
+            "A fenced resource rejects writes with a smaller token than it has seen, so an old holder can do no harm.",
+            "Here it accepted such a write: the old holder may have overwritten the new holder's data.",
+        ),
+        one_holder=True,
+        unless=_unfenced,
+    ),
+    Claim(
+        name="leases",
+        check=lambda case: leases.check(
+            case.settled.history,
+            case.narrator,
+            case.timeline,
+            clock_error=case.options.clock_error,
+            late_s_max=case.options.late_s_max,
+        ),
+        severity=Severity.SAFETY,
+        family=Family.STATE,
+        rank=8,
+        description="No lock was lost before its lease could have expired, and none stayed held long after its lease.",
+        harm="a lease was not honoured",
+        meaning=(_LEASE, "Here the lease was not honoured."),
+        one_holder=True,
+        by_tokens=True,
+        by_clocks=True,
+    ),
+    Claim(
+        name="ghosts",
+        check=lambda case: ghost_locks.check(case.history, case.narrator, case.timeline),
+        severity=Severity.AVAILABILITY,
+        family=Family.LIVENESS,
+        rank=12,
+        description="After the faults were healed, no key stayed locked without a holder.",
+        harm="a lock stayed held without a holder",
+        meaning=("Clients that want this lock must wait until an operator clears it or its lease expires.",),
+    ),
+    Claim(
+        name="agreement",
+        check=lambda case: replica_agreement.check(
+            case.history,
+            case.narrator,
+            case.timeline,
+            case.options.evidence,
+            clock_error=case.options.clock_error,
+            late_s_max=case.options.late_s_max,
+        ),
+        severity=Severity.SAFETY,
+        family=Family.STATE,
+        rank=UNRANKED,
+        description="All nodes applied the same commands with the same results, and nothing acknowledged is missing.",
+        harm="the nodes disagree",
+    ),
+    Claim(
+        name="recovery",
+        check=_recovery,
+        severity=Severity.AVAILABILITY,
+        family=Family.LIVENESS,
+        rank=13,
+        description="After healing, the cluster served requests again within the time limit.",
+        harm="the service did not recover",
+    ),
+    Claim(
+        name="progress",
+        check=lambda case: progress.check(
+            case.history, case.narrator, case.timeline, seconds_max=case.options.progress_s_max
+        ),
+        severity=Severity.AVAILABILITY,
+        family=Family.LIVENESS,
+        rank=UNRANKED,
+        description=(
+            "While a majority of the nodes was alive and connected, the service never stalled beyond its limit."
+        ),
+        harm="a connected majority served no client",
+        meaning=(
+            "A majority of the nodes was alive but served no request, which blocked every program that needs the lock.",
+        ),
+    ),
+    Claim(
+        name="order",
+        check=lambda case: fairness.check(
+            case.history, case.narrator, case.timeline, margin_s=case.options.overtaking_s_min
+        ),
+        severity=Severity.AVAILABILITY,
+        family=Family.FAIRNESS,
+        rank=UNRANKED,
+        description="No waiter was overtaken by a client that clearly started waiting later.",
+        harm="a waiter was overtaken",
+        meaning=("Waiters should get the lock in turn. Here later clients were served first, so a waiter can starve.",),
+        one_holder=True,
+        by_tokens=True,
+        unless=lambda promises: None if promises.fair else "the lock does not promise to serve waiters in order",
+    ),
+    Claim(
+        name="beliefs",
+        check=lambda case: believed_overlaps.check(case.history, case.narrator),
+        severity=Severity.SAFETY,
+        family=Family.INFORMATION,
+        rank=UNRANKED,
+        description="How often two clients believed at once that they held the lock, through no fault of the service.",
+        harm="two clients believed that they held the lock",
+        one_holder=True,
+    ),
+    Claim(
+        name="available",
+        check=lambda case: availability.check(case.history, case.narrator, case.exemptions, case.options),
+        severity=Severity.AVAILABILITY,
+        family=Family.LIVENESS,
+        rank=6,
+        description="No acquire was refused, or timed out, while the lock was certainly free.",
+        harm="a free lock could not be acquired",
+        meaning=("A free lock must be available. Here no client held it, yet an acquire failed.",),
+    ),
+    Claim(
+        name="told",
+        check=lambda case: case.exemptions.judge(
+            partial(lost_lock.check, case.history, case.narrator, case.exemptions)
+        ),
+        severity=Severity.SAFETY,
+        family=Family.ANSWERS,
+        rank=7,
+        description="No holder that had lost its lock was told that it still held it.",
+        harm="a client was told that it held a lock that it had lost",
+        meaning=("A client that has lost its lock keeps working until it finds out. Here it was never told.",),
+        one_holder=True,
+    ),
+    Claim(
+        name="answers",
+        check=lambda case: case.exemptions.judge(
+            partial(release_answers.check, case.history, case.narrator, case.exemptions)
+        ),
+        severity=Severity.SAFETY,
+        family=Family.ANSWERS,
+        rank=9,
+        description="The results of releases and status queries were correct.",
+        harm="a client got a wrong answer about its lock",
+    ),
+    Claim(
+        name="timely",
+        check=lambda case: acquire_timeouts.check(case.history, case.narrator, case.exemptions),
+        severity=Severity.AVAILABILITY,
+        family=Family.ANSWERS,
+        rank=10,
+        description="Every acquire with a wait limit returned within it.",
+        harm="an acquire ignored its wait limit",
+    ),
+    Claim(
+        name="protects",
+        check=lambda case: lost_updates.check(
+            case.history, case.narrator, case.exemptions.terms, outlive=case.options.outlive
+        ),
+        severity=Severity.SAFETY,
+        family=Family.DATA,
+        rank=4,
+        description="No update made under the lock was lost, even on a resource that does not check fencing tokens.",
+        harm="an update made under the lock was lost",
+        meaning=(
+            "The lock exists to prevent lost updates. Here an update was lost, although its holder behaved correctly.",
+        ),
+        one_holder=True,
+    ),
+    Claim(
+        name=COVERAGE,
+        check=lambda case: coverage.check(
+            case.found,
+            case.options.coverage,
+            case.timeline,
+            coverage_floor.shortfalls(
+                case.found, case.history.operations, case.history.events, case.timeline, case.options
+            ),
+        ),
+        severity=Severity.SAFETY,
+        family=Family.INFORMATION,
+        rank=UNRANKED,
+        description="The run reached its scenario's coverage minimums.",
+        harm="the run exercised too little",
+    ),
+    Claim(
+        name="alone",
+        check=None,
+        severity=Severity.SAFETY,
+        family=Family.EXCLUSION,
+        rank=0,
+        description="No two programs relied on the same lock at once, whatever the cause.",
+        harm="two programs relied on the lock at once",
+        meaning=(
+            "The holder of a lock may change what it protects, and relies on no other program doing so.",
+            "Here two programs relied on the same lock at once.",
+        ),
+    ),
+)
+
+CATALOG = {claim.name: claim for claim in _RECORDS}
+
+
+def of_family(family: Family) -> tuple[str, ...]:
+    """Return the names of the family's claims."""
+    return tuple(claim.name for claim in _RECORDS if claim.family is family)
+
+
+def rank(claim: str) -> int:
+    """Return the claim's place in the order of explanation; a name from another release comes last."""
+    return CATALOG[claim].rank if claim in CATALOG else UNRANKED
+
+
+def missing(claim: str, promises: Promises) -> str | None:
+    """Return why the claim does not apply to a lock with these promises; None if it applies."""
+    return CATALOG[claim].missing(promises) if claim in CATALOG else None
+
+
+#: The claims that are violated when a lock has more holders than it allows.
+EXCLUSION = of_family(Family.EXCLUSION)
+
+BY_TOKENS = tuple(claim.name for claim in _RECORDS if claim.by_tokens)
+OF_ONE_HOLDER = tuple(claim.name for claim in _RECORDS if claim.one_holder)
+
+#: Claims about locks that several clients may hold at once.
+OF_SEVERAL = tuple(name for name in EXCLUSION if missing(name, Promises()))

@@ -1,0 +1,97 @@
+"""The record that describes a claim, and the input from which a claim is decided."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+
+import msgspec
+
+from checker.explain.finding_messages import FindingBuilder
+from checker.faults.exemptions import Exemptions
+from checker.history import History
+from checker.options import Options
+from checker.promises import Promises
+from checker.timeline import Timeline
+from checker.unknown_outcomes import Settled
+from checker.verdict import ClaimResult
+
+#: Longer histories are prefiltered, so that the precedence graph is built only for their suspect parts.
+GRAPH_OPERATIONS_MAX = 20_000
+
+
+class Severity(StrEnum):
+    """A `safety` violation can corrupt what the lock protects. An `availability` violation stalls or fails a caller."""
+
+    SAFETY = "safety"
+    AVAILABILITY = "availability"
+
+
+class Family(StrEnum):
+    """Claims of one family are usually violated together, by one bug."""
+
+    EXCLUSION = "exclusion"  # more holders than the lock allows
+    DATA = "data"  # the protected resource was damaged
+    STATE = "state"  # tokens, leases or replicas contradict one another
+    ANSWERS = "answers"  # one call returned the wrong thing, or at the wrong time
+    LIVENESS = "liveness"  # a free lock could not be acquired
+    FAIRNESS = "fairness"
+    INFORMATION = "information"  # never `invalid`, whatever the service does
+
+
+class Case(msgspec.Struct, frozen=True):
+    """The input of every claim: the recorded history, a copy with unknown outcomes resolved, and derived data."""
+
+    history: History
+    settled: Settled
+    timeline: Timeline
+    narrator: FindingBuilder
+    options: Options
+    promises: Promises
+    found: Mapping[str, int]
+    exemptions: Exemptions
+    wanted: list[str]
+
+    @property
+    def prefilter(self) -> bool:
+        return self.options.prefilter or len(self.history.operations) > GRAPH_OPERATIONS_MAX
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Claim:
+    """Everything that the checker and the reports know about one claim.
+
+    - `check` decides it. None: it is decided from recordings only (`checker.recordings`).
+    - `rank` orders violations for explanation, lowest first. Finding IDs depend on it, so released ranks never change.
+    - `description` states what holds if it is valid. `harm` completes "unsafe: ..." or names the availability problem.
+      `meaning` tells a newcomer why a violation matters.
+    - `one_holder`: it assumes an exclusive lock. `by_tokens`: it compares fencing tokens. `unless` returns any other
+      reason why it does not apply to a lock.
+    - `by_clocks`: it depends on the declared clock error, so a violation during a larger clock fault is `unknown`.
+    """
+
+    name: str
+    check: Callable[[Case], ClaimResult] | None
+    severity: Severity
+    family: Family
+    rank: int
+    description: str
+    harm: str
+    meaning: tuple[str, ...] = ()
+    one_holder: bool = False
+    by_tokens: bool = False
+    unless: Callable[[Promises], str | None] | None = None
+    by_clocks: bool = False
+
+    def missing(self, promises: Promises) -> str | None:
+        """Return why the claim does not apply to a lock with these promises; None if it applies."""
+        if self.one_holder and promises.several:
+            judged = "read-write" if promises.shared else "permits"
+            return f"several clients may hold the lock at once; {judged!r} checks that instead"
+        if self.by_tokens and promises.tokens == "none":
+            return (
+                f"the lock promises no tokens, which {self.name!r} needs; 'mutual-exclusion' checks the lock by time"
+                " instead"
+            )
+        return self.unless(promises) if self.unless else None

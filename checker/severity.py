@@ -1,0 +1,61 @@
+"""Says how bad a result is. Every report leads with `headline`, so they all word it alike."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from checker.claims.catalog import CATALOG, rank
+from checker.claims.claim import Family, Severity
+from checker.verdict import Results, Verdict
+
+
+def severity_of(claim: str) -> Severity:
+    """Return the claim's severity. An unknown name counts as safety, so that it is never overlooked."""
+    return CATALOG[claim].severity if claim in CATALOG else Severity.SAFETY
+
+
+def is_safety(claim: str) -> bool:
+    return severity_of(claim) is Severity.SAFETY
+
+
+def worst_first(claim: str) -> tuple[bool, int]:
+    """Return a sort key for listing violations: safety before availability, then in the order of explanation."""
+    return not is_safety(claim), rank(claim)
+
+
+def headline(violated: Iterable[str], *, cases: int | None = None, undecided: Iterable[str] = ()) -> str:
+    """Return one line on severity: "unsafe: two clients held the lock", or "no safety violation in 89 cases".
+
+    `violated` has one claim name for each reported problem, so a name may repeat. `cases` is the number of cases that
+    were judged. `undecided` names the claims without a verdict; those about safety qualify "no safety violation".
+    """
+    problems = sorted(violated, key=worst_first)
+    unsafe = [claim for claim in problems if is_safety(claim)]
+    if unsafe:
+        parts = [f"unsafe: {CATALOG[unsafe[0]].harm if unsafe[0] in CATALOG else f'{unsafe[0]} is violated'}"]
+        if len(unsafe) > 1:
+            parts.append(_count(len(unsafe) - 1, "more safety violation"))
+    else:
+        parts = ["no safety violation" + ("" if cases is None else f" in {_count(cases, 'case')}")]
+        if open_claims := sorted(filter(is_safety, dict.fromkeys(undecided)), key=rank):
+            parts[0] += f", but no verdict on {', '.join(open_claims)}"
+    if len(problems) > len(unsafe):
+        parts.append(_count(len(problems) - len(unsafe), "availability problem"))
+    return "; ".join(parts)
+
+
+def headline_of(results: Results) -> str:
+    """Return the `headline` of one check. It does not call a lock safe if no safety claim was decided."""
+    verdicts = {
+        name: result.verdict
+        for name, result in results.claims.items()
+        if name not in CATALOG or CATALOG[name].family is not Family.INFORMATION
+    }
+    if not any(is_safety(name) and verdict in (Verdict.VALID, Verdict.INVALID) for name, verdict in verdicts.items()):
+        problems = [_count(len(results.violated), "availability problem")] if results.violated else []
+        return "; ".join(["no verdict on safety", *problems])
+    return headline(results.violated, undecided=(name for name, one in verdicts.items() if one is Verdict.UNKNOWN))
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'s' * (number != 1)}"
