@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import tarfile
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
@@ -18,3 +19,10 @@ def python(*words: str | Path, cwd: Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, *map(str, words)], capture_output=True, text=True, cwd=cwd, env=env, check=False
     )
+
+
+def unpack(release: str, folder: Path) -> Path:
+    """Extract the project directory that a release wrote into `folder`, and return `folder`."""
+    with tarfile.open(STORED / release / "project.tar.xz") as archive:
+        archive.extractall(folder)
+    return folder

@@ -1,9 +1,11 @@
-"""What commit 15714a4 offered and stored still works. That commit wrote `stored/15714a4`; never regenerate it."""
+"""What commits 15714a4 and 40f672ab offered and stored still works. Each wrote `stored/COMMIT`; never regenerate it.
+
+A stored project has scenarios, a store with findings and a journal, an accepted file, an audit and a recording.
+"""
 
 import importlib
 import json
 import pkgutil
-import tarfile
 
 import pytest
 
@@ -11,22 +13,24 @@ from cluster.node import cli as lockd
 from fencepost.commands import app
 from nemesis.kinds import KINDS
 from tests.compatibility import interface
-from tests.compatibility.commands import STORED, fencepost
+from tests.compatibility.commands import STORED, fencepost, unpack
 
-THEN = json.loads((STORED / "15714a4" / "interface.json").read_text())
+THEN = {name: json.loads((STORED / name / "interface.json").read_text()) for name in ("15714a4", "40f672ab")}
+each_release = pytest.mark.parametrize("release", THEN)
+
+
+def each(section):
+    return [(release, name) for release, then in THEN.items() for name in then[section]]
 
 
 @pytest.fixture
-def project(tmp_path):
-    """Two scenarios, a store with a finding and a journal, an accepted file, an audit and a recording."""
-    with tarfile.open(STORED / "15714a4" / "project.tar.xz") as archive:
-        archive.extractall(tmp_path)
-    return tmp_path
+def project(release, tmp_path):
+    return unpack(release, tmp_path)
 
 
-@pytest.mark.parametrize("module", THEN["names"])
-def test_names_keep_their_members_and_parameters(module):
-    for name, then in THEN["names"][module].items():
+@pytest.mark.parametrize(("release", "module"), each("names"))
+def test_names_keep_their_members_and_parameters(release, module):
+    for name, then in THEN[release]["names"][module].items():
         now = interface.described(getattr(importlib.import_module(module), name))
         assert set(then.get("members", ())) <= set(now.get("members", ())), name
         if "parameters" in then:
@@ -35,28 +39,31 @@ def test_names_keep_their_members_and_parameters(module):
             assert all(old.get(parameter) for parameter, required in new.items() if required), name
 
 
+@each_release
 @pytest.mark.parametrize(("program", "commands"), [("fencepost", app), ("lockd", lockd.app)])
-def test_commands_keep_their_options(program, commands):
+def test_commands_keep_their_options(release, program, commands):
     now = interface.options(commands)
-    for command, words in THEN["options"][program].items():
+    for command, words in THEN[release]["options"][program].items():
         assert {word for word in words if word.startswith("-")} <= set(now[command]), command
 
 
-def test_files_keep_their_fields_and_names():
-    for source, words in THEN["words"].items():
+@each_release
+def test_files_keep_their_fields_and_names(release):
+    for source, words in THEN[release]["words"].items():
         now = pkgutil.resolve_name(source)
         assert set(words) <= set(now() if callable(now) else now), source
-    for fault, options in THEN["faults"].items():
+    for fault, options in THEN[release]["faults"].items():
         assert set(options) <= set(KINDS[fault].parameters), fault
 
 
-@pytest.mark.parametrize("command", THEN["json"])
-def test_json_output_keeps_its_keys(project, command):
+@pytest.mark.parametrize(("release", "command"), each("json"))
+def test_json_output_keeps_its_keys(release, project, command):
     done = fencepost(*command.split(), "--json", cwd=project)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert not set(THEN["json"][command]) - interface.keys(json.loads(done.stdout))
+    assert done.returncode == THEN[release].get("exits", {}).get(command, 0), done.stdout + done.stderr
+    assert not set(THEN[release]["json"][command]) - interface.keys(json.loads(done.stdout))
 
 
+@each_release
 @pytest.mark.parametrize("option", ["--fail-on=new", "--accepted=accepted.yaml"])
 def test_a_stored_finding_is_still_known(project, option):
     before = set(project.glob("store/findings/*/repro.yaml"))
@@ -65,11 +72,12 @@ def test_a_stored_finding_is_still_known(project, option):
     assert set(project.glob("store/findings/*/repro.yaml")) == before
 
 
+@each_release
 def test_a_stored_finding_reproduces(project):
-    [repro] = project.glob("store/findings/*/repro.yaml")
-    assert fencepost("repro", repro, cwd=project).returncode == 1
+    assert fencepost("repro", "store/findings/f3bf0299/repro.yaml", cwd=project).returncode == 1
 
 
+@each_release
 def test_a_stored_audit_verifies(project):
     done = fencepost("audit", "verify", "audit", cwd=project)
     assert done.returncode == 0, done.stdout + done.stderr
