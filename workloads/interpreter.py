@@ -51,6 +51,7 @@ from cluster.systems.base import (
 from cluster.systems.contract_enforcement import SLACK_S, call_third_party
 from workloads.generators.generator import CallFault, Generator, Nothing, Op
 from workloads.op_dispatch import Dispatcher, Invocation, Recorder, WorkloadError
+from workloads.script_thread_mapping import STEP
 
 #: Opens a client, given a node and a thread number.
 Connect = Callable[[str, int], Awaitable[LockClient]]
@@ -362,7 +363,8 @@ class Interpreter:
         """Stop tracking the grant that is being released."""
         if not self._grants:
             return
-        named = {name: part for name, part in (release.value or {}).items() if name not in call_options.FIELDS}
+        incidental = (*call_options.FIELDS, STEP)
+        named = {name: part for name, part in (release.value or {}).items() if name not in incidental}
         for thread in self._lanes([release.thread]):
             grants = self._grants.get(thread, [])
             grants[:] = [one for one in grants if (one.key, one.value) != (release.key, named)]

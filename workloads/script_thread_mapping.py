@@ -12,11 +12,14 @@ from dataclasses import replace
 
 from workloads.spec import Step, WorkloadSpec
 
+#: The field of an invocation's value that holds the id of its step.
+STEP = "step"
+
 
 def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
     """Return the script's steps, with `client` replaced by the number of the workload thread that runs the step.
 
-    Each step's `value` also gets the options for the call, such as the thread, forked child or lock instance to use.
+    Each step's `value` also gets its id and the call's options, such as the thread, child or lock instance to use.
     """
     lanes = {(0, 0): 0}
     acquired_by: dict[tuple[int, str | None], tuple[int, int]] = {}
@@ -33,6 +36,7 @@ def assign(spec: WorkloadSpec) -> tuple[Step, ...]:
             "instance": step.instance,
             "reuse": step.reuse,
             "raises": step.do == "raise",
+            STEP: step.id,
         }
         value = (*step.value, *(field for field in usage.items() if field[1]))
         if step.cancel_ms is not None:

@@ -20,6 +20,7 @@ from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
 from fencepost.locktest import case_directories, case_subprocess, proxy_false_alarms
 from fencepost.locktest.cases.case_scenario import Case
+from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
@@ -51,6 +52,13 @@ class Attempt:
     @property
     def violated(self) -> tuple[str, ...]:
         return () if self.outcome.results is None else self.outcome.results.violated
+
+    @property
+    def unmet(self) -> str | None:
+        """Why a run without a violation did not reach the situation that its case requires; None if it did."""
+        if self.history is None or self.outcome.results is None or self.violated:
+            return None
+        return self.case.unmet(Evidence(self.history, self.outcome.results, self.outcome.folder.wire))
 
 
 class Executor:

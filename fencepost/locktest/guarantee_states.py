@@ -27,6 +27,8 @@ def guarantees(attempt: Attempt) -> dict[str, State]:
     questions = (step for step in attempt.case.scenario.workload.steps or () if step.do in ("lost", "renew"))
     if states.get("told") is State.HELD and not any(step.key == KEY for step in questions):
         states["told"] = State.NOT_EXERCISED  # only the warm-up asked
+    if attempt.unmet is not None:
+        return {name: State.NOT_EXERCISED if state is State.HELD else state for name, state in states.items()}
     return states
 
 
@@ -52,7 +54,7 @@ def state_of(attempt: Attempt) -> tuple[State, str]:
     states = guarantees(attempt)
     state = State.worst(states.values())
     if state in (State.HELD, State.NOT_EXERCISED):
-        return state, "" if state is State.HELD else "no claim was exercised"
+        return state, "" if state is State.HELD else attempt.unmet or "no claim was exercised"
     claim = results.claims[next(name for name in (*results.violated, *states) if states[name] is state)]
     reasons = (headline(one) for one in claim.findings if one.verdict is not Verdict.VALID)
     return state, next(reasons, f"two clients held the lock; exempted: {', '.join(claim.exempted)}")

@@ -135,6 +135,9 @@ class Scheduler:
     async def _run(self, case: Case) -> Attempt:
         async with self._slots:
             attempt = await self._executor.run(case)
+            while case.fallback is not None and attempt.unmet is not None:
+                case = case.fallback
+                attempt = await self._executor.run(case)
             if self._needs_repeat(attempt):
                 attempt = await self._executor.run(case)
         self._findings.attempts.append(attempt)
@@ -153,7 +156,8 @@ class Scheduler:
         if state is State.HELD and starved(attempt):
             self._starved += 1
             return self._starved <= STARVED_REPEATS_MAX
-        missed = state is State.NOT_EXERCISED and attempt.case.request is not None  # a poll can come too early
+        # A poll can come too early for a fault, and a lease can end before a slow step.
+        missed = state is State.NOT_EXERCISED and (attempt.case.request is not None or attempt.unmet is not None)
         unclear = missed or state in (State.UNKNOWN, State.ERROR)
         self._unclear += unclear
         return unclear and self._unclear <= UNCLEAR_REPEATS_MAX

@@ -6,6 +6,7 @@ import math
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from fencepost.locktest.cases.requirements import Evidence, Requirement
 from fencepost.locktest.lock_under_test import LockUnderTest, with_nodes
 from fencepost.scenario import Scenario
 from nemesis.faults.clients import client_name
@@ -43,6 +44,8 @@ class Case:
     `row` is the case's row in the table of guarantees, and `request` is the request that its fault targets. `promised`
     is whether the lock promises to survive the case; if not, a violation is reported but is not a failure. Cases with
     the same `event` label are variations of one test, and their violations are reported as one failure.
+
+    `requires` states the situation that a run must reach. If it does not, `fallback` runs next, or else the same case.
     """
 
     row: str
@@ -52,10 +55,16 @@ class Case:
     promised: bool = True
     own_server: bool = False
     event: str | None = None
+    requires: tuple[Requirement, ...] = ()
+    fallback: Case | None = None
 
     @property
     def name(self) -> str:
         return self.scenario.name
+
+    def unmet(self, evidence: Evidence) -> str | None:
+        """Return why a run did not reach the case's situation; None if it did."""
+        return next(filter(None, (requirement(evidence) for requirement in self.requires)), None)
 
     def prefixed(self, prefix: str) -> Case:
         """Return the case with `prefix` prepended to the name of each lock."""
@@ -83,6 +92,7 @@ class Script:
         self.faults: list[FaultSpec] = []
         self.last: tuple[str, ...] = ()
         self._delay_s = 0.0
+        self._requires: list[Requirement] = []
         if warm:  # handshakes and script uploads are not part of the lock's protocol
             self.acquire("warm-up", VICTIM, key=OTHER_KEY)
             self.question("warm-up")
@@ -92,6 +102,10 @@ class Script:
             self.acquire(filler, number)
         #: The first client number without a role.
         self.spare = WITNESS + 1 + len(self._fillers)
+
+    def require(self, *requirements: Requirement) -> None:
+        """State what the history must show for the case to count as exercised."""
+        self._requires += requirements
 
     def sleep(self, seconds: float) -> None:
         self._delay_s = seconds
@@ -215,7 +229,7 @@ class Script:
             nemesis=tuple(self.faults),
             time_limit_ns=limit_ns,
         )
-        return Case(row, title, scenario, own_server=nodes is not None, **fields)
+        return Case(row, title, scenario, own_server=nodes is not None, requires=tuple(self._requires), **fields)
 
 
 def _ns(seconds: float) -> int:

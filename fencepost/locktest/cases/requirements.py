@@ -1,0 +1,88 @@
+"""The situations that a case must reach before its pass means anything.
+
+A case without a violation has shown nothing if, say, the competing client's calls all raised. Each case therefore lists
+requirements: functions that read the finished run, and return why their situation was not reached, or None. A case with
+an unmet requirement is adapted or repeated, and then reported as "not exercised". A violation always counts.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from pathlib import Path
+
+from checker import Results
+from checker.claims import possible_holds
+from checker.history import History, Operation
+from checker.timeline import NANOSECONDS, Timeline
+from cluster.wire import log
+from workloads.script_thread_mapping import STEP
+
+#: An acquire without a time limit that took this long was kept waiting.
+BLOCKED_NS = NANOSECONDS // 2
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """The record of one run of a case."""
+
+    history: History
+    results: Results
+    wire_file: Path
+
+    @cached_property
+    def timeline(self) -> Timeline:
+        return Timeline.of(self.history.events)
+
+    @cached_property
+    def wire(self) -> Sequence[log.Record]:
+        return log.read(self.wire_file)
+
+    def calls(self, step: str) -> list[Operation]:
+        """Return the calls that the step with this id made: none if it was skipped, several if it retried."""
+        return [one for one in self.history.operations if one.value.get(STEP) == step]
+
+
+Requirement = Callable[[Evidence], str | None]
+
+
+def _of_last_call(step: str, who: str, missed: str, reached: Callable[[Operation], bool]) -> Requirement:
+    def unmet(evidence: Evidence) -> str | None:
+        calls = evidence.calls(step)
+        if calls and reached(calls[-1]):
+            return None
+        return f"{who} {missed}: {_outcome(calls[-1]) if calls else 'its step did not run'}"
+
+    return unmet
+
+
+def _outcome(call: Operation) -> str:
+    if call.outcome == "ok":
+        return "it acquired the lock, because an earlier grant had ended"
+    return "it was refused" if possible_holds.refused(call) else f"its {call.f} ended with: {call.error}"
+
+
+def granted(step: str, who: str) -> Requirement:
+    """Require that an acquire succeeded, at the latest in its last retry. `who` names its client in the reason."""
+    return _of_last_call(step, who, "did not acquire the lock", lambda call: call.outcome == "ok")
+
+
+def refused(step: str, who: str) -> Requirement:
+    """Require that an acquire was refused, which shows that the lock was full and that the call did not raise."""
+    return _of_last_call(step, who, "was not refused", possible_holds.refused)
+
+
+def answered(step: str, who: str) -> Requirement:
+    """Require that an acquire was granted or refused, rather than ended by an exception or a timeout."""
+    return _of_last_call(step, who, "got no answer", lambda call: call.outcome == "ok" or possible_holds.refused(call))
+
+
+def blocked(step: str, who: str) -> Requirement:
+    """Require that an acquire was refused or had to wait."""
+
+    def reached(call: Operation) -> bool:
+        waited = call.completion is not None and call.completion.time - call.invoke.time >= BLOCKED_NS
+        return possible_holds.refused(call) or (call.outcome == "ok" and waited)
+
+    return _of_last_call(step, who, "did not have to wait", reached)
