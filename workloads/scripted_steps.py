@@ -2,7 +2,8 @@
 
 Each client takes its steps in the order of the list. A step starts when its client is free, the signals in `after` have
 been given, its `when` trigger has fired and its time has come. A step that uses a grant also waits for the acquire of
-that name. It is skipped if that acquire got no grant, or if its trigger was missed.
+that name. It is skipped if that acquire got no grant, if its trigger was missed, or if a signal in
+`until` has been given.
 """
 
 from __future__ import annotations
@@ -15,9 +16,10 @@ import msgspec
 from msgspec.structs import replace
 
 from checker.history import Event
+from checker.operations import GAVE_UP
 from workloads.generators.client_state_machine import names
 from workloads.generators.generator import PENDING, Answer, CallFault, Context, Generator, Op, Wait, earliest
-from workloads.spec import Step
+from workloads.spec import ANSWER, Step
 
 #: What a step may do.
 ACTIONS = ("acquire", "release", "renew", "lost", "inspect", "write", "read", "die", "raise", "fork")
@@ -61,7 +63,7 @@ class _Script(msgspec.Struct, frozen=True):
             if step.client in busy:
                 continue
             due = all(name in script.signals for name in step.after) and script._due(step)
-            if due is None:
+            if due is None or (due and any(name in script.signals for name in step.until)):
                 script = script._skip(step, ctx.time)
                 continue
             busy.add(step.client)
@@ -98,6 +100,8 @@ class _Script(msgspec.Struct, frozen=True):
         step = running.pop(thread)
         if event.type == "invoke":
             return self._signal(step.id and f"{step.id}.started", ctx.time)
+        if step.turns and (rest := _rest_of_turns(step, event, ctx.time)):
+            return replace(self, running=running, left=(*rest, *self.left))
         if (attempt := _next_attempt(step, event, ctx.time)) is not None:
             return replace(self, running=running, left=(attempt, *self.left))
         granted = {step.grant: names(event)} if step.do == "acquire" and step.grant is not None else {}
@@ -139,9 +143,29 @@ class _Script(msgspec.Struct, frozen=True):
 
 def _next_attempt(step: Step, outcome: Event, now: int) -> Step | None:
     """Return the step's retry, if it needs one and has time left. `step.at_ns` is when the last attempt started."""
-    failed = outcome.type != "ok" if step.do == "acquire" else outcome.type == "info"
     start_ns = now + RETRY_INTERVAL_NS
     left_ns = step.at_ns + step.retry_ns - start_ns
-    if not failed or left_ns < 0:
+    if left_ns < 0 or not _repeats(step, outcome):
         return None
     return replace_fields(step, at_ns=start_ns, retry_ns=left_ns, after=(), when=None, lose=None)
+
+
+def _repeats(step: Step, outcome: Event) -> bool:
+    if step.do == "acquire":
+        refused = outcome.error in ("held", *GAVE_UP)
+        return outcome.type != "ok" and not step.turns and not (refused and ANSWER in step.until)
+    still_held = (step.do, outcome.type, outcome.error) in (("renew", "ok", None), ("lost", "fail", "held"))
+    return outcome.type == "info" or (bool(step.until) and (still_held or outcome.error == "not-connected"))
+
+
+def _rest_of_turns(step: Step, outcome: Event, now: int) -> list[Step]:
+    """Return the steps that follow one turn's acquire: its release if it was granted, and the next turn if any."""
+    rest, pause_ns = [], RETRY_INTERVAL_NS
+    if (grant := names(outcome)) is not None:
+        value = (*(field for field in step.value if field[0] in ("thread", "child")), *grant.items())
+        id = step.id if step.turns == 1 else None  # the step finishes with its last release
+        rest.append(Step(now + step.hold_ns, step.client, "release", step.key, value, id=id, retry_ns=step.retry_ns))
+        pause_ns = 2 * step.hold_ns
+    if step.turns > 1:
+        rest.append(replace_fields(step, at_ns=now + pause_ns, turns=step.turns - 1, after=(), when=None))
+    return rest

@@ -8,6 +8,9 @@ from typing import Any
 from cluster.trigger_spec import Trigger
 from workloads.similar_keys import ALIKE, PLAIN, similar_name
 
+#: In a step's `until`: its acquire was refused, rather than ended by an error.
+ANSWER = "answer"
+
 
 @dataclass(frozen=True, slots=True)
 class Step:
@@ -42,6 +45,13 @@ class Step:
     reuse: bool = False
     #: Cancel the asynchronous call after this time.
     cancel_ms: int | None = None
+    #: Stop repeating at the first of these signals, or at a refusal if they include ANSWER. With `until`, a renewal or
+    #: a question is repeated for as long as the lock is held.
+    until: tuple[str, ...] = ()
+    #: If not 0, the acquire is made this many times, and each grant is released.
+    turns: int = 0
+    #: How long each turn holds its grant, and then rests.
+    hold_ns: int = 0
 
 
 @dataclass(frozen=True, slots=True)

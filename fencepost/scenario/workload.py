@@ -38,6 +38,7 @@ VALUE_FIELDS = ("lease_ms", "wait_ms", "abandon_ms", "token", "grant", "data", "
 #: The boolean ones among them.
 SWITCHES = ("guarded", "shared")
 STEP_FIELDS = ("at", "client", "do", "key", "value", "grant", "when", "lose", "id", "after", "retry")
+REPEAT_FIELDS = ("until", "turns", "hold")
 USAGE_FIELDS = ("thread", "child", "instance", "reuse", "cancel")
 LANES_MAX = 100
 RESOURCE_FIELDS = ("write_delay",)
@@ -81,7 +82,7 @@ def read_workload(item: Item, usual: WorkloadSpec = PLACEHOLDER) -> WorkloadSpec
 
 
 def _step(item: Item) -> Step:
-    fields = item.fields(STEP_FIELDS + USAGE_FIELDS)
+    fields = item.fields(STEP_FIELDS + REPEAT_FIELDS + USAGE_FIELDS)
     return Step(
         at_ns=fields.get("at", value_parsers.time_ns, 0),
         client=fields.need(
@@ -101,6 +102,9 @@ def _step(item: Item) -> Step:
         instance=fields.get("instance", lambda number: number.integer(0, LANES_MAX), 0),
         reuse=fields.get("reuse", Item.boolean, False),
         cancel_ms=fields.get("cancel", value_parsers.duration_ms, None),
+        until=fields.get("until", read_signals, ()),
+        turns=fields.get("turns", lambda number: number.integer(1, COUNT_MAX), 0),
+        hold_ns=fields.get("hold", value_parsers.time_ns, 0),
     )
 
 

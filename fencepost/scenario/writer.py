@@ -162,6 +162,7 @@ def _step(step: Step) -> dict[str, Any]:
         plain["lose"] = step.lose
     if step.retry_ns:
         plain["retry"] = format_duration(step.retry_ns)
+    plain |= _given(until=list(step.until), turns=step.turns, hold=step.hold_ns and format_duration(step.hold_ns))
     if step.thread is not None:
         plain["thread"] = step.thread
     if step.cancel_ms is not None:

@@ -10,6 +10,7 @@ from fencepost.scenario.syntax.yaml_document import choice
 from nemesis.kinds import HOLDS
 from nemesis.spec import Problem
 from nemesis.step_signals import HEALED, STARTED, TIMEOUT
+from workloads.spec import ANSWER
 
 
 def problems(scenario: Scenario) -> Iterator[Problem]:
@@ -24,6 +25,14 @@ def problems(scenario: Scenario) -> Iterator[Problem]:
             yield Problem(f"{path}.id", repr(name), f"a unique name without a dot, other than {TIMEOUT!r}")
         signals += [name, name + (STARTED if path in steps else HEALED)]
     waits = {f"{path}.after": step.after for path, step in steps.items()}
+    for path, step in steps.items():
+        waits[f"{path}.until"] = tuple(name for name in step.until if name != ANSWER)
+        if step.until and not (step.retry_ns or step.turns):
+            yield Problem(f"{path}.until", "`until` on a step that is not repeated", "`retry` or `turns` too")
+        if step.turns and (step.do != "acquire" or step.grant is not None):
+            yield Problem(f"{path}.turns", "this field", "it only on an acquire without `grant`")
+        if step.hold_ns and not step.turns:
+            yield Problem(f"{path}.hold", "`hold` without `turns`", "`turns` too, or a release step")
     clients = {step.id: f"client-{step.client}" for step in steps.values() if step.id is not None}
     for path, fault in faults.items():
         waits[f"{path}.after"] = fault.after

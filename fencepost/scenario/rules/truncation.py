@@ -53,7 +53,9 @@ def _without_events_of(dropped: Collection[str | None], scenario: Scenario) -> S
     def kept(events: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(event for event in events if event.removesuffix(".healed") not in dropped)
 
-    steps = scenario.workload.steps and tuple(replace(one, after=kept(one.after)) for one in scenario.workload.steps)
+    steps = scenario.workload.steps and tuple(
+        replace(one, after=kept(one.after), until=kept(one.until)) for one in scenario.workload.steps
+    )
     faults = tuple(replace(one, after=kept(one.after), until=kept(one.until)) for one in scenario.nemesis)
     return replace(scenario, workload=replace(scenario.workload, steps=steps), nemesis=faults)
 
