@@ -75,7 +75,7 @@ def try_adapter(
 ) -> None:
     """Try an adapter on a healthy server, and describe how the lock behaves.
 
-    Exits with 1 if the lock or its adapter misbehaves.
+    Exits with 1 if the lock or its adapter misbehaves, and with 2 if a check has no verdict.
     """
     console = make_console(False)
     extend_import_path(Path.cwd())
@@ -92,19 +92,18 @@ def try_adapter(
     if served_by is None:
         raise UserError(f'{found.file} names no server: add `server = "redis"`, or use --system')
     folder = layout.create(store, f"try-{found.class_name}", link=False).path
-    colours = {CheckStatus.FINE: "green", CheckStatus.NOTE: "yellow", CheckStatus.WRONG: "bold red"}
-    wrong = 0
+    colours = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
+    marks: set[CheckStatus] = set()
 
     def say(line: str) -> None:
         console.print(Text(escape_controls(line), style="dim"), soft_wrap=True)
 
     async def tried() -> AdapterChecks:
-        nonlocal wrong
         async with try_session.open_session(found, served_by, folder, CLIENTS, say) as clients:
             trial = AdapterChecks(clients, promises)
             async for answer in trial.run():
-                wrong += answer.mark is CheckStatus.WRONG
-                mark = Text(f"{answer.mark:<6}", style=colours[answer.mark])
+                marks.add(answer.mark)
+                mark = Text(f"{answer.mark:<5} ", style=colours.get(answer.mark, "yellow"))
                 console.print(mark + Text(escape_controls(f"{answer.tried}: {answer.found}"), style=""), soft_wrap=True)
             return trial
 
@@ -120,8 +119,9 @@ def try_adapter(
             console.print(f"can be judged      {claim}", soft_wrap=True)
         else:
             console.print(f"cannot be judged   {claim}: {reason}", soft_wrap=True)
-    if wrong:
+    if CheckStatus.WRONG in marks:
         console.print(
             f"fix the checks marked wrong first; the clients' logs are in {folder / 'clients'}", soft_wrap=True
         )
-    raise Finished(Exit.VIOLATED if wrong else Exit.VALID)
+        raise Finished(Exit.VIOLATED)
+    raise Finished(Exit.UNKNOWN if CheckStatus.UNKNOWN in marks else Exit.VALID)

@@ -64,6 +64,9 @@ def run_test(
     no_fork: Annotated[
         bool, typer.Option("--no-fork", help="Start each Python client as a new process instead of a fork. Slower.")
     ] = False,
+    keep_going: Annotated[
+        bool, typer.Option("--keep-going", help="Run every case, even after a failure that needs no fault.")
+    ] = False,
     junit_file: Annotated[Path | None, typer.Option("--junit", metavar="FILE", help="Write JUnit XML.")] = None,
     html_file: Annotated[
         Path | None, typer.Option("--html", metavar="FILE", help="Write a copy of the HTML report.")
@@ -90,7 +93,8 @@ def run_test(
         raise UserError(f'{found.file} names no server: add `server = "redis"`, or use --system')
     spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork)
     scenario = override(for_test(adapter, spec, system=system), version=version)
-    result, _ = runner.run(scenario, store, make_console(as_json, quiet=quiet, verbose=verbose), jobs)
+    console = make_console(as_json, quiet=quiet, verbose=verbose)
+    result, _ = runner.run(scenario, store, console, jobs, keep_going=keep_going)
     if as_json:
         print_json(msgspec.to_builtins(result))
     elif quiet:

@@ -14,11 +14,12 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from checker import Promises
+from checker.claims import acquire_timeouts, availability, mutual_exclusion
 from checker.faults.exemptions import RENEWED_WITH_LEFT
 from checker.operations import STEPPED_DOWN
-from checker.promises import Lease
+from checker.promises import OF_SEVERAL, Lease, missing
 from cluster.errors import PlaceError
-from cluster.libraries.clients import GAVE_UP, HELD, LibraryClient, LibraryClients
+from cluster.libraries.clients import GAVE_UP, HELD, RAISED, LibraryClient, LibraryClients
 from cluster.systems.base import UNABLE, NodeUnreachable, Outcome
 
 #: The lease for checks that wait for an expiry. Servers such as etcd allow no shorter one.
@@ -35,6 +36,13 @@ POLL_S = 0.1
 #: A call that takes this much longer than its limit is taken to block.
 BLOCKED_S = 3.0
 _UNTIMELY = "waits until the lock is released; `timely` is not promised"
+_WHICH = "either the lock or the promise is wrong"
+_LEASES: dict[Lease, str] = {
+    "ends": "ends after its lease",
+    "renewed": "is renewed while its client lives",
+    "session": "ends with its client's session",
+    "never": "lasts until it is released",
+}
 
 CLIENTS = ("client-0", "client-1", "client-2", "client-3")
 #: The last client takes all but one of a semaphore's permits, so that the others contend for that one.
@@ -44,16 +52,23 @@ CROWD = 3
 class CheckStatus(StrEnum):
     FINE = "ok"
     NOTE = "note"
+    UNKNOWN = "unknown"
     WRONG = "wrong"
 
 
 @dataclass(frozen=True, slots=True)
 class CheckResult:
-    """The result of one adapter check. `tried` describes the check, and `found` what happened and how to fix it."""
+    """The result of one adapter check. `tried` describes the check, and `found` what happened and how to fix it.
+
+    For a wrong result, `claim` is the checker's claim that the same behaviour would violate in a run, and `promise` is
+    the adapter's promise that it contradicts, if any.
+    """
 
     tried: str
     found: str
     mark: CheckStatus = CheckStatus.FINE
+    claim: str = availability.CLAIM
+    promise: str | None = None
 
 
 class AdapterChecks:
@@ -116,9 +131,7 @@ class AdapterChecks:
         if second is None:
             yield CheckResult(what, _UNTIMELY)
         elif second.type == "ok":
-            yield CheckResult(
-                what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault", CheckStatus.WRONG
-            )
+            yield self._overlap(what, f"got the lock as well: {self._too_many} HOLD IT AT ONCE, without any fault")
         elif second.error in (HELD, GAVE_UP):  # an election has no try-lock
             slow = ", although it should not have waited" if seconds > 2 and second.error == HELD else ""
             yield CheckResult(
@@ -168,17 +181,14 @@ class AdapterChecks:
         if second is None:
             yield CheckResult(what, _UNTIMELY)
         elif second.type == "ok":
-            yield CheckResult(
-                what, f"got the lock while another client held it: {self._too_many} HOLD IT", CheckStatus.WRONG
-            )
+            yield self._overlap(what, f"got the lock while another client held it: {self._too_many} HOLD IT")
         elif second.error != GAVE_UP:
             yield CheckResult(
                 what, f"{_describe(second)}; acquire must return None when it gives up", CheckStatus.WRONG
             )
         elif seconds < 0.5 and self._timely:
-            yield CheckResult(
-                what, f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s", CheckStatus.WRONG
-            )
+            found = f"gave up after {seconds:.2f} s: the adapter may be ignoring wait_s"
+            yield CheckResult(what, found, CheckStatus.WRONG, acquire_timeouts.CLAIM)
         else:
             mark = CheckStatus.NOTE if seconds > 4 else CheckStatus.FINE
             yield CheckResult(what, f"gives up after {seconds:.2f} s", mark)
@@ -215,15 +225,13 @@ class AdapterChecks:
         third, _ = await asking
         await self._release(2, key, third)
         if done and third.type == "ok" and second.type == "ok":
-            yield CheckResult(
-                what, f"frees the lock of the client that now holds it: {self._too_many} HOLD IT", CheckStatus.WRONG
-            )
+            yield self._overlap(what, f"frees the lock of the client that now holds it: {self._too_many} HOLD IT")
         elif again.type == "ok":
             yield CheckResult(what, "reports success and does nothing", _note("answers" not in self._unpromised))
         elif again.type == "fail":
             yield CheckResult(what, "reports that the lock is no longer held")
         else:
-            name = (again.error or "").removeprefix("raised ").partition(":")[0]
+            name = (again.error or "").removeprefix(RAISED).partition(":")[0]
             advice = f"; if {name} always means that nothing has happened, list it in `certain`"
             yield CheckResult(what, f"{_describe(again)}{advice}", CheckStatus.NOTE)
 
@@ -234,13 +242,11 @@ class AdapterChecks:
         number = (grant.value or {}).get("grant", 0)
         if (renewed := await client.renew(key, number, None)).error != UNABLE:
             fine = renewed.type == "ok"
-            yield CheckResult(
-                "a renewal", "works" if fine else _describe(renewed), CheckStatus.FINE if fine else CheckStatus.WRONG
-            )
+            yield CheckResult("a renewal", "works" if fine else _describe(renewed), _wrong(not fine))
         if (lost := await client.lost(key, number)).error != UNABLE:
             fine = lost.error == HELD
             words = "reports that it is held" if fine else f"wrongly reports that it is lost: {_describe(lost)}"
-            yield CheckResult("the holder's check of its lock", words, CheckStatus.FINE if fine else CheckStatus.WRONG)
+            yield CheckResult("the holder's check of its lock", words, _wrong(not fine))
         await self._release(0, key, grant)
 
     async def _lease(self) -> AsyncIterator[CheckResult]:
@@ -248,11 +254,12 @@ class AdapterChecks:
         key, what = await self._key(), f"an unreleased lock (lease {SHORT_LEASE_S:g} s)"
         before = time.monotonic()
         first, _ = await self._acquire(0, key, lease_s=SHORT_LEASE_S)
-        free = await self._free_after(before, key, SHORT_LEASE_S + LATE_S)
+        free, answer = await self._free_after(before, key, SHORT_LEASE_S + LATE_S)
+        if unclear := _unclear(what, first, answer):
+            yield unclear
+            return
         if free is not None and free < SHORT_LEASE_S * 0.9:
-            yield CheckResult(
-                what, f"was granted to another client after {free:.1f} s, before it expired", CheckStatus.WRONG
-            )
+            yield self._overlap(what, f"was granted to another client after {free:.1f} s, before it expired")
             return
         if free is not None:
             self.lease = "ends"
@@ -267,11 +274,14 @@ class AdapterChecks:
             return
         before = time.monotonic()
         await self._clients.kill([CLIENTS[0]])
-        free = await self._free_after(before, key, SESSION_S)
+        budget_s = max(SESSION_S, (self._promises.session_timeout_s or 0) + LATE_S)
+        free, answer = await self._free_after(before, key, budget_s)
         await self._clients.restart([CLIENTS[0]])
-        if free is None:
+        if unclear := _unclear(what, first, answer):
+            yield unclear
+        elif free is None:
             self.lease = "never"
-            yield self._promised(what, f"stays held, even {SESSION_S:g} s after its client is killed")
+            yield self._promised(what, f"stays held, even {budget_s:g} s after its client is killed")
         else:
             # A renewed lock has part of its lease left. One that ends at once was tied to its connection.
             seems: Lease = "session" if free < SHORT_LEASE_S * RENEWED_WITH_LEFT else "renewed"
@@ -281,21 +291,30 @@ class AdapterChecks:
             )
 
     def _promised(self, what: str, found: str) -> CheckResult:
-        if self.lease == self._promises.lease:
+        promised = self._promises.lease
+        if self.lease == promised:
             return CheckResult(what, found)
-        advice = f'the adapter promises "{self._promises.lease}"; set `promises = {{"lease": "{self.lease}"}}`'
-        return CheckResult(what, f"{found}; {advice}", CheckStatus.WRONG)
+        found += f', but the adapter promises that it {_LEASES[promised]} ("lease": "{promised}"); {_WHICH}'
+        # A lock that never ends, or that ends under a live holder, is more likely a bug than a design.
+        if self.lease in ("renewed", "session"):
+            found += f'. A lock that is designed to behave so has `promises = {{"lease": "{self.lease}"}}`'
+        early = self.lease == "ends" or promised == "never"
+        return CheckResult(what, found, CheckStatus.WRONG, self._exclusion if early else availability.CLAIM, "lease")
 
-    async def _free_after(self, since: float, key: str, budget_s: float) -> float | None:
-        """Return the seconds from `since` until another client acquires the lock, or None on timeout."""
-        while time.monotonic() < since + budget_s:
-            outcome, _ = await self._acquire(1, key)
+    async def _free_after(self, since: float, key: str, budget_s: float) -> tuple[float | None, Outcome]:
+        """Return the seconds from `since` until another client acquires the lock (None if never), and its last answer.
+
+        It asks for the holder's lease, because some locks require all clients of a key to agree on one.
+        """
+        while True:
+            outcome, _ = await self._acquire(1, key, lease_s=SHORT_LEASE_S)
+            seconds = time.monotonic() - since
             if outcome.type == "ok":
-                seconds = time.monotonic() - since
                 await self._release(1, key, outcome)
-                return seconds
+                return seconds, outcome
+            if seconds >= budget_s:
+                return None, outcome
             await asyncio.sleep(POLL_S)
-        return None
 
     async def _dead_waiter(self) -> AsyncIterator[CheckResult]:
         key, what = await self._key(), "a waiter that is killed"
@@ -325,11 +344,8 @@ class AdapterChecks:
         """
         permits = self._promises.permits
         if self._crowd < permits - 1:
-            return CheckResult(
-                f"its {permits} permits",
-                f"cannot be held at once: only {self._crowd + 1} were granted",
-                CheckStatus.WRONG,
-            )
+            found = f"cannot be held at once: only {self._crowd + 1} were granted; {_WHICH}"
+            return CheckResult(f"its {permits} permits", found, CheckStatus.WRONG, promise="permits")
         return CheckResult(f"its {permits} permits", "can be held at once")
 
     async def _readers(self) -> AsyncIterator[CheckResult]:
@@ -342,7 +358,14 @@ class AdapterChecks:
             other, _ = await self._contend(key, 0, (first, second))
             granted = other is not None and other.type == "ok"
             found = _UNTIMELY if other is None else "gets the lock as well" if granted else _describe(other)
-            yield CheckResult(what, found, CheckStatus.FINE if granted is together else CheckStatus.WRONG)
+            if granted is together:
+                yield CheckResult(what, found)
+            elif granted:
+                yield self._overlap(what, found)
+            else:
+                yield CheckResult(
+                    what, f"does not get the lock ({found}); {_WHICH}", CheckStatus.WRONG, promise="shared"
+                )
 
     def _increase(self) -> CheckResult:
         what = "fencing tokens"
@@ -359,6 +382,14 @@ class AdapterChecks:
         taken = [(await self._acquire(CROWD, key))[0].type for _ in range(self._promises.permits - 1)]
         self._crowd = taken.count("ok")
         return key
+
+    def _overlap(self, what: str, found: str) -> CheckResult:
+        return CheckResult(what, found, CheckStatus.WRONG, self._exclusion)
+
+    @property
+    def _exclusion(self) -> str:
+        """The claim that limits the number of holders."""
+        return next(claim for claim in (mutual_exclusion.CLAIM, *OF_SEVERAL) if not missing(claim, self._promises))
 
     @property
     def _too_many(self) -> str:
@@ -399,6 +430,21 @@ class AdapterChecks:
 
 def _note(noted: bool) -> CheckStatus:
     return CheckStatus.NOTE if noted else CheckStatus.FINE
+
+
+def _wrong(wrong: bool) -> CheckStatus:
+    return CheckStatus.WRONG if wrong else CheckStatus.FINE
+
+
+def _unclear(what: str, holder: Outcome, rival: Outcome) -> CheckResult | None:
+    """Return a result without a verdict if the holder got no grant, or the rival got neither a grant nor a refusal."""
+    if holder.type != "ok":
+        return CheckResult(what, f"no verdict: it could not be acquired: {_describe(holder)}", CheckStatus.UNKNOWN)
+    if rival.type != "ok" and rival.error not in (HELD, GAVE_UP):
+        return CheckResult(
+            what, f"no verdict: another client's acquire failed: {_describe(rival)}", CheckStatus.UNKNOWN
+        )
+    return None
 
 
 def _describe(outcome: Outcome) -> str:

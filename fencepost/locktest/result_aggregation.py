@@ -2,27 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from msgspec.structs import replace
-
 from checker import Verdict
+from checker.severity import worst_first
 from cluster.libraries.adapter_metadata import SECOND_RELEASE
 from cluster.plurals import counted
 from fencepost.exits import Exit, worst
 from fencepost.libraries.adapter_checks import CheckStatus
-from fencepost.locktest import guarantee_states, root_causes
+from fencepost.locktest import failure_entries, guarantee_states
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases import baseline_cases, request_cases, server_cases, standard_cases
 from fencepost.locktest.lock_under_test import LockUnderTest
-from fencepost.locktest.results.result import BASICS, CaseResult, Failure, LockTestResult, State
+from fencepost.locktest.results.result import BASICS, CaseResult, LockTestResult, State
 from fencepost.locktest.scheduler import Findings, starved
 from fencepost.runs.results.caveats import caveats
 
 _REQUEST_ROWS = tuple(fault.row for fault in request_cases.FAULTS)
 _ROWS = (baseline_cases.NO_FAULT, *_REQUEST_ROWS, *standard_cases.ROWS, *server_cases.ROWS)
 _EXITS = {State.BROKEN: Exit.VIOLATED, State.ERROR: Exit.HARNESS, State.UNKNOWN: Exit.UNKNOWN}
+_CHECK_STATES = {CheckStatus.WRONG: State.BROKEN, CheckStatus.UNKNOWN: State.UNKNOWN}
+_MISJUDGED = "it was judged by a promise that the lock does not keep"
 _UNCONFIRMED = "seen once, but not again with separately started clients (if forking is the cause, use --no-fork)"
 
 
@@ -39,12 +40,10 @@ def summarize(
     `ended` has an exit code and a message for each interrupt or harness failure that ended the test early.
     """
     cases = sorted((_case(one, findings, folder) for one in findings.attempts), key=lambda case: case.name)
-    failures = _merged(_failures(findings, folder))
     for number, answer in enumerate(findings.basics, 1):
-        state = State.BROKEN if answer.mark is CheckStatus.WRONG else State.HELD
+        state = _CHECK_STATES.get(answer.mark, State.HELD)
         cases.append(CaseResult(f"try.{number}", BASICS, answer.tried, state, answer.found))
-        if state is State.BROKEN:
-            failures.append(Failure(BASICS, None, answer.tried, answer.found, (cases[-1].name,)))
+    failures = failure_entries.entries(findings, folder)
     problems = list(ended) or [(Exit.COVERAGE, gap) for gap in _gaps(subject, findings, cases)]
     code = worst([*(code for code, _ in problems), *(_EXITS.get(case.state, Exit.VALID) for case in cases)])
     return LockTestResult(
@@ -70,47 +69,16 @@ def summarize(
 def _case(attempt: Attempt, findings: Findings, folder: Path) -> CaseResult:
     state, reason = guarantee_states.state_of(attempt)
     guarantees = guarantee_states.guarantees(attempt)
+    if findings.contradiction is not None and (state is not State.HELD or attempt.case.row != baseline_cases.NO_FAULT):
+        state, reason, guarantees = State.NOT_EXERCISED, _MISJUDGED, dict.fromkeys(guarantees, State.NOT_EXERCISED)
     if state is State.BROKEN and not findings.is_confirmed(attempt):
         state, reason = State.UNKNOWN, f"{reason}; {_UNCONFIRMED}"
         guarantees = {name: State.UNKNOWN if one is State.BROKEN else one for name, one in guarantees.items()}
-    case, where = attempt.case, _relative(attempt, folder)
+    case, where = attempt.case, failure_entries.relative(attempt, folder)
     notes = caveats(attempt.outcome.to_dict())
     return CaseResult(
         case.name, case.row, case.title, state, reason, guarantees, round(attempt.seconds, 1), where, notes
     )
-
-
-def _merged(failures: Iterable[Failure]) -> list[Failure]:
-    """Merge the failures of one claim at one request, such as when that request was lost and when it was delayed."""
-    merged: dict[tuple[str, str], Failure] = {}
-    for failure in failures:
-        key = failure.claim, failure.request or failure.title
-        first = merged.get(key, failure)
-        merged[key] = replace(first, cases=tuple(sorted({*first.cases, *failure.cases})))
-    return list(merged.values())
-
-
-def _failures(findings: Findings, folder: Path) -> Iterator[Failure]:
-    for cause in sorted(
-        findings.confirmed, key=lambda one: (root_causes.severity(one.claim), one.late is None, one.origin)
-    ):
-        attempt = findings.confirmed[cause]
-        labels = {one.label for one in map(root_causes.suspect, findings.by_cause[cause]) if one is not None}
-        traces = ([request.label for request in requests] for requests in findings.protocol.values())
-        sent = next((trace for trace in traces if labels.issubset(trace)), [])
-        ordered = [label for label in dict.fromkeys([*sent, *sorted(labels)]) if label in labels]
-        yield Failure(
-            cause.claim,
-            f"{' and '.join(ordered)} in {cause.origin}" if ordered else root_causes.dropped_request(attempt),
-            attempt.case.title + " (this fault did not take effect)" * root_causes.missed_fault(attempt),
-            guarantee_states.headline(root_causes.finding_of(attempt, cause.claim)),
-            tuple(sorted(one.case.name for one in findings.by_cause[cause])),
-            _relative(attempt, folder),
-        )
-
-
-def _relative(attempt: Attempt, folder: Path) -> str:
-    return str(attempt.outcome.folder.path.relative_to(folder))
 
 
 def _table(subject: LockUnderTest, cases: Sequence[CaseResult]) -> dict[str, dict[str, State]]:
@@ -119,13 +87,20 @@ def _table(subject: LockUnderTest, cases: Sequence[CaseResult]) -> dict[str, dic
             return State.NOT_PROMISED
         return State.worst(case.guarantees[claim] for case in cases if case.fault == row and claim in case.guarantees)
 
-    claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE}, key=root_causes.severity)
+    claims = sorted({*subject.base.checks, *subject.adapter.unpromised} - {SECOND_RELEASE}, key=worst_first)
     rows = dict.fromkeys([*_ROWS, *(case.fault for case in cases if case.fault != BASICS)])
     return {row: {claim: cell(row, claim) for claim in claims} for row in rows}
 
 
 def _gaps(subject: LockUnderTest, findings: Findings, cases: Sequence[CaseResult]) -> Iterator[str]:
     """Yield the reasons why the test is incomplete, such as a kind of fault that never took effect."""
+    if (contradiction := findings.contradiction) is not None:
+        yield f"the test ended early, because its cases depend on the promise `{contradiction.promise}`"
+        return
+    if findings.skipped:
+        rest = counted(findings.skipped, "more case")
+        yield f"a failure without a fault ended the test early; --keep-going runs {rest}"
+        return
     if findings.unusable is not None:
         yield findings.unusable
     elif not findings.protocol.get(baseline_cases.ACQUIRE) and subject.networked:

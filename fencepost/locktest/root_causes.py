@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from checker import Finding, Verdict
+from checker.severity import worst_first
 from cluster.wire import log
 from fencepost.locktest.case_executor import Attempt
 from fencepost.locktest.cases.baseline_cases import NO_FAULT
@@ -12,8 +13,6 @@ from fencepost.locktest.cases.case_scenario import Suspect
 from fencepost.locktest.cases.standard_cases import CLOCK_JUMP, DISCONNECTED, PAUSED
 from fencepost.report import request_diagram
 
-#: Claims by severity, safety before liveness.
-SEVERITY = ("mutual-exclusion", "permits", "read-write", "fencing", "told", "answers", "available", "timely")
 #: The cases of these rows are variations of one event.
 _ALIKE = {PAUSED: DISCONNECTED, DISCONNECTED: DISCONNECTED, CLOCK_JUMP: CLOCK_JUMP}
 
@@ -23,17 +22,15 @@ class Cause(NamedTuple):
 
     `origin` is the client call that sent the request blamed for the violation. Cases are grouped by call because one
     bug, such as a race, can involve several of its requests. `late` is true if the request was delayed rather than
-    lost. If no request can be blamed, `origin` identifies the case, and `late` is None.
+    lost. If no request can be blamed, `origin` identifies the case, and `late` is None. `faultless` is true if the
+    violation needed neither a fault nor an unusual way to use the lock.
     """
 
     claim: str
     origin: str
     late: bool | None
     promised: bool
-
-
-def severity(claim: str) -> int:
-    return SEVERITY.index(claim) if claim in SEVERITY else len(SEVERITY)
+    faultless: bool = False
 
 
 def finding_of(attempt: Attempt, claim: str) -> Finding:
@@ -49,7 +46,7 @@ def suspect(attempt: Attempt) -> Suspect | None:
     """
     assert attempt.history is not None
     assert attempt.outcome.results is not None
-    finding = finding_of(attempt, min(attempt.violated, key=severity))
+    finding = finding_of(attempt, min(attempt.violated, key=worst_first))
     if label := request_diagram.third_party_release(
         finding.to_dict(), attempt.history.events, log.read(attempt.outcome.folder.wire)
     ):
@@ -79,4 +76,14 @@ def cause_of(attempt: Attempt) -> Cause:
     request, case = suspect(attempt), attempt.case
     event = NO_FAULT if missed_fault(attempt) else case.event or _ALIKE.get(case.row, case.name)
     origin, late = (event, None) if request is None else (request.call, request.late)
-    return Cause(min(attempt.violated, key=severity), origin, late, case.promised)
+    return Cause(min(attempt.violated, key=worst_first), origin, late, case.promised, NO_FAULT in (case.row, event))
+
+
+def repeats(cause: Cause, root: Cause, *, cautious: bool) -> bool:
+    """Return whether `cause` is the fault-free failure `root` again: what breaks without a fault breaks with one too.
+
+    The same violation at a targeted request may also be a second bug. It is kept apart if the caller is `cautious`.
+    """
+    if not root.faultless or (cause.claim, cause.promised) != (root.claim, root.promised):
+        return False
+    return not cautious or cause.late is None or (cause.origin, cause.late) == (root.origin, root.late)

@@ -41,15 +41,20 @@ JOBS_PER_CORE, UNFORKED_JOBS_PER_CORE, JOBS_MAX = 20, 5, 64
 OPEN_FILES = 16_384
 
 
-def run(scenario: Scenario, store: Path, console: Console, jobs: int | None = None) -> tuple[LockTestResult, Outcome]:
-    """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError."""
+def run(
+    scenario: Scenario, store: Path, console: Console, jobs: int | None = None, *, keep_going: bool = True
+) -> tuple[LockTestResult, Outcome]:
+    """Run the cases of a scenario with a `test` field, `jobs` at a time, and print the result. Raises UserError.
+
+    Unless `keep_going` is set, a failure without a fault ends the test early. Suites and audits track every failure.
+    """
     subject = subject_of(scenario)
-    work = partial(_run, scenario, subject, store, console, jobs)
+    work = partial(_run, scenario, subject, store, console, jobs, keep_going)
     return userns_fork.run(work) if userns_fork.is_needed(subject.base) else work()
 
 
 def _run(
-    scenario: Scenario, subject: LockUnderTest, store: Path, console: Console, jobs: int | None
+    scenario: Scenario, subject: LockUnderTest, store: Path, console: Console, jobs: int | None, keep_going: bool
 ) -> tuple[LockTestResult, Outcome]:
     base = subject.base
     if (lacking := missing(systems.create(base.system, None, base.server_version))) is not None:
@@ -63,7 +68,7 @@ def _run(
 
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, OPEN_FILES)), hard))
-    test = _Test(subject, folder, jobs)
+    test = _Test(subject, folder, jobs, keep_going)
     with layout.logging_to(folder.log), terminable():
         end_with_caller()
         try:
@@ -77,12 +82,12 @@ def _run(
 
 
 class _Test:
-    def __init__(self, subject: LockUnderTest, folder: RunFolder, jobs: int | None) -> None:
+    def __init__(self, subject: LockUnderTest, folder: RunFolder, jobs: int | None, keep_going: bool) -> None:
         self._subject = subject
         self._folder = folder
         self._jobs = jobs
         self._interrupts = Interrupts()
-        self._findings = Findings()
+        self._findings = Findings(keep_going=keep_going)
         self._ended: list[tuple[Exit, str]] = []
         self._server: Service | None = None
         self._began = time.monotonic()

@@ -3,16 +3,21 @@
 The fault-free cases start first. The cases that target a call's requests start as soon as a fault-free run has recorded
 those requests. A case without a clear result is repeated. The first violation of each cause is confirmed by a rerun
 with client processes that are not forked.
+
+A confirmed failure without a fault ends the test early, because the cases with faults would mostly repeat it. Unless it
+already shows too many holders, the cases that are most likely to show those still run, so that a lesser problem does
+not hide an unsafe lock. A contradicted promise ends the test in any case: every case is judged by the promises.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from checker.claims.catalog import EXCLUSION
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.libraries.fork_launcher import shared_launcher
 from cluster.plurals import counted
@@ -24,7 +29,7 @@ from fencepost.locktest.cases import baseline_cases, baseline_requests, request_
 from fencepost.locktest.cases.baseline_cases import Situation
 from fencepost.locktest.cases.baseline_requests import Request
 from fencepost.locktest.cases.case_scenario import Case
-from fencepost.locktest.guarantee_states import EXCLUSION, state_of
+from fencepost.locktest.guarantee_states import state_of
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.locktest.results.result import State
 from fencepost.locktest.root_causes import Cause
@@ -37,6 +42,8 @@ STARVED_NS, STARVED_SHARE = 2 * NANOSECONDS, 0.1
 STARVED_REPEATS_MAX = 12
 #: The same for cases without a verdict.
 UNCLEAR_REPEATS_MAX = 24
+#: Of the faults at single requests, this one still runs after a lesser failure without a fault. It exposes races.
+RACES = "request delayed"
 
 
 @dataclass(slots=True)
@@ -53,14 +60,37 @@ class Findings:
     confirmed: dict[Cause, Attempt] = field(default_factory=dict)
     #: Why the cases with faults were not run.
     unusable: str | None = None
+    #: Whether all cases run even after a failure without a fault.
+    keep_going: bool = False
+    #: How many cases were cancelled or never started because the test ended early.
+    skipped: int = 0
+
+    @property
+    def contradiction(self) -> CheckResult | None:
+        """The first basic check that contradicts one of the adapter's promises."""
+        return next((one for one in self.basics if one.mark is CheckStatus.WRONG and one.promise), None)
+
+    def root_of(self, cause: Cause) -> Cause | None:
+        """Return the confirmed cause under which `cause` is reported, or None if there is none."""
+        roots = (root for root in self.confirmed if root_causes.repeats(cause, root, cautious=self.keep_going))
+        best = min(roots, key=lambda root: root_causes.missed_fault(self.confirmed[root]), default=None)
+        return best or (cause if cause in self.confirmed else None)
+
+    def entries(self) -> dict[Cause, list[Attempt]]:
+        """Return the violating runs of each confirmed cause, including those that only repeat it."""
+        entries: defaultdict[Cause, list[Attempt]] = defaultdict(list)
+        for cause, attempts in self.by_cause.items():
+            if (root := self.root_of(cause)) is not None:
+                entries[root] += attempts
+        return entries
 
     def is_confirmed(self, attempt: Attempt) -> bool:
-        return any(one is attempt for cause in self.confirmed for one in self.by_cause[cause])
+        return any(one is attempt for attempts in self.entries().values() for one in attempts)
 
     def progress(self) -> str:
         if not self.planned:
             return "starting the server"
-        return f"{len(self.attempts)} of {self.planned} cases, {counted(len(self.confirmed), 'failure')} confirmed"
+        return f"{len(self.attempts)} of {self.planned} cases, {counted(len(self.entries()), 'failure')} confirmed"
 
 
 class Scheduler:
@@ -75,6 +105,8 @@ class Scheduler:
         self._starved = self._unclear = 0
         self._group = asyncio.TaskGroup()
         self._traces: dict[str, asyncio.Task[Attempt]] = {}
+        self._open: dict[asyncio.Task[Attempt], Case] = {}
+        self._wanted: Callable[[Case], bool] = lambda _: True
 
     async def run(self) -> None:
         subject = self._subject
@@ -109,8 +141,23 @@ class Scheduler:
 
     def _start_all(self, cases: Iterable[Case]) -> None:
         for case in cases:
-            if self._selected(case.name):
-                self._start(case)
+            if not self._selected(case.name):
+                continue
+            if self._wanted(case):
+                self._open[self._start(case)] = case
+            else:
+                self._findings.skipped += 1
+
+    def _narrow(self, wanted: Callable[[Case], bool]) -> None:
+        """Cancel the cases that are no longer `wanted`, and start no more of them. Traces always finish."""
+        before = self._wanted
+        self._wanted = lambda case: before(case) and wanted(case)
+        for task, case in list(self._open.items()):
+            if not wanted(case):
+                del self._open[task]
+                cancelled = task.cancel()
+                self._findings.skipped += cancelled
+                self._findings.planned -= cancelled
 
     async def _requests(self, situation: Situation) -> list[Request]:
         attempt = await self._traces[situation.name]
@@ -143,9 +190,6 @@ class Scheduler:
         self._findings.attempts.append(attempt)
         if attempt.violated:
             cause = root_causes.cause_of(attempt)
-            faultless = cause._replace(origin=baseline_cases.NO_FAULT, late=None)
-            if cause.late is None and faultless in self._findings.by_cause:
-                cause = faultless  # what breaks without a fault breaks with one too
             self._findings.by_cause[cause].append(attempt)
             if case.promised:
                 self._spawn(self._confirm(cause, case))
@@ -166,20 +210,37 @@ class Scheduler:
         async with self._confirming[cause]:
             for _ in range(CONFIRMATIONS_MAX):
                 self._confirmations[cause] += 1
-                if cause in self._findings.confirmed or self._confirmations[cause] > CAUSE_CONFIRMATIONS_MAX:
+                known = self._findings.root_of(cause) or self._findings.contradiction
+                if known or self._confirmations[cause] > CAUSE_CONFIRMATIONS_MAX:
                     return
                 async with shared_launcher(fork=False):
                     attempt = await self._executor.run(case)
                 if cause.claim in attempt.violated:
                     self._findings.confirmed[cause] = attempt
+                    if cause.faultless:
+                        self._end_early(cause.claim)
+
+    def _end_early(self, claim: str, spare: str | None = None) -> None:
+        """Drop the cases that a violation of `claim` without a fault makes pointless, except in the row `spare`."""
+
+        def wanted(case: Case) -> bool:
+            return case.row == spare or (claim not in EXCLUSION and (case.request is None or case.row == RACES))
+
+        if not self._findings.keep_going:
+            self._narrow(wanted)
 
     async def _basics(self) -> None:
         answers = await self._executor.basics()
-        if wrong := {one.tried for one in answers if one.mark is CheckStatus.WRONG}:
+        if wrong := {one.tried for one in answers if one.mark in (CheckStatus.WRONG, CheckStatus.UNKNOWN)}:
             async with shared_launcher(fork=False):
                 again = {one.tried: one for one in await self._executor.basics()}
             answers = [again.get(one.tried, one) if one.tried in wrong else one for one in answers]
         self._findings.basics = answers
+        if self._findings.contradiction is not None:
+            self._narrow(lambda _: False)
+        for answer in answers:
+            if answer.mark is CheckStatus.WRONG:
+                self._end_early(answer.claim, spare=baseline_cases.NO_FAULT)  # their runs say more than a check
 
 
 def starved(attempt: Attempt) -> bool:

@@ -1,8 +1,9 @@
-"""Which promise `fencepost try` advises for an unreleased lock, in virtual time."""
+"""What `fencepost try` concludes about an unreleased lock, in virtual time."""
 
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Callable, Collection
 from types import SimpleNamespace
 
@@ -12,6 +13,7 @@ from checker import Promises
 from cluster.places.sim.loop import VirtualLoop
 from cluster.systems.base import UNABLE, Outcome
 from fencepost.libraries import adapter_checks
+from fencepost.libraries.adapter_checks import CheckStatus
 
 
 class Clients:
@@ -22,14 +24,18 @@ class Clients:
     def __init__(self, now: Callable[[], float], lasts_s: float, outlives_s: float) -> None:
         self.now, self.lasts_s, self.outlives_s = now, lasts_s, outlives_s
         self.until: dict[str, float] = {}
+        self.leases: dict[str, int] = {}
+        self.raises: Callable[[bool], bool] = lambda _: False
 
     async def connect(self, name: str, timeout: float) -> Clients:
         return self
 
     async def acquire(self, key: str, lease_ms: int, wait_ms: int) -> Outcome:
         if self.now() < self.until.get(key, 0):
+            if self.raises(lease_ms != self.leases[key]):
+                return Outcome("info", error="raised LeaseSettingsMismatch: no")
             return Outcome("fail", error="held")
-        self.until[key] = self.now() + self.lasts_s
+        self.until[key], self.leases[key] = self.now() + self.lasts_s, lease_ms
         return Outcome("ok", {"grant": 1})
 
     async def release(self, key: str, grant: int) -> Outcome:
@@ -48,29 +54,54 @@ class Clients:
         pass
 
 
-@pytest.mark.parametrize(
-    ("promised", "lasts_s", "outlives_s", "advised"),
-    [
-        ("ends", math.inf, 0.1, "session"),
-        ("ends", math.inf, 2, "renewed"),
-        ("ends", math.inf, math.inf, "never"),
-        ("session", 3, math.inf, "ends"),
-        ("ends", 3, math.inf, None),
-        ("session", math.inf, 10, None),  # a session that the server times out
-    ],
-)
-def test_the_promise_that_fits_is_advised(
-    promised: str, lasts_s: float, outlives_s: float, advised: str | None, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.fixture
+def unreleased(monkeypatch):
+    """Return a function that runs the checks, and returns the one about an unreleased lock."""
     loop = VirtualLoop()
     monkeypatch.setattr(adapter_checks, "time", SimpleNamespace(monotonic=loop.time, time_ns=lambda: loop.now))
-    clients = Clients(loop.time, lasts_s, outlives_s)
-    clients.adapter = SimpleNamespace(unpromised=(), makes_locks=False, form="calls")
-    tried = adapter_checks.AdapterChecks(clients, Promises.of({"lease": promised}))
 
-    async def answers() -> list[adapter_checks.CheckResult]:
-        return [one async for one in tried.run() if one.tried.startswith("an unreleased lock")]
+    def check(promised, lasts_s, outlives_s, **attributes):
+        clients = Clients(loop.time, lasts_s, outlives_s)
+        vars(clients).update(attributes, adapter=SimpleNamespace(unpromised=(), makes_locks=False, form="calls"))
+        tried = adapter_checks.AdapterChecks(clients, Promises.of({"lease": promised}))
 
-    (answer,) = loop.run_until_complete(answers())
-    assert answer.mark is (adapter_checks.CheckStatus.WRONG if advised else adapter_checks.CheckStatus.FINE)
-    assert answer.found.endswith(f'set `promises = {{"lease": "{advised}"}}`') is bool(advised)
+        async def answers():
+            return [one async for one in tried.run() if one.tried.startswith("an unreleased lock")]
+
+        (answer,) = loop.run_until_complete(answers())
+        return answer
+
+    return check
+
+
+@pytest.mark.parametrize(
+    ("promised", "lasts_s", "outlives_s", "claim", "named"),
+    [
+        ("ends", math.inf, 0.1, "available", ["session"]),
+        ("ends", math.inf, 2, "available", ["renewed"]),
+        ("ends", math.inf, math.inf, "available", []),  # a deadlock is not offered as a promise
+        ("session", 3, math.inf, "mutual-exclusion", []),  # nor is losing the lock while alive
+    ],
+)
+def test_a_contradicted_promise_is_wrong(unreleased, promised, lasts_s, outlives_s, claim, named):
+    answer = unreleased(promised, lasts_s, outlives_s)
+    assert (answer.mark, answer.promise, answer.claim) == (CheckStatus.WRONG, "lease", claim)
+    assert re.findall(r'promises = {"lease": "(\w+)"', answer.found) == named
+
+
+@pytest.mark.parametrize(
+    ("promised", "lasts_s", "outlives_s"),
+    [("ends", 3, math.inf), ("session", math.inf, 10), ("never", math.inf, math.inf)],
+)
+def test_a_kept_promise_is_fine(unreleased, promised, lasts_s, outlives_s):
+    assert unreleased(promised, lasts_s, outlives_s).mark is CheckStatus.FINE
+
+
+def test_a_lock_with_one_lease_per_key_is_fine(unreleased):
+    assert unreleased("renewed", math.inf, 2, raises=lambda other_lease: other_lease).mark is CheckStatus.FINE
+
+
+def test_a_rival_that_raises_gives_no_verdict(unreleased):
+    answer = unreleased("renewed", math.inf, 2, raises=lambda _: True)
+    assert (answer.mark, answer.promise) == (CheckStatus.UNKNOWN, None)
+    assert "LeaseSettingsMismatch" in answer.found

@@ -1,0 +1,77 @@
+"""Runs the real scheduler and checker on the real cases, with a constructed history in place of each run."""
+
+import asyncio
+import itertools
+from fnmatch import fnmatchcase
+
+import checker
+from checker import Options, Promises
+from checker.history import History
+from cluster.wire.log import WireLog
+from fencepost.locktest import result_aggregation
+from fencepost.locktest.case_executor import Attempt
+from fencepost.locktest.lock_under_test import subject_of
+from fencepost.locktest.scheduler import Findings, Scheduler
+from fencepost.run_folder import RunFolder
+from fencepost.runs.results.outcome import Outcome
+from fencepost.scenario.lock_test import LockTestSpec
+from fencepost.scenario.reader import for_test
+from tests.checker import script
+
+CLAIMS = ("mutual-exclusion", "answers", "available", "timely")
+ACQUIRE = "acquire k1 lease_ms=3000 wait_ms=0"
+FINE = f"0 {ACQUIRE}\n0 ok\n1 {ACQUIRE}\n1 fail held\n0 release k1\n0 ok\n1 {ACQUIRE}\n1 ok\n1 release k1\n1 ok"
+TWO_HOLDERS = f"0 {ACQUIRE}\n0 ok\n1 {ACQUIRE}\n1 ok\n0 release k1\n0 ok\n1 release k1\n1 ok"
+#: Client 0 releases its expired grant, which frees the lock of client 1.
+LATE_RELEASE = f"0 {ACQUIRE}\n0 ok\n@ 4\n1 {ACQUIRE}\n1 ok\n0 release k1\n0 ok\n2 {ACQUIRE}\n2 ok"
+SLOW = (
+    f"{FINE}\n1 {ACQUIRE.replace('3000', '30000')}\n1 ok\n0 acquire k1 lease_ms=3000 wait_ms=1000\n@ 20\n0 info gave up"
+)
+LABELS = {"acquire": "SET", "release": "DEL"}
+
+
+def attempt(case, text, path, **outcome):
+    """Return a run of `case` with the history `text`, in which each call sends one request, and faults take effect."""
+    folder, events = RunFolder(path), script.events(text)
+    path.mkdir(parents=True)
+    wire, now = WireLog(), 0
+    wire.open(folder.wire, lambda: now)
+    for event in events:
+        if event.type == "invoke":
+            now, route = event.time + 1, (f"client-{event.process}", "n1", 1)
+            wire.add("reply", route, "OK", wire.add("request", route, LABELS[event.f]).index)
+    wire.close()
+    history = History.of(events)
+    results = checker.check(history, CLAIMS, Options(promises=Promises()))
+    results = checker.Results(results.claims, results.operations, {"faults": len(case.scenario.nemesis)}, 0)
+    return Attempt(case, Outcome(case.scenario, folder, results, **outcome), history, 0)
+
+
+class Executor:
+    """`histories` maps patterns of case names to a history, or to a list with one per run. The first match wins."""
+
+    def __init__(self, folder, histories, basics):
+        self.folder, self.histories, self.answers = folder, histories, basics
+        self.numbers = itertools.count()
+
+    async def run(self, case):
+        await asyncio.sleep(0)
+        text = next((text for pattern, text in self.histories.items() if fnmatchcase(case.name, pattern)), FINE)
+        if isinstance(text, list):
+            text = text.pop(0) if text else FINE
+        return attempt(case, text, self.folder / "cases" / str(next(self.numbers)))
+
+    async def basics(self):
+        for _ in range(5):
+            await asyncio.sleep(0)
+        return list(self.answers)
+
+
+def subject():
+    return subject_of(for_test("planted:Correct", LockTestSpec()))
+
+
+def result_of(folder, histories, basics=(), **options):
+    lock, findings = subject(), Findings(**options)
+    asyncio.run(Scheduler(lock, Executor(folder, histories, basics), findings, jobs=1).run())
+    return result_aggregation.summarize(lock, findings, folder, "redis", 1, [])

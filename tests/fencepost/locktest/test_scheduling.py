@@ -1,0 +1,78 @@
+"""Which cases run, and how their violations become failures."""
+
+import contextlib
+
+import pytest
+
+from fencepost.libraries.adapter_checks import CheckResult, CheckStatus
+from fencepost.locktest import scheduler
+from tests.fencepost.locktest.scripted_lock import LATE_RELEASE, SLOW, TWO_HOLDERS, result_of
+
+RACE = "release.DEL.hold-request"
+PROMISE = CheckResult("an unreleased lock", "stays", CheckStatus.WRONG, "available", "lease")
+EARLY = CheckResult("a second release", "frees the lock", CheckStatus.WRONG, "mutual-exclusion")
+
+
+@pytest.fixture(autouse=True)
+def no_launcher(monkeypatch):
+    monkeypatch.setattr(scheduler, "shared_launcher", lambda **_: contextlib.nullcontext())
+
+
+def entries(result):
+    return [(one.claim, one.request) for one in result.failures]
+
+
+def ran(result):
+    return {case.name for case in result.cases}
+
+
+def test_a_correct_lock_runs_every_case(tmp_path):
+    result = result_of(tmp_path, {})
+    assert (result.exit_code, result.failures, result.problems) == (0, [], [])
+    assert {RACE, "acquire.SET.kill", "server-restart"} <= ran(result)
+
+
+@pytest.mark.parametrize("keep_going", [False, True])
+def test_a_failure_without_a_fault_absorbs_its_repeats(tmp_path, keep_going):
+    broken = dict.fromkeys(("overrun", "fractional-lease", "holder-paused"), TWO_HOLDERS)
+    result = result_of(tmp_path, broken, [EARLY], keep_going=keep_going)
+    (failure,) = result.failures
+    assert (result.exit_code, failure.claim) == (1, "mutual-exclusion")
+    assert {"overrun", "try.1"} <= set(failure.cases)
+    assert {case.name for case in result.cases if case.state == "broken"} == set(failure.cases)
+    assert (RACE in ran(result), not result.problems) == (keep_going, keep_going)
+
+
+def test_a_failure_without_a_fault_hides_no_race_from_a_suite(tmp_path):
+    result = result_of(tmp_path, {"overrun": TWO_HOLDERS, RACE: LATE_RELEASE}, keep_going=True)
+    assert entries(result) == [("mutual-exclusion", None), ("mutual-exclusion", "DEL in release")]
+
+
+def test_an_availability_problem_ends_the_test_early_but_hides_no_race(tmp_path):
+    result = result_of(tmp_path, {"wait-11s": SLOW, "holder-killed": SLOW, RACE: LATE_RELEASE})
+    assert entries(result) == [("mutual-exclusion", "DEL in release"), ("timely", None)]
+    assert "acquire.SET.kill" not in ran(result)
+    assert result.problems
+
+
+def test_a_contradicted_promise_stands_alone(tmp_path):
+    result = result_of(
+        tmp_path, {"wait-11s": TWO_HOLDERS, "*": TWO_HOLDERS.replace("1 ok", "1 fail held", 1)}, [PROMISE]
+    )
+    assert (result.exit_code, [one.cases for one in result.failures]) == (1, [("try.1",)])
+    assert [case.name for case in result.cases if case.state == "broken"] == ["try.1"]
+    assert RACE not in ran(result)
+
+
+def test_a_contradicted_promise_does_not_hide_two_holders_in_the_basic_checks(tmp_path):
+    assert [one.cases for one in result_of(tmp_path, {}, [EARLY, PROMISE]).failures] == [("try.2",), ("try.1",)]
+
+
+def test_a_violation_that_does_not_recur_is_unknown_and_ends_nothing(tmp_path):
+    result = result_of(tmp_path, {"overrun": [TWO_HOLDERS]})
+    assert (result.exit_code, result.failures) == (2, [])
+    assert RACE in ran(result)
+
+
+def test_a_basic_check_without_a_verdict_is_not_a_pass(tmp_path):
+    assert result_of(tmp_path, {}, [CheckResult("a lock", "raised", CheckStatus.UNKNOWN)]).exit_code == 2
