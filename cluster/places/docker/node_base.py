@@ -119,7 +119,7 @@ class ContainerNode:
         """Return the health check's status and last output; None if it passes or there is none."""
         assert self._container is not None
         health = (await self._containers.inspect(self._container)).get("Health")
-        if not health or health["Status"] == "healthy":
+        if not health or health.get("Status") in (None, "", "healthy"):  # Podman 4 reports "" without a check
             return None
         output = redact(health["Log"][-1]["Output"].strip()) if health["Log"] else ""
         return f"its health check reports {health['Status']}" + (f": {output}" if output else "")

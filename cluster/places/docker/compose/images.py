@@ -1,35 +1,129 @@
-"""Builds or pulls a project's images without changing any tag that the user has."""
+"""Builds or pulls a project's images without changing any tag that the user has.
+
+Each build gets a private tag. `docker compose up --build` would move the user's tag instead, so everything in the
+project that names that tag is redirected to the private one: other services, `FROM` and `COPY --from` in Dockerfiles,
+build arguments, and additional build contexts. Otherwise they would use whatever an earlier build left there.
+"""
 
 from __future__ import annotations
 
+import graphlib
 import hashlib
 import json
-from collections.abc import Callable
+import re
+import shutil
+import tempfile
+from collections.abc import Callable, Mapping
+from pathlib import Path
 
 import docker
 
+from cluster.container_spec import split_reference
+from cluster.errors import PlaceError
 from cluster.places.docker import node_image
 from cluster.places.docker.compose import compose_cli
 from cluster.places.docker.compose.compose_cli import Document
 
 REPOSITORY = "fencepost/compose"
+#: What precedes an image's name in a Dockerfile, and the name. An argument's default may be used in a later `FROM`.
+_IMAGE_USE = re.compile(r"""(?im)(^\s*FROM\s+(?:--\S+\s+)*|[-,]from=|^\s*ARG\s+\w+=["']?)([^\s,"']+)""")
 
 
 def reference(service: Document) -> str:
     """Return the image that the service runs from."""
     if "build" not in service:
         return str(service["image"])
-    return f"{REPOSITORY}:{hashlib.sha256(json.dumps(service['build'], sort_keys=True).encode()).hexdigest()[:12]}"
+    build = json.dumps(_without_outputs(service["build"]), sort_keys=True)
+    return f"{REPOSITORY}:{hashlib.sha256(build.encode()).hexdigest()[:12]}"
+
+
+def share_builds(project: Document, default_name: str) -> None:
+    """Copy a service's `build` to the services that only name the image that it produces."""
+    for name, service in project["services"].items():
+        if "build" in service and "image" not in service:  # Compose 1 joins the names with an underscore
+            joined = f"{project['name']}-{name}" if "name" in project else f"{default_name}_{name}"
+            service["build"]["tags"] = [*service["build"].get("tags", ()), joined.lower()]
+    builders = _builders(project)
+    for service in project["services"].values():
+        if "build" not in service and (builder := builders.get(_full_name(service.get("image", "")))):
+            service["build"] = builder["build"]
 
 
 def ensure(client: docker.DockerClient, project: Document, say: Callable[[str], object]) -> None:
     """Pull missing images. Always build, so that changed source is never served from an old image."""
-    for image, name in {reference(service): name for name, service in project["services"].items()}.items():
-        service = project["services"][name]
-        if "build" not in service:
-            node_image.pull_if_missing(client, image, say)
-            continue
-        say(f"building the image of {name}")
-        build = {key: value for key, value in service["build"].items() if key not in ("tags", "cache_to")}
-        document = {"services": {"image": {"image": image, "build": build}}, "secrets": project.get("secrets", {})}
-        compose_cli.run(["-p", "fencepost", "-f", "-", "build"], document)
+    names = {reference(service): name for name, service in reversed(project["services"].items())}
+    private = {tag: reference(builder) for tag, builder in _builders(project).items()}
+    private |= {f"service:{name}": reference(service) for name, service in project["services"].items()}
+    builds, order = {}, graphlib.TopologicalSorter[str]()
+    with tempfile.TemporaryDirectory() as scratch:
+        for image, name in names.items():
+            order.add(image)
+            if (build := project["services"][name].get("build")) is not None:
+                others = {tag: built for tag, built in private.items() if built != image}
+                builds[image], bases = _redirected(build, others, Path(scratch, f"{name}.Dockerfile"))
+                order.add(image, *bases)
+        try:
+            images = list(order.static_order())
+        except graphlib.CycleError as cycle:
+            raise PlaceError(f"the builds of {', '.join(map(names.__getitem__, cycle.args[1]))} form a cycle") from None
+        for image in images:
+            if image not in builds:
+                node_image.pull_if_missing(client, image, say)
+                continue
+            say(f"building the image of {names[image]}")
+            service = {"image": image, "build": builds[image]}
+            document = {"services": {"image": service}, "secrets": project.get("secrets", {})}
+            compose_cli.run(["-p", "fencepost", "-f", "-", "build"], document)
+
+
+def _builders(project: Document) -> dict[str, Document]:
+    """Map each tag that the user's own build would set to the service that builds it."""
+    return {
+        _full_name(tag): service
+        for service in project["services"].values()
+        if "build" in service
+        for tag in filter(None, (service.get("image"), *service["build"].get("tags", ())))
+    }
+
+
+def _without_outputs(build: Document) -> Document:
+    return {key: value for key, value in build.items() if key not in ("tags", "cache_to")}
+
+
+def _full_name(image: str) -> str:
+    repository, tag = split_reference(image)
+    return f"{repository.removeprefix('docker.io/').removeprefix('library/')}:{tag or 'latest'}"
+
+
+def _redirected(build: Document, private: Mapping[str, str], draft: Path) -> tuple[Document, set[str]]:
+    """Return the build with `private` tags in place of the user's, and those tags. A changed Dockerfile is `draft`."""
+    used = set()
+
+    def redirect(name: str) -> str:
+        if (image := private.get(_full_name(name))) is not None:
+            used.add(image)
+        return image or name
+
+    def rewrite(dockerfile: str) -> str:
+        stages = {name.lower() for name in re.findall(r"(?im)^\s*FROM\s.*\sAS\s+(\S+)", dockerfile)}
+        stages |= set(build.get("additional_contexts", ()))
+        return _IMAGE_USE.sub(lambda use: use[0] if use[2].lower() in stages else use[1] + redirect(use[2]), dockerfile)
+
+    result = _without_outputs(build)
+    if "args" in build:
+        # Only a name with a tag or a namespace: a plain word may equal an image's name by chance.
+        result["args"] = {
+            name: redirect(value) if re.search("[:/]", str(value)) else value for name, value in build["args"].items()
+        }
+    for name, source in build.get("additional_contexts", {}).items():
+        if (image := redirect(named := source.removeprefix("docker-image://"))) != named:
+            result["additional_contexts"] = result["additional_contexts"] | {name: f"docker-image://{image}"}
+    file = Path(build["context"].replace("$$", "$"), build.get("dockerfile", "Dockerfile"))
+    if "dockerfile_inline" in build:
+        result["dockerfile_inline"] = rewrite(build["dockerfile_inline"])
+    elif file.is_file() and (text := rewrite(old := file.read_text("utf-8-sig", "surrogateescape"))) != old:
+        draft.write_text(text, "utf-8", "surrogateescape")
+        if (ignored := Path(f"{file}.dockerignore")).is_file():
+            shutil.copy(ignored, f"{draft}.dockerignore")
+        result["dockerfile"] = str(draft)
+    return result, used

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -10,7 +11,7 @@ from typing import Any
 from cluster import redaction
 from cluster.container_spec import Deployment, split_reference
 from cluster.errors import PlaceError
-from cluster.places.docker.compose import compose_cli, isolation
+from cluster.places.docker.compose import compose_cli, images, isolation
 from cluster.places.docker.compose.compose_cli import Document
 
 
@@ -28,7 +29,12 @@ def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
         for name, service in services.items()
         if not (profiles := service.pop("profiles", None)) or "name" in project or active.intersection(profiles)
     }
+    images.share_builds(project, _default_name(deployment))
     for service in services.values():
+        # Compose removes a service of an inactive profile, but not the optional dependencies on it.
+        for name, dependency in list(service.get("depends_on", {}).items()):
+            if name not in services and dependency.get("required") is False:
+                del service["depends_on"][name]
         service["volumes"] = [_long_mount(mount) for mount in service.get("volumes", ())]
         for name, value in service.get("environment", {}).items():
             if redaction.is_secret(name, str(value)):
@@ -39,6 +45,12 @@ def load(deployment: Deployment, nodes: Sequence[str] = ("n1",)) -> Document:
     if hazards := list(isolation.hazards(project)):
         raise PlaceError(f"the Compose project cannot be isolated from the host: {'; '.join(hazards)}")
     return project
+
+
+def _default_name(deployment: Deployment) -> str:
+    """Return the name that Compose 1 gives the project."""
+    folder = Path(deployment.files[0]).parent.name if deployment.files else ""
+    return os.environ.get("COMPOSE_PROJECT_NAME") or re.sub(r"[^-_a-z0-9]", "", folder.lower())
 
 
 def _with_override(files: Sequence[str]) -> Sequence[str]:
