@@ -36,6 +36,7 @@ from cluster.libraries.program_adapter import Program, prepare
 from cluster.places import ownership_markers
 from cluster.places.base import HostsClients, Place
 from cluster.places.processes.reaper import MARK_VARIABLE, Reaper
+from cluster.proxy_bypass import bypassing
 from cluster.systems.base import UNABLE, Address, NodeUnreachable, Outcome
 from cluster.systems.credentials import Access
 
@@ -201,6 +202,8 @@ class LibraryClients:
         inherited = {name: value for name, value in os.environ.items() if name not in ("PYTHONPATH", "PYTHONHOME")}
         if venvs.is_own(self._python) and (path := os.environ.get(venvs.PATH_VARIABLE)):
             inherited["PYTHONPATH"] = path
+        hosts = [address.host for server in self._servers.values() for address in server.nodes.values()]
+        inherited = bypassing(inherited, hosts)
         return {**inherited, **ownership_markers.environment(self._folder), MARK_VARIABLE: self._reaper.mark}
 
     def _watch(self, process: psutil.Process) -> None:

@@ -42,6 +42,7 @@ from cluster.places.processes import data_folder, faketime, vdso_clock
 from cluster.places.processes.control_files import ControlFiles
 from cluster.places.processes.node_log import NodeLog
 from cluster.places.processes.node_process import NodeProcess
+from cluster.proxy_bypass import bypassing
 from cluster.systems import version_selection
 from cluster.systems.base import Address, NodeView, System, other_ports
 from cluster.systems.server import missing
@@ -196,7 +197,8 @@ class LocalPlace(LinkDelegation):
 
     async def start_node(self, node: str) -> None:
         entry = self._node(node)
-        environment = {**os.environ, **ownership_markers.environment(self._folder)}
+        hosts = (self.address(peer).host for peer in self._nodes)
+        environment = bypassing(os.environ, hosts) | ownership_markers.environment(self._folder)
         await entry.process.start(lambda: self.system.launch(entry.view), environment)
 
     async def kill_node(self, node: str) -> None:

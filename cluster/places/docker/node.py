@@ -66,6 +66,7 @@ class DockerNode(ContainerNode):
             entrypoint=[program],
             command=arguments,
             environment=dict(launch.env),
+            use_config_proxy=False,  # peers would dial the proxy, which the run's network cannot reach
             network_mode=f"container:{self.network.container.id}",
             mounts=mounts,
             working_dir=str(HOME),
