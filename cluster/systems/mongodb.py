@@ -45,6 +45,7 @@ class MongoDB(Server):
     program = "mongod"
     conda_packages = ("mongodb",)
     default_version = "8.3"
+    oldest_version = "5.0"
     usual_port = 27017
     schemes = ("mongodb", "mongodb")
     hello = request(hello=1)

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 
 from cluster.systems.base import Launch, NodeView
 from cluster.systems.mariadb import MariaDB
 from cluster.systems.server import shell
+
+APPARMOR_PROFILES = Path("/etc/apparmor.d")
 
 #: `root` may connect from anywhere without a password; --skip-grant-tables would turn off networking. Without a host
 #: cache, probes that never log in cannot get the harness blocked.
@@ -31,6 +34,7 @@ class MySQL(MariaDB):
     packages = ()  # Debian has MariaDB instead
     conda_packages = ("mysql-server",)
     default_version = "9.6"
+    oldest_version = "8.0"
     #: The greeting ends with the name of the authentication plugin.
     welcome = b"_password"
     tells_version = r"\n(\d+\.[\d.]+)"
@@ -39,6 +43,11 @@ class MySQL(MariaDB):
         return shell(START, node.data, node.listen.host, node.listen.port, self.program)
 
     def installed(self) -> str | None:
-        """Return the path of `mysqld`, or None if it is missing or is only the link that MariaDB installs."""
+        """Return the path of `mysqld`, or None if it is missing, confined, or only the link that MariaDB installs."""
         found = super().installed()
-        return None if found is None or os.path.realpath(found).endswith("/mariadbd") else found
+        if found is None or os.path.realpath(found).endswith("/mariadbd"):
+            return None
+        # Ubuntu's AppArmor profile for its own build forbids a data directory in the store.
+        profile = os.path.realpath(found).strip("/").replace("/", ".")
+        confined = (APPARMOR_PROFILES / profile).is_file() and not (APPARMOR_PROFILES / "disable" / profile).exists()
+        return None if confined and self.wanted != found else found

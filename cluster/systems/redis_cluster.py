@@ -15,6 +15,7 @@ class RedisCluster(Redis):
     """A Redis Cluster in which n1 to n3 start as primaries. Further nodes become their replicas, round-robin."""
 
     name = "redis-cluster"
+    oldest_version = "7.0"
     node_counts = NodeCounts(6, 3)
     roles = ("primary", "replica")
     shards = (("n1", "n4"), ("n2", "n5"), ("n3", "n6"))

@@ -50,6 +50,8 @@ class Server:
     conda_packages: Sequence[str] = ()
     #: The version to install from conda-forge when the scenario names none and the server is not installed.
     default_version: str | None = None
+    #: The oldest version that `launch` can start, if that is known.
+    oldest_version: str | None = None
     #: The version that the scenario requests, and whether `cluster.systems.version_selection` has provided it.
     wanted: str | None = None
     provided = False

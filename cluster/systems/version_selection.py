@@ -56,6 +56,15 @@ def expected_form(place: str, version: str) -> str | None:
     return None if re.fullmatch(form.pattern, version) else form.description
 
 
+def oldest_if_too_old(system: object, version: str) -> str | None:
+    """Return the oldest version that the system supports, if every version that begins with `version` is older."""
+    oldest = system.oldest_version if isinstance(system, Server) else None
+    if oldest is None or not re.fullmatch(NUMBER, version):
+        return None
+    wanted, needed = ([*map(int, text.split("."))] for text in (version, oldest))
+    return oldest if wanted < needed[: len(wanted)] else None
+
+
 def take(system: object, say: Callable[[str], object]) -> None:
     """Select the server program that local nodes run, installing it if necessary. Raises PlaceError.
 
