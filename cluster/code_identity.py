@@ -28,7 +28,7 @@ class Subject:
 
     `sha256` is the hex digest of the artefact: a file, a directory's files, or an image ID. `code_sha256` covers the
     installed files of a Python distribution, so it is equal for a folder and the wheel built from it. `modified` means
-    that tracked files differed from `commit`.
+    that tracked files differed from `commit`. `repo_digests` are an image's names in registries, as NAME@sha256:SUM.
     """
 
     kind: Kind
@@ -38,6 +38,7 @@ class Subject:
     commit: str | None = None
     modified: bool = False
     code_sha256: str | None = None
+    repo_digests: tuple[str, ...] = ()
 
     @staticmethod
     def of_path(kind: Kind, path: Path, name: str | None = None, version: str | None = None) -> Subject:

@@ -62,7 +62,8 @@ def pull_if_missing(client: docker.DockerClient, reference: str, say: Callable[[
 def subject(reference: str, found: Image) -> Subject:
     """Identify an image by its ID, and by its commit if it has the standard label."""
     commit = found.labels.get("org.opencontainers.image.revision")
-    return Subject("image", *split_reference(reference), str(found.id).removeprefix("sha256:"), commit)
+    image_id, published = str(found.id).removeprefix("sha256:"), tuple(found.attrs.get("RepoDigests") or ())
+    return Subject("image", *split_reference(reference), image_id, commit, repo_digests=published)
 
 
 def subjects(client: docker.DockerClient, system: System) -> list[Subject]:
