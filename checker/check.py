@@ -14,7 +14,7 @@ from checker.claims import coverage, coverage_floor, fencing
 from checker.claims.catalog import CATALOG, EXCLUSION, of_family
 from checker.claims.claim import Case, Family
 from checker.explain.finding_messages import FindingBuilder
-from checker.faults.exemptions import STATE_LOSSES, Exemptions
+from checker.faults.exemptions import STATE_LOSSES, Exemptions, declaration
 from checker.history import Event, History, Operation, paused_collector, read
 from checker.lock import overlaps, precedence
 from checker.operations import LOST
@@ -78,7 +78,7 @@ def check(
         if settles(options) and "linearizable" in results:
             judged = results["linearizable"]
             results["linearizable"] = replace(judged, numbers={**judged.numbers, **settled.numbers()})
-        warnings = (*history.warnings, *_exempted_overlaps(results))
+        warnings = (*history.warnings, *_exempted_overlaps(results, promises))
         if options.plan is not None:
             warnings += (*run_warnings.skipped(history.events), *run_warnings.exceptions(history.operations))
             warnings += run_warnings.hangs(history.operations)
@@ -117,7 +117,7 @@ def precedence_graph(history: History | Iterable[Event], options: Options | None
     )
 
 
-def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
+def _exempted_overlaps(results: Mapping[str, ClaimResult], promises: Promises) -> Iterator[str]:
     """Yield a warning if two clients held a lock at once after a fault that the lock does not promise to survive."""
     for claim in EXCLUSION:
         exempted = results[claim].exempted if claim in results else {}
@@ -127,9 +127,10 @@ def _exempted_overlaps(results: Mapping[str, ClaimResult]) -> Iterator[str]:
                 if STATE_LOSSES.isdisjoint(exempted)
                 else "if it should, add that to the promise `survives`, and this becomes a violation"
             )
+            declared = " and ".join(dict.fromkeys(declaration(reason, promises) for reason in exempted))
             yield (
                 f"a client acquired a lock that another had not released ({count:,} time{'s' * (count > 1)}). The lock"
-                f" does not promise to survive the cause ({', '.join(exempted)}); {advice}"
+                f" does not promise to survive the cause ({', '.join(exempted)}): {declared}; {advice}"
             )
 
 

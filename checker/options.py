@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from checker.committed_log import Evidence
@@ -65,6 +65,8 @@ class Options:
     nodes: int | None = None
     #: Build the precedence graph only where a cheaper pass suspects a violation. The results are the same.
     prefilter: bool = False
+    #: By client number: when (ns) each request passed a recording proxy, and when its reply did.
+    round_trips: Mapping[int, Sequence[tuple[int, int]]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         if self.promises is not None and self.promises.tokens == "all-keys":

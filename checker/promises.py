@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from importlib import import_module
 from typing import Any, Literal, get_args
 
@@ -11,6 +11,7 @@ from checker.operations import Operation, is_shared
 
 Tokens = Literal["none", "per-key", "all-keys"]
 Lease = Literal["ends", "renewed", "session", "never"]
+Clock = Literal["monotonic", "wall"]
 Event = Literal["restart", "failover", "minority"]
 
 
@@ -23,6 +24,9 @@ PERMITS_MAX = 1_000
 
 #: The end of a run may have to wait for a whole session timeout.
 SESSION_S_MAX = 600
+
+#: Every wait for an expiry grows by this factor.
+EXPIRY_FACTOR_MAX = 10
 
 
 class PromiseError(ValueError):
@@ -41,6 +45,9 @@ class Promises:
     - `permits`: the number of clients that may hold a semaphore at once.
     - `shared`: it is a read-write lock.
     - `session_timeout_s`: after how many seconds of silence the server ends a session. None: not declared.
+    - `expiry_factor`: the server may end a lease or session this many times its length after it began. None: on time.
+    - `clock`: the clock on which the servers measure leases. A lock on the "wall" clock does not survive its jumps.
+    - `declared_by`: who set `survives`, such as "the system redis". It only explains exemptions.
     """
 
     tokens: Tokens = "none"
@@ -50,6 +57,9 @@ class Promises:
     permits: int = 1
     shared: bool = False
     session_timeout_s: float | None = None
+    expiry_factor: float | None = None
+    clock: Clock | None = None
+    declared_by: str | None = field(default=None, compare=False)
 
     def __post_init__(self) -> None:
         _one_of("tokens", self.tokens, get_args(Tokens))
@@ -68,6 +78,11 @@ class Promises:
             raise PromiseError(f"session_timeout_s is {timeout!r}; expected seconds, above 0 and up to {SESSION_S_MAX}")
         if timeout is not None and self.lease != "session":
             raise PromiseError(f"session_timeout_s needs lease 'session', but lease is {self.lease!r}")
+        factor = self.expiry_factor
+        if factor is not None and (type(factor) not in (int, float) or not 1 <= factor <= EXPIRY_FACTOR_MAX):
+            raise PromiseError(f"expiry_factor is {factor!r}; expected a number from 1 to {EXPIRY_FACTOR_MAX}")
+        if self.clock is not None:
+            _one_of("clock", self.clock, get_args(Clock))
         if self.shared and self.permits > 1:
             raise PromiseError("a lock is either a semaphore (permits) or a read-write lock (shared); found both")
 
@@ -79,7 +94,7 @@ class Promises:
     @classmethod
     def of(cls, said: Mapping[str, Any]) -> Promises:
         """Build promises from plain values, as in a file; missing ones get their defaults. Raises PromiseError."""
-        known = [field.name for field in fields(cls)]
+        known = [one.name for one in fields(cls)]
         if unknown := [name for name in said if name not in known]:
             raise PromiseError(f"unknown promise {', '.join(map(repr, unknown))}; expected one of {', '.join(known)}")
         survives = said.get("survives", ("restart",))
@@ -87,7 +102,7 @@ class Promises:
 
     def to_dict(self) -> dict[str, Any]:
         """Return the plain values that `of` accepts."""
-        plain = {field.name: value for field in fields(self) if (value := getattr(self, field.name)) is not None}
+        plain = {one.name: value for one in fields(self) if (value := getattr(self, one.name)) is not None}
         return {**plain, "survives": list(self.survives)}
 
 

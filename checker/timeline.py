@@ -19,7 +19,7 @@ from checker.verdict import Fault
 
 NANOSECONDS = 1_000_000_000
 
-#: The event that reports that the clients were short of CPU for the preceding `ms`.
+#: The event that reports that the clients, or the server `node`, were short of CPU for the preceding `ms`.
 BUSY = "busy"
 
 
@@ -63,6 +63,8 @@ class Timeline:
     nodes: int | None = None
     #: The position at which the final phase began.
     final: int | None = None
+    #: Like `busy`, for the servers: the intervals (ns) in which any of them was starved of CPU.
+    starved: tuple[tuple[int, int], ...] = ()
 
     @classmethod
     def of(cls, events: Iterable[Event]) -> Timeline:
@@ -72,6 +74,7 @@ class Timeline:
         ready: list[Ready] = []
         counters: dict[str, int] | None = None
         busy: list[tuple[int, int]] = []
+        starved: list[tuple[int, int]] = []
         clients = nodes = final = None
         details: dict[str, dict[str, Any]] = {}
         for event in events:
@@ -92,9 +95,10 @@ class Timeline:
                 )
             elif event.f == BUSY and (ms := _whole(value.get("ms")) or 0) > 0:
                 start = max(0, event.time - ms * 1_000_000)
-                while busy and busy[-1][1] >= start:
-                    start = min(start, busy.pop()[0])
-                busy.append((start, event.time))
+                stalls = starved if isinstance(value.get("node"), str) else busy
+                while stalls and stalls[-1][1] >= start:
+                    start = min(start, stalls.pop()[0])
+                stalls.append((start, event.time))
             elif event.f == "phase":
                 clients = max(0, _whole(value.get("clients")) or 0) or clients
                 nodes = _whole(value.get("nodes")) or nodes
@@ -117,6 +121,7 @@ class Timeline:
             details,
             nodes,
             final,
+            tuple(starved),
         )
 
     def client(self, process: int) -> int:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from checker.faults.traits import TRAITS
 from checker.history import History
 from checker.options import OptionsError
 from checker.timeline import Timeline
@@ -16,32 +17,9 @@ from checker.verdict import COVERAGE, ClaimResult, Finding, Verdict
 
 #: The coverage minimums that count faults, and the fault kinds that each counts.
 FAULT_KINDS: Mapping[str, tuple[str, ...]] = {
-    "partitions": ("partition",),
-    "kills": ("kill",),
-    "pauses": ("pause",),
-    "stops": ("stop", "crash-loop"),
-    "links": (
-        *("delay", "throttle", "stall", "reset", "flapping"),
-        *("large-packets", "loss", "duplicate", "reorder", "corrupt"),
-    ),
-    "clocks": ("clock",),
-    "starvations": ("starve",),
-    "disks": ("disk-stall", "disk-slow", "disk-full", "disk-error", "disk-lose-unsynced"),
-    "files": ("disk-flip", "disk-truncate", "disk-restore", "disk-wipe"),
-    "transfers": ("transfer",),
-    "members": ("membership",),
-    "clients": (
-        "client-pause",
-        "client-partition",
-        "client-kill",
-        "client-clock",
-        "client-disconnect",
-        "lose-reply",
-        "drop-request",
-        "drop-reply",
-        "hold-request",
-        "hold-reply",
-    ),
+    group: tuple(kind for kind, one in TRAITS.items() if one.group == group)
+    for group in dict.fromkeys(one.group for one in TRAITS.values())
+    if group is not None
 }
 
 #: What is counted in every history.

@@ -22,6 +22,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.traits import traits
 from checker.history import NEMESIS, History, Operation
 from checker.timeline import Timeline
 from checker.verdict import ClaimResult, Finding, Verdict
@@ -33,12 +34,6 @@ REFUSALS = ("held", "timeout")
 
 #: The most keys that a finding lists; a long run has thousands.
 KEYS_NAMED_MAX = 5
-
-#: Faults that may end a node's process, and with it the node's knowledge of its clients.
-ENDING = frozenset(
-    {"kill", "stop", "crash-loop", "membership", "starve", "disk-full", "disk-error", "disk-lose-unsynced", "disk-flip",
-     "disk-truncate", "disk-restore", "disk-wipe"}
-)  # fmt: skip
 
 #: Without a fault or a new leader, a node gives up on a client and has its grant released within this time.
 QUIET_NS = 3_000_000_000
@@ -113,7 +108,9 @@ def _disruptions(history: History, timeline: Timeline) -> list[_Disruption]:
     ]
     for fault in (*timeline.faults, *timeline.attempts):
         end = math.inf if fault.end is None else events[fault.end].time
-        disruptions.append(_Disruption(events[fault.start].time, end, fault.targets if fault.kind in ENDING else ()))
+        # A node loses its knowledge of its clients with its process.
+        down = fault.targets if traits(fault.kind).may_end_process else ()
+        disruptions.append(_Disruption(events[fault.start].time, end, down))
     for ready in timeline.ready:
         event = events[ready.index]
         if isinstance(alone := (event.value or {}).get("nodes"), list):

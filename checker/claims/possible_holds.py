@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from checker.faults.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.faults.exemptions import SETTLE_NS, Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import CLOCKS, FOREVER
 from checker.lock.grant_intervals import calls_by_grant, is_stray
 from checker.operations import CANCELLED, GAVE_UP, LOST, NANOSECONDS_PER_MS, Operation
@@ -64,7 +64,7 @@ def possible_spans(operations: Sequence[Operation], exemptions: Exemptions, late
             span = Span(one.invoke.time, FOREVER, one, kept=True)
         else:
             endless = promises.lease == "never" or (promises.lease == "session" and one.error == CANCELLED)
-            life = 0 if endless else lifetime_ns(promises, one.lease_ns)
+            life = 0 if endless else latest_expiry_ns(promises, one.lease_ns)
             turn = max(one.completion.time, min(latest, wait_end(one)) if life else 0)
             span = Span(one.invoke.time, exemptions.expires_by(one, turn, life + grace_ns), one)
         latest = max(latest, span.end)
@@ -99,7 +99,7 @@ def _granted(grant: Operation, own: Sequence[Operation], exemptions: Exemptions,
     if last.completion is None or (kept and promises.lease != "ends"):
         return Span(start, gone, grant, kept=gone == FOREVER)
     lease_ns = None if grant.lease_ns is None else max(one.lease_ns or 0 for one in (grant, *own))
-    life = lifetime_ns(promises, lease_ns) + grace_ns
+    life = latest_expiry_ns(promises, lease_ns) + grace_ns
     calls = [one for one in own if one.f == "renew" and one.outcome == "info"]
     end = max(exemptions.expires_by(one, last.completion.time, life) for one in (last, *calls))
     return Span(start, min(end, gone), grant, kept)

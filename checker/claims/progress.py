@@ -18,6 +18,7 @@ from itertools import combinations, islice, pairwise
 from typing import NamedTuple
 
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
+from checker.faults.traits import Topology, traits
 from checker.history import NEMESIS, History, Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import ClaimResult, Fault, Finding, Verdict
@@ -26,10 +27,6 @@ CLAIM = "progress"
 
 #: Errors that report the state of a lock, and so count as answers.
 ANSWERS = ("held", "not-held")
-
-DOWN = ("kill", "stop", "pause")
-CUT = "partition"
-CLIENT_PARTITION = "client-partition"
 
 MS = 1_000_000
 
@@ -124,7 +121,7 @@ def _nodes(history: History, timeline: Timeline) -> Sequence[str]:
     named = {operation.node for operation in history.operations if operation.node}
     named |= {leader.node for leader in timeline.leaders}
     for fault in timeline.faults:
-        if fault.kind in (*DOWN, CUT):
+        if traits(fault.kind).topology in (Topology.DOWN, Topology.CUT):
             named |= {*fault.targets, *(node for cut in fault.cuts for node in cut)}
     return sorted(named)
 
@@ -132,10 +129,11 @@ def _nodes(history: History, timeline: Timeline) -> Sequence[str]:
 def _span(start_ns: int, end_ns: int, nodes: Sequence[str], active: Sequence[Fault]) -> _Span | None:
     """Return the cluster's state under the active faults; None if one of them has an unknown effect."""
     # That includes client pauses: a paused client looks like one that gets no answer.
-    if any(fault.kind not in (*DOWN, CUT, CLIENT_PARTITION) for fault in active):
+    changes = [(traits(fault.kind).topology, fault) for fault in active]
+    if any(change is None for change, _ in changes):
         return None
-    out = {node for fault in active if fault.kind in (*DOWN, CLIENT_PARTITION) for node in fault.targets}
-    cut = frozenset(frozenset(link) for fault in active if fault.kind == CUT for link in fault.cuts)
+    out = {node for change, fault in changes if change is not Topology.CUT for node in fault.targets}
+    cut = frozenset(frozenset(link) for change, fault in changes if change is Topology.CUT for link in fault.cuts)
     return _Span(start_ns, end_ns, frozenset(nodes) - out, cut, len(nodes) // 2 + 1)
 
 

@@ -21,7 +21,7 @@ from itertools import groupby
 from checker.claims.holder_lookup import Holders
 from checker.claims.possible_holds import GRACE_NS, Span, possible_spans, refused, wait_end
 from checker.explain.finding_messages import FINDINGS_MAX, FindingBuilder
-from checker.faults.exemptions import SETTLE_NS, Exemptions, lifetime_ns
+from checker.faults.exemptions import SETTLE_NS, Exemptions, latest_expiry_ns
 from checker.faults.fault_scope import FOREVER, nanoseconds
 from checker.faults.faults_during_calls import FaultWindows
 from checker.history import History, Operation
@@ -46,7 +46,7 @@ _OF_PROCESS = ("no answer within ", "the process ended", "raised ")
 
 def patience_ns(promises: Promises, lease_ns: int) -> int:
     """Return how long (ns) a client must keep failing to acquire after healing before a key counts as stuck."""
-    life = 0 if promises.lease == "never" else lifetime_ns(promises, lease_ns)
+    life = 0 if promises.lease == "never" else latest_expiry_ns(promises, lease_ns)
     return SETTLE_NS + life + GRACE_NS + FREE_NS + NANOSECONDS
 
 

@@ -69,11 +69,6 @@ class Threat(NamedTuple):
     doubt: str | None = None
 
 
-def terms_of(promises: Promises, clock_error: float, timeline: Timeline, operations: Sequence[Operation]) -> LeaseTerms:
-    """Return the rules for how long a run's grants must last, given the lock's promises and the run's faults."""
-    return Exemptions(promises, clock_error, timeline, operations).terms
-
-
 def lifetime_ns(promises: Promises, lease_ns: int | None) -> int:
     """Return how long (ns) a grant may last once its client stops renewing its lease or session."""
     if promises.lease == "session":
@@ -82,6 +77,19 @@ def lifetime_ns(promises: Promises, lease_ns: int | None) -> int:
     if promises.lease == "renewed":
         return lease_ns or SESSION_NS
     return FOREVER if promises.lease == "never" or lease_ns is None else lease_ns
+
+
+def latest_expiry_ns(promises: Promises, lease_ns: int | None) -> int:
+    """Return `lifetime_ns`, extended for a server that ends leases late."""
+    life = lifetime_ns(promises, lease_ns)
+    return life if promises.expiry_factor is None else min(FOREVER, round(life * promises.expiry_factor))
+
+
+def declaration(reason: str, promises: Promises) -> str:
+    """Return the declaration that exempts an overlap for `reason`: "the system redis declares survives: []"."""
+    if reason in STATE_LOSSES:
+        return f"{promises.declared_by or 'the lock'} declares survives: [{', '.join(promises.survives)}]"
+    return f"the lock declares lease: {promises.lease}"
 
 
 def broken_assumption(timeline: Timeline, start: int, end: int) -> Fault | None:
@@ -246,7 +254,11 @@ class Exemptions:
             yield Threat(start + margin, end, "holder paused or cut off", sure)
         shortest = min(margin, DETECTION_NS) if assumed else margin
         unstarved = _silences(reached, shortest)
-        starved = [span for span in _silences(reached, shortest, self.timeline.busy) if span not in unstarved]
+        starved = [
+            span
+            for span in _silences(reached, shortest, (*self.timeline.busy, *self.timeline.starved))
+            if span not in unstarved
+        ]
         for doubt, spans, needed in (
             (SHORT_SESSION, unstarved if assumed else (), shortest),
             (OTHER_SERVER, _silences(felt, margin) if session or grant.node is None else (), margin),
@@ -277,10 +289,11 @@ class Exemptions:
         If the history shows the loss only long after the threat, the cause is uncertain, and the result has `doubt`
         set.
         """
-        life = lifetime_ns(self.promises, grant.lease_ns) if self._connected else grant.lease_ns or 0
+        leased = grant.lease_ns is not None and self.promises.lease == "ends"
+        life = latest_expiry_ns(self.promises, grant.lease_ns) if self._connected or leased else grant.lease_ns or 0
         bound = self.expires_by(grant, max(threat.end, _completed(grant)), life) + SETTLE_NS
         key = self._keys[grant.key]
-        lost = key.seen_lost(grant)
+        lost = key.seen_lost(grant, threat.start)
         if lost <= bound or lost == FOREVER:
             return threat
         alive = [] if self.promises.several else list(key.seen_alive(grant, bound, lost))
@@ -311,13 +324,22 @@ class _Key:
         own = self._uses.get(grant.index, ())
         return max((_completed(one) for one in own if one.f == "release" and one.outcome == "ok"), default=FOREVER)
 
-    def seen_lost(self, grant: Operation) -> int:
-        """Return the time (ns) at which another client was next granted the key, or the holder learned of its loss."""
+    def seen_lost(self, grant: Operation, since: int) -> int:
+        """Return the time (ns) at which another client was next granted the key, or the holder learned of its loss.
+
+        If the grant's reply was late, that client may have been answered first. It counts if it was answered after
+        `since`, when the fault began, and still held the key when the reply arrived.
+        """
         own = self._uses.get(grant.index, ())
         signs = [one for one in own if one.error == "not-held" or (one.f == LOST and one.outcome == "ok")]
         following = bisect_right(self._grants, grant.end, key=lambda one: one.end)
         signs += self._grants[following : following + 1]
+        meanwhile = self._grants[bisect_right(self._grants, since, key=_completed) : following]
+        signs += [one for one in meanwhile if one.process != grant.process and self._holds_at(one, grant.end)]
         return min(map(_completed, signs), default=FOREVER)
+
+    def _holds_at(self, grant: Operation, position: int) -> bool:
+        return not any(one.f == "release" and one.index < position for one in self._uses.get(grant.index, ()))
 
     def seen_alive(self, grant: Operation, start: int, end: int) -> Iterator[Operation]:
         """Yield the calls between two times (ns) that show the grant still in force.

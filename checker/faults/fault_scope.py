@@ -1,7 +1,6 @@
 """Estimates which clients and servers each fault of a run can have affected, when, and how severely.
 
-Whether that exempts a lock from a claim is decided in `checker.faults.exemptions`. A fault kind that is not listed
-here, such as a plugin's, is assumed to interrupt its targets and close their connections.
+Whether that exempts a lock from a claim is decided in `checker.faults.exemptions`.
 """
 
 from __future__ import annotations
@@ -12,29 +11,20 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from checker.faults import affected_clients
+from checker.faults.traits import Effect, kinds_with, traits
 from checker.operations import Operation
 from checker.timeline import NANOSECONDS, Timeline
 from checker.verdict import Fault
 
 FOREVER = 1 << 62
 
-#: Faults that end a server's process.
-RESTARTS = frozenset(
-    {"kill", "stop", "crash-loop", "restart", "membership", "disk-error", "disk-full", "disk-lose-unsynced",
-     "disk-restore", "disk-wipe", "disk-flip", "disk-truncate"}
-)  # fmt: skip
-#: Faults that lose one message and close its connection.
-DROPS = frozenset({"lose-reply", "drop-request", "drop-reply"})
-#: Faults that hold up a process or its messages without losing any.
-DELAYING_FAULTS = frozenset({"pause", "client-pause", "client-partition", "delay", "hold-request", "hold-reply"})
-CLOCKS = frozenset({"clock", "client-clock"})
-#: Faults that drop packets. TCP backs off exponentially, so a connection can stay silent for as long again afterwards.
-_PACKETS = frozenset({"partition", "flapping", "loss", "large-packets"})
-_KEEP_CONNECTIONS = DELAYING_FAULTS | CLOCKS | _PACKETS | {
-    "throttle", "stall", "duplicate", "reorder", "starve", "disk-stall", "disk-slow", "transfer"
-}  # fmt: skip
-#: Faults that name servers but affect only their client connections.
-_CLIENT_FACING = frozenset({"lose-reply", "client-partition"})
+RESTARTS = kinds_with(Effect.RESTARTS)
+DROPS = kinds_with(Effect.DROPS)
+DELAYING_FAULTS = kinds_with(Effect.DELAYS)
+CLOCKS = kinds_with(Effect.SHIFTS_CLOCK)
+_PACKETS = kinds_with(Effect.LOSES_PACKETS)
+#: Faults that hit one message and add no delay.
+_OF_ONE_MESSAGE = kinds_with(Effect.DROPS, Effect.REJECTS)
 
 #: A call or a renewal is assumed to need at most two round trips, or as many disk syncs.
 MESSAGES_PER_CALL = 4
@@ -86,7 +76,11 @@ class Impacts:
         self._clients = timeline.clients or affected_clients.count(operations)
         named = {name for fault in faults for name in _servers(fault)} | {one.node for one in timeline.leaders}
         self.servers = max(timeline.nodes or 1, len(named))
-        found = [one for one in map(self._impact, faults) if one.lag >= NEGLIGIBLE_NS or one.closes]
+        found = [
+            one
+            for one in map(self._impact, faults)
+            if one.lag >= NEGLIGIBLE_NS or one.closes or one.kind in _OF_ONE_MESSAGE
+        ]
         found = [one._replace(quorum=one.outage and self._reaches_quorum(one)) for one in found]
         minor = [one for one in found if one.outage and not one.quorum]
         joint = [part for one in minor for part in self._joint_losses(one, minor)]
@@ -116,9 +110,9 @@ class Impacts:
         nodes = _servers(fault)
         if fault.cuts and not any(name.startswith(affected_clients.CLIENT) for link in fault.cuts for name in link):
             nodes = self._isolated(fault.cuts, self.leaders(start, end)) or nodes
-        outage = touched is None and kind not in _CLIENT_FACING and kind not in CLOCKS
+        outage = touched is None and not traits(kind).client_facing and kind not in CLOCKS
         restarts = outage and (kind in RESTARTS or "memory" in detail)
-        closes = detail.get("closes", kind not in _KEEP_CONNECTIONS and detail.get("mode") != "silent")
+        closes = detail.get("closes", traits(kind).closes and detail.get("mode") != "silent")
         lag = _lag_ns(kind, detail)
         return Impact(kind, start, heals, end, touched, nodes, outage, False, lag, restarts or bool(closes), restarts)
 
@@ -165,7 +159,7 @@ def _servers(fault: Fault) -> frozenset[str]:
 
 
 def _lag_ns(kind: str, detail: Mapping[str, Any]) -> int:
-    if kind in DROPS:
+    if kind in _OF_ONE_MESSAGE:
         return 0
     if kind in ("delay", "disk-slow"):
         return min(FOREVER, MESSAGES_PER_CALL * _duration_ns(detail.get("delay", detail.get("slow_ms"))))

@@ -5,30 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from checker.faults.traits import traits
 from checker.operations import GAVE_UP
 from fencepost.report.call_pairing import Call, Ending
-
-#: A sentence pattern for each kind of fault. `{}` stands for its targets.
-_FAULTS = {
-    "partition": "{} cut off",
-    "flapping": "The link of {} is flapping",
-    "kill": "{} killed",
-    "stop": "{} stopped",
-    "pause": "{} paused",
-    "crash-loop": "{} crashing repeatedly",
-    "clock": "The clock of {} is skewed",
-    "client-pause": "{} paused",
-    "client-kill": "{} killed",
-    "client-clock": "The clock of {} is skewed",
-    "client-partition": "{} cut off",
-    "lose-reply": "A reply from {} is lost",
-    "client-disconnect": "{} disconnected",
-    "drop-request": "A request from {} is lost",
-    "drop-reply": "A reply to {} is lost",
-    "hold-request": "A request from {} is delayed",
-    "hold-reply": "A reply to {} is delayed",
-    "transfer": "Leadership is moved",
-}
 
 
 def describe_fault(kind: str, targets: str, shape: str = "") -> str:
@@ -36,7 +15,7 @@ def describe_fault(kind: str, targets: str, shape: str = "") -> str:
     several = "," in targets
     verb = "are" if several else "is"
     named = targets.replace(", ", " and ") if targets.count(",") == 1 else targets
-    pattern = _FAULTS.get(kind)
+    pattern = traits(kind).phrase
     if pattern is None or not targets:
         return f"{kind.replace('-', ' ').capitalize()}{f' of {named}' if targets else ''}."
     sentence = pattern.replace("{} ", f"{{}} {verb} ") if pattern.startswith("{} ") else pattern
