@@ -8,6 +8,7 @@ from collections.abc import Callable
 from cluster.wire.decoder_interface import Decoder, Message
 from cluster.wire.fallback_decoder import Opaque
 from cluster.wire.http import Http1, Http2
+from cluster.wire.mongodb import MongoDB
 from cluster.wire.resp import Resp
 from cluster.wire.sql import MySQL, PostgreSQL
 from cluster.wire.zookeeper import ZooKeeper
@@ -17,7 +18,8 @@ _CLIENT_FIRST: dict[bytes, Callable[[], Decoder]] = {
     rb"PRI \* HTTP/2": Http2,
     rb"(GET|PUT|POST|DELETE|PATCH|HEAD|OPTIONS) /\S* HTTP/1": Http1,
     rb"\x00\x00..(\x00\x03\x00|\x04\xd2\x16)": PostgreSQL,
-    rb"\x00\x00\x00[\x1c\x1d\x2c\x2d](\x00{4}|\Z)": ZooKeeper,
+    rb"\x00\x00\x00[\x1c-\x2d](\x00{4}|\Z)": ZooKeeper,  # with a password of up to 16 bytes
+    rb"...\x00.{4}\x00{4}[\xd4\xdd]\x07\x00\x00": MongoDB,
 }
 _SERVER_FIRST: dict[bytes, Callable[[], Decoder]] = {
     rb".\x00\x00\x00\x0a\d": MySQL,

@@ -15,11 +15,17 @@ _OPERATIONS = {
     3: "exists",
     4: "getData",
     5: "setData",
+    6: "getACL",
+    7: "setACL",
     9: "sync",
     11: "ping",
+    13: "check",
     14: "multi",
     18: "removeWatches",
+    22: "multiRead",
     100: "auth",
+    102: "sasl",
+    106: "addWatch",
     -11: "closeSession",
 }
 _RESULTS = {0: "ok", -101: "NoNode", -103: "BadVersion", -110: "NodeExists", -112: "SessionExpired"}

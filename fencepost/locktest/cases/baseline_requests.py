@@ -18,7 +18,7 @@ SLEEP_NS = 40_000_000
 #: How many requests with the same label are tested per call, and per polling call (at least one per server).
 REPEATS_MAX, POLLS_MAX = 8, 2
 #: Sent on a timer or when closing, so not reliably part of a call.
-INCIDENTAL = ("ping", "PING", "PONG", "quit")
+INCIDENTAL = ("ping", "PING", "PONG", "quit", "hello", "endSessions")
 #: What a client sends on each new connection. Only a thorough test injects faults there.
 HANDSHAKE = ("CLIENT", "HELLO", "negotiate")
 

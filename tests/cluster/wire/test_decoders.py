@@ -27,6 +27,20 @@ def zookeeper(layout, *fields):
     return struct.pack(">i", struct.calcsize(layout)) + struct.pack(layout, *fields)
 
 
+def mongodb(number, answers, opcode, body, flags=0):
+    return struct.pack("<iiiiI", 20 + len(body), number, answers, opcode, flags) + body
+
+
+def bson(**fields):
+    body = b"".join(
+        b"\x10%s\0%s" % (name.encode(), struct.pack("<i", value))
+        if isinstance(value, int)
+        else b"\x02%s\0%s%s\0" % (name.encode(), struct.pack("<i", len(value) + 1), value)
+        for name, value in fields.items()
+    )
+    return struct.pack("<i", len(body) + 5) + body + b"\0"
+
+
 def h2(kind, payload, stream=1):
     payload = hpack.Encoder().encode(payload) if isinstance(payload, dict) else payload
     return len(payload).to_bytes(3) + bytes([kind, 4 * (kind == 1)]) + stream.to_bytes(4) + payload
@@ -76,6 +90,18 @@ CONVERSATIONS = {
         ("<", zookeeper(">iiqi16s", 0, 4000, 1, 16, SECRET), ["ok"]),
         (">", zookeeper(">ii6s", -4, 100, SECRET) + zookeeper(">ii", 1, 2), ["auth", "delete"]),
         ("<", zookeeper(">iqi", -1, 0, 0) + zookeeper(">iqi", 1, 9, -101), ["watch event", "NoNode"]),
+    ],
+    "zookeeper with a short password": [
+        (">", zookeeper(">iqiqi1s?", 0, 0, 4000, 0, 1, b"\0", False), ["connect"]),
+        (">", zookeeper(">ii", 1, 12), ["getChildren"]),
+    ],
+    "mongodb": [
+        (">", mongodb(7, 0, 2004, b"admin.$cmd\0" + bytes(8) + bson(ismaster=1)), ["hello"]),
+        ("<", mongodb(1, 7, 1, bytes(16) + bson(ok=1)), ["ok"]),
+        (">", mongodb(8, 0, 2013, b"\0" + bson(findAndModify=SECRET)), ["findAndModify"]),
+        ("<", mongodb(2, 8, 2013, b"\0" + bson(ok=0, errmsg=SECRET, code=11000)), ["error 11000"]),
+        (">", mongodb(9, 0, 2013, b"\1\x0c\0\0\0updates\0\0" + bson(update=SECRET)), ["update"]),
+        ("<", mongodb(3, 9, 2013, b"\0" + bson(ok=1, code=5)), ["ok"]),
     ],
 }
 
