@@ -32,6 +32,15 @@ class RunFolder(msgspec.Struct, frozen=True):
         return self.path / "history.jsonl"
 
     @property
+    def record(self) -> Path:
+        return self.path / "run.json"
+
+    @property
+    def cases(self) -> Path:
+        """The directory with the run directories of a `fencepost test`."""
+        return self.path / "cases"
+
+    @property
     def results(self) -> Path:
         return self.path / "results.json"
 
@@ -78,7 +87,7 @@ class RunFolder(msgspec.Struct, frozen=True):
 
     def is_run(self) -> bool:
         """Return whether a run has written anything here."""
-        own = (self.log, self.scenario, self.versions, self.ledger, self.history)
+        own = (self.record, self.log, self.scenario, self.versions, self.ledger, self.history)
         return any(file.exists() for file in own)
 
     def recorded(self) -> dict[str, Any]:

@@ -10,7 +10,6 @@ from pathlib import Path
 
 from rich.console import Console
 
-import checker
 from checker.history import HistoryError
 from cluster.code_identity import Subject
 from fencepost.atomic_files import write_json, write_text
@@ -113,7 +112,6 @@ def _certify(run: RunFolder) -> None:
 
     For the other verdicts, `audit verify` relies on running the checker again.
     """
-    with contextlib.suppress(HistoryError, ScenarioError, UserError):
-        stored = StoredRun.of(run)
-        results = checker.check_file(run.history, stored.claims, stored.options)
-        certificates.write(run.history, run.path / checksums.PROOF, results, stored.options)
+    with contextlib.suppress(HistoryError, UserError):
+        stored = StoredRun(run)
+        certificates.write(run.history, run.path / checksums.PROOF, stored.judge(), stored.options)

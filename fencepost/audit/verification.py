@@ -13,7 +13,6 @@ from typing import Annotated, Any
 
 import msgspec
 
-import checker
 from checker import verifier
 from checker.certificates.write import seal
 from checker.history import HistoryError
@@ -171,8 +170,8 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
         if (test := lock_test.read(run.path)) is not None:
             status = _recheck_test(run, test, name, found)
             return Entry(run.scenario, name, status, results={"run": {"folder": str(run.path)}})
-        stored = StoredRun.of(run)
-        checked = checker.check(checker.read(run.history), stored.claims, stored.options)
+        stored = StoredRun(run)
+        scenario, checked = stored.scenario, stored.judge()
         for claim, verdict in _proved(run).items():
             found.certified += 1
             again = checked.claims[claim].verdict if claim in checked.claims else None
@@ -183,7 +182,7 @@ def _recheck(run: RunFolder, name: str, found: Verification) -> Entry:
     except (HistoryError, OSError, ScenarioError, UserError, ValueError, verifier.Rejected) as problem:
         found.problems.append(f"{run.path}: cannot be verified: {problem}")
         return Entry(run.scenario, name, Status.HARNESS)
-    outcome = Outcome(replace(stored.scenario, name=name), run, checked, interrupted=recorded.get("interrupted"))
+    outcome = Outcome(replace(scenario, name=name), run, checked, interrupted=recorded.get("interrupted"))
     return entry_of(run.scenario, outcome, 0.0)
 
 
@@ -197,9 +196,7 @@ def _recheck_test(run: RunFolder, test: LockTestResult, name: str, found: Verifi
         states |= {case.state, *case.guarantees.values()}
         if case.folder is None or case.state is State.ERROR:
             continue
-        folder = RunFolder(run.path / case.folder)
-        stored = StoredRun.of(folder)
-        checked = checker.check(checker.read(folder.history), stored.claims, stored.options)
+        checked = StoredRun(RunFolder(run.path / case.folder)).judge()
         for claim in sorted({*case.guarantees, *checked.violated}):
             stated = case.guarantees.get(claim, State.NOT_EXERCISED)
             verdict = checked.claims[claim].verdict if claim in checked.claims else None

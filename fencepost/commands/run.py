@@ -9,7 +9,6 @@ from typing import Annotated
 
 import typer
 
-from cluster.places.ownership_markers import Harness
 from fencepost import run_or_test
 from fencepost.commands.app import (
     EPILOG,
@@ -29,6 +28,7 @@ from fencepost.runs import runner
 from fencepost.runs.provenance import tested_code
 from fencepost.runs.results import tables
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.runs.results.violation_rate import Repetition
 from fencepost.scenario import adapters, release_artefacts
 from fencepost.store import index
@@ -203,5 +203,4 @@ def runs(
 
 def _state(folder: Path) -> str:
     """Return "running" if the run's harness process is alive, otherwise "killed"."""
-    harness = Harness.parse(str(RunFolder(folder).recorded().get("harness")))
-    return "running" if harness is not None and harness.alive() else "killed"
+    return "running" if StoredRun(RunFolder(folder)).state is RunState.RUNNING else "killed"

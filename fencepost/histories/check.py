@@ -11,6 +11,7 @@ import msgspec
 
 import checker
 from checker import minimal_counterexample
+from checker.check import COLUMN_CLAIMS
 from checker.explain import svg_drawing
 from checker.history import Event
 from fencepost.exits import UserError
@@ -90,11 +91,22 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
     Without `events_wanted` the events may be omitted, which is much faster. Raises HistoryError, OptionsError,
     UserError.
     """
+    if request.run is not None and not _suits_columns(request, events_wanted):
+        from fencepost.runs.results.record import Rules
+
+        history = checker.read(request.path)
+        results = request.run.judge(history, Rules(tuple(request.claims), request.options))
+        return replace(results, warnings=(*results.warnings, *request.warnings)), history.events
     results, events = _check(request, events_wanted)
     small = sum(results.operations.values()) <= minimal_counterexample.OPERATIONS_MAX_FOR_PARTS
     if "linearizable" in results.violated and request.reading.model is None and small:
         results = minimal_counterexample.with_parts(results, _history(request, events), request.options)
     return replace(results, warnings=(*results.warnings, *request.warnings)), events
+
+
+def _suits_columns(request: Request, events_wanted: bool) -> bool:
+    """Return whether the engine for long histories may decide the claims, none of which needs a run's other files."""
+    return not events_wanted and set(request.claims) <= set(COLUMN_CLAIMS)
 
 
 def _history(request: Request, events: Sequence[Event]) -> checker.History:
@@ -141,15 +153,18 @@ def about(request: Request) -> report.RunInfo:
 
     path = request.name or request.path
     facts = {"history": str(path), "clock error": f"{request.options.clock_error:.3g}"}
-    if request.scenario is not None:
-        facts = {"system": request.scenario.system, "seed": str(request.scenario.seed), **facts}
+    title = path.name
+    if request.run is not None:
+        about = request.run.record or request.run.scenario
+        title, facts = about.name, {"system": about.system, "seed": str(about.seed), **facts}
     return report.RunInfo(
-        title=request.scenario.name if request.scenario else path.name,
+        title=title,
         facts=facts,
         notices=[]
         if request.cut_short is None
         else [f"This report covers only what was recorded: {request.cut_short}."],
         minimums=request.options.coverage,
+        wire=() if request.run is None else request.run.wire,
         options=request.options,
         clock_error=request.options.clock_error,
     )

@@ -13,7 +13,7 @@ from checker.formats import Format, Layout, Names
 from fencepost.histories.check_recordings import RecordingCheck
 
 if TYPE_CHECKING:
-    from fencepost.scenario import Scenario
+    from fencepost.runs.results.stored_run import StoredRun
 
 
 class Reading(msgspec.Struct, frozen=True):
@@ -33,12 +33,12 @@ class Reading(msgspec.Struct, frozen=True):
 
 
 class Request(msgspec.Struct, frozen=True):
-    """What to check, and under which assumptions. `scenario` is set if a run directory was given."""
+    """What to check, and under which assumptions. `run` is set if a run directory was given."""
 
     path: Path
     claims: Sequence[str]
     options: checker.Options
-    scenario: Scenario | None = None
+    run: StoredRun | None = None
     reading: Reading = msgspec.field(default_factory=Reading)
     engine: checker.Engine = checker.Engine.AUTO
     #: Shown with the verdict.

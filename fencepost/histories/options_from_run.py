@@ -7,14 +7,9 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from cluster import systems
-from cluster.registry import UnknownNameError
-from fencepost.exits import UserError
 from fencepost.histories.check_options import Request
 from fencepost.run_folder import RunFolder
-from fencepost.runs.results import analysis, node_evidence
-from fencepost.runs.results.outcome import cut_short
-from fencepost.scenario import Scenario, ScenarioError, read
+from fencepost.runs.results.stored_run import StoredRun
 
 
 def with_run_options(request: Request, claims: Sequence[str] | None, *, own_error: bool, settle: bool) -> Request:
@@ -23,48 +18,21 @@ def with_run_options(request: Request, claims: Sequence[str] | None, *, own_erro
     `claims`, if given, replace the run's claims. With `own_error`, the request's clock error replaces the run's. If
     `settle` is False, the nodes' logs are not used to resolve operations of unknown outcome.
     """
-    folder = RunFolder(request.path)
-    scenario, why = _scenario_of(folder), cut_short(folder)
-    request = structs.replace(request, path=folder.history, cut_short=why)
-    if scenario is None:
+    run = StoredRun(RunFolder(request.path))
+    request = structs.replace(request, path=run.folder.history, cut_short=run.cut_short)
+    if not run.has_rules:
         return request
-    spans = request.options.tokens_span_keys or _spans_keys(scenario, folder)
+    options = run.options
     warnings: tuple[str, ...] = ()
-    if spans is None:
+    if request.options.tokens_span_keys:
+        options = replace(options, tokens_span_keys=True)
+    elif run.tokens_span_keys is None:
         warnings = (
-            f"it is unknown whether the tokens of {scenario.system} increase across keys, so fencing is checked per "
-            "key (use --tokens-span-keys if they do)",
+            f"it is unknown whether the tokens of {run.scenario.system} increase across keys, so fencing is checked "
+            "per key (use --tokens-span-keys if they do)",
         )
-    found = node_evidence.read(folder.path)
-    options = analysis.options(scenario, spans is True, found)
     if own_error:
         options = replace(options, clock_error=request.options.clock_error)
     if not settle:
         options = replace(options, settle=False)
-    wanted = claims or analysis.claims(scenario, found)
-    return structs.replace(request, claims=wanted, options=options, scenario=scenario, warnings=warnings)
-
-
-def _scenario_of(folder: RunFolder) -> Scenario | None:
-    """Return the run's scenario, which need not be runnable on this machine."""
-    for file in (folder.scenario, folder.repro):
-        if file.exists():
-            try:
-                return read(file)
-            except ScenarioError as problem:
-                raise UserError(
-                    f"the run's scenario cannot be read; check {folder.history} directly instead:\n{problem}"
-                ) from problem
-    return None
-
-
-def _spans_keys(scenario: Scenario, folder: RunFolder) -> bool | None:
-    """Return whether the system's tokens increase over all keys, or None if that is unknown."""
-    system = folder.recorded().get("system")
-    recorded = system.get("tokens_span_keys") if isinstance(system, dict) else None
-    if isinstance(recorded, bool):
-        return recorded
-    try:
-        return systems.create(scenario.system, scenario.mutant).tokens_span_keys
-    except UnknownNameError:
-        return None
+    return structs.replace(request, claims=claims or run.claims, options=options, run=run, warnings=warnings)

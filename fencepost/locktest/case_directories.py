@@ -12,7 +12,7 @@ from fencepost.atomic_files import write_json, write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.provenance.tested_code import Provenance
 from fencepost.runs.provenance.versions import versions
-from fencepost.runs.results import analysis, bug_report
+from fencepost.runs.results import analysis, bug_report, record
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.scenario import Scenario
@@ -28,7 +28,8 @@ def record_subject(base: Scenario, test: RunFolder, server: Service) -> None:
     write_json(test.versions, recorded | provenance.to_dict(version, server.place))
 
 
-def prepare_case(scenario: Scenario, title: str, folder: RunFolder, test: RunFolder) -> None:
+def prepare_case(scenario: Scenario, rules: record.Rules, title: str, folder: RunFolder, test: RunFolder) -> None:
+    record.write(folder, scenario, rules)
     write_text(folder.scenario, f"# {title}\n{scenarios.dump(scenario)}")
     shutil.copy(folder.scenario, folder.repro)
     shutil.copytree(test.code, folder.code, copy_function=_link)

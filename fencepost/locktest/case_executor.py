@@ -15,18 +15,18 @@ from dataclasses import dataclass, replace
 import checker
 from checker.history import Event
 from cluster.errors import PlaceError
-from cluster.wire import log
 from fencepost.atomic_files import write_json
 from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S, AdapterChecks, CheckResult
-from fencepost.locktest import case_directories, case_subprocess, proxy_false_alarms
+from fencepost.locktest import case_directories, case_subprocess
 from fencepost.locktest.cases.case_scenario import Case
 from fencepost.locktest.cases.requirements import Evidence
 from fencepost.locktest.lock_under_test import LockUnderTest
 from fencepost.run_folder import RunFolder
 from fencepost.runs import phases
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results import analysis
+from fencepost.runs.results import judging
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
 from fencepost.scenario import Scenario
@@ -76,30 +76,23 @@ class Executor:
     async def run(self, case: Case) -> Attempt:
         folder = self._new_folder(case.name)
         scenario = case.prefixed(f"c{next(self._numbers)}-").scenario
-        options = analysis.options(scenario, self._tokens_span_keys)
-        await asyncio.to_thread(case_directories.prepare_case, scenario, case.title, folder, self._folder)
+        rules = judging.rules_of(scenario, self._tokens_span_keys, self._subject.promises)
+        await asyncio.to_thread(case_directories.prepare_case, scenario, rules, case.title, folder, self._folder)
         began, interrupts = time.monotonic(), Interrupts()
         if case.own_server and case_subprocess.needs_namespaces(scenario):
             failure = await case_subprocess.run(scenario, folder)
         else:
             placed = scenario if case.own_server else self._shared(scenario, folder)
-            failure = await self._record(placed, folder, options, interrupts)
+            failure = await self._record(placed, folder, interrupts)
         history = checker.read(folder.history) if folder.history.exists() else None
-        results = None
-        if history is not None:
-            results = checker.check(history, scenario.checks, options)
-            if results.violated:
-                results = proxy_false_alarms.discounted(results, log.read(folder.wire), scenario.workload.clients)
-            results = replace(results, warnings=(*results.warnings, *analysis.overload_warning(history.events)))
+        results = None if history is None else StoredRun(folder).judge(history)
         outcome = Outcome(scenario, folder, results, failure, enough=interrupts.enough)
         await asyncio.to_thread(write_json, folder.results, outcome.to_dict())
         seconds = time.monotonic() - began
         logger.info("case %s: %s after %.1f s", folder.path.name, failure or outcome.status, seconds)
         return Attempt(case, outcome, history, seconds)
 
-    async def _record(
-        self, scenario: Scenario, folder: RunFolder, options: checker.Options, interrupts: Interrupts
-    ) -> str | None:
+    async def _record(self, scenario: Scenario, folder: RunFolder, interrupts: Interrupts) -> str | None:
         """Run a case and record its history. Return the description of a harness failure, or None.
 
         A violation during the scripted steps skips the final phase.
@@ -108,7 +101,7 @@ class Executor:
         def observe(event: Event) -> None:
             starting.close()
             steps_over = event.f == "phase" and (event.value or {}).get("name") == "recovery"
-            if steps_over and checker.check(checker.read(folder.history), scenario.checks, options).violated:
+            if steps_over and StoredRun(folder).judge().violated:
                 interrupts.stop_early("the steps showed a violation")
 
         with contextlib.ExitStack() as starting:
@@ -136,7 +129,7 @@ class Executor:
     def _new_folder(self, name: str) -> RunFolder:
         name = folder_name(name)
         self._names[name] += 1
-        path = self._folder.path / "cases" / (name if self._names[name] == 1 else f"{name}.{self._names[name]}")
+        path = self._folder.cases / (name if self._names[name] == 1 else f"{name}.{self._names[name]}")
         path.mkdir(parents=True)
         return RunFolder(path)
 

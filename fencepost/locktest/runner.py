@@ -29,6 +29,7 @@ from fencepost.locktest.scheduler import Findings, Scheduler
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, userns_fork
 from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable
+from fencepost.runs.results import record
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
@@ -72,6 +73,7 @@ def _run(
     with layout.logging_to(folder.log), terminable():
         end_with_caller()
         try:
+            record.write(folder, scenario)
             write_text(folder.scenario, dump(scenario))
             event_loop.run(test.run(console))
             done, outcome = test.write(scenario)

@@ -19,7 +19,6 @@ from rich.text import Text
 import checker
 from checker.history import Event, HistoryError
 from checker.live.safety_monitor import Alarm, Monitor
-from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
 from cluster import places, registry, systems, venvs
 from cluster.errors import PlaceError
 from cluster.quantities import parse_duration_ns
@@ -35,8 +34,9 @@ from fencepost.runs.interrupts import Interrupts, end_with_caller, terminable, w
 from fencepost.runs.live_check import InProcessMonitor, SubprocessMonitor
 from fencepost.runs.provenance.tested_code import Provenance, differences
 from fencepost.runs.provenance.versions import versions
-from fencepost.runs.results import analysis, bug_report, node_evidence, tables
+from fencepost.runs.results import analysis, bug_report, judging, node_evidence, record, tables
 from fencepost.runs.results.outcome import Outcome
+from fencepost.runs.results.stored_run import StoredRun
 from fencepost.scenario import Scenario, adapters, container_fields, hosts_file, shipped
 from fencepost.store import layout
 from nemesis.spec import FaultSpec
@@ -161,16 +161,11 @@ def _run(scenario: Scenario, folder: RunFolder, console: Console, stop_at_first:
         progress.enter("checking")
         try:
             history = checker.read(folder.history)
-            found = node_evidence.read(folder.path)
-            options = analysis.options(scenario, end.tokens_span_keys, found)
-            results = checker.check(history, analysis.claims(scenario, found), options)
-            if sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
-                results = with_parts(results, history, options)
+            results = StoredRun(folder).judge(history)
             warnings = (
                 *analysis.version_warning(scenario, end.version),
                 *differences(scenario, folder),
                 *end.breaches,
-                *analysis.overload_warning(history.events),
             )
             results = replace(results, warnings=(*results.warnings, *warnings))
         except (HistoryError, checker.OptionsError, UserError) as problem:
@@ -218,6 +213,7 @@ def _store_scenario(scenario: Scenario, folder: RunFolder) -> None:
         with contextlib.suppress(OSError):  # it may have been deleted since it was read
             theirs = scenario.path.read_bytes()
     try:
+        record.write(folder, scenario)
         if theirs is not None:
             folder.scenario.write_bytes(theirs)
         if theirs is None or not _matches(folder.scenario, scenario):
@@ -280,7 +276,6 @@ class _End:
     interrupted: str | None
     hurried: bool
     resolved: tuple[FaultSpec, ...]
-    tokens_span_keys: bool
     enough: str | None
     version: str | None
     #: Violations of the system interface by the system's module.
@@ -304,7 +299,7 @@ def _watcher(
 def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_first: bool) -> _End:
     interrupts = Interrupts()
     watcher: InProcessMonitor | SubprocessMonitor | None = None
-    failure, resolved, spans, version = None, scenario.nemesis, False, None
+    failure, resolved, version = None, scenario.nemesis, None
     run: phases.Run | None = None
 
     def observe(event: Event) -> None:
@@ -318,6 +313,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         run = phases.Run(scenario, folder, interrupts, observe, progress.enter)
         with stalls:
             spans, served_by = run.service.system.tokens_span_keys, run.service.version()
+        record.write(folder, scenario, judging.rules_of(scenario, spans, adapters.promises(scenario)))
         version = run.service.clients.version(served_by)
         if stop_at_first:
             watcher = _watcher(scenario, folder, spans, interrupts)
@@ -363,7 +359,7 @@ def _drive(scenario: Scenario, folder: RunFolder, progress: Progress, stop_at_fi
         logger.error("the harness failed: %s", failure)
     for breach in breaches:
         logger.warning("%s", breach)
-    return _End(failure, interrupts.first, interrupts.hurried, resolved, spans, interrupts.enough, version, breaches)
+    return _End(failure, interrupts.first, interrupts.hurried, resolved, interrupts.enough, version, breaches)
 
 
 def _system(scenario: Scenario, version: str, tokens_span_keys: bool) -> dict[str, Any]:

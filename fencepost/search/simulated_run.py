@@ -19,8 +19,9 @@ from cluster.places.sim import SimPlace
 from fencepost.run_folder import RunFolder
 from fencepost.runs import event_loop, phases, time_budgets
 from fencepost.runs.interrupts import Interrupts
-from fencepost.runs.results import analysis, node_evidence
-from fencepost.scenario import Scenario
+from fencepost.runs.results import judging, node_evidence
+from fencepost.runs.results.record import Rules
+from fencepost.scenario import Scenario, adapters
 from fencepost.search.history_coverage import call_edges
 from nemesis.spec import FaultSpec
 
@@ -78,8 +79,9 @@ def _simulate(scenario: Scenario, note_edges: bool) -> SimulatedRun:
         except Exception as problem:
             return SimulatedRun(scenario, events, None, run.resolved, f"{type(problem).__name__}: {problem}")
         found = node_evidence.from_place(place, run.origin_ns)
-    options = analysis.options(scenario, run.service.system.tokens_span_keys, found)
-    results = checker.check(events, analysis.claims(scenario, found), replace(options, prefilter=True))
+    rules = judging.rules_of(scenario, run.service.system.tokens_span_keys, adapters.promises(scenario))
+    rules = Rules(rules.claims, replace(rules.options, prefilter=True))
+    results = judging.judge(events, judging.with_evidence(rules, found), parts=False)
     if not (note_edges and isinstance(place, SimPlace)):
         return SimulatedRun(scenario, events, results, run.resolved)
     edges = place.edges().union(call_edges(events, scenario))

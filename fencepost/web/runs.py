@@ -7,8 +7,8 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from cluster.places.ownership_markers import Harness
 from fencepost.run_folder import RunFolder
+from fencepost.runs.results.stored_run import RunState, StoredRun
 from fencepost.store import index
 from fencepost.store.index import Run
 
@@ -37,13 +37,8 @@ class Runs:
 
     def in_progress(self) -> list[Run]:
         """Return the runs that are in progress."""
-        found = []
-        for run in self.all():
-            if run.exit_code is None:
-                harness = Harness.parse(str(RunFolder(self._store / run.folder).recorded().get("harness")))
-                if harness is not None and harness.alive():
-                    found.append(run)
-        return found
+        unfinished = (run for run in self.all() if run.exit_code is None)
+        return [run for run in unfinished if StoredRun(RunFolder(self._store / run.folder)).state is RunState.RUNNING]
 
     def _list(self) -> None:
         try:

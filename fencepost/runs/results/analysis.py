@@ -1,4 +1,4 @@
-"""Turns a scenario and its outcome into checker options, warnings and the HTML report."""
+"""Turns a scenario and its outcome into warnings and the HTML report."""
 
 from __future__ import annotations
 
@@ -6,18 +6,13 @@ import logging
 from collections.abc import Sequence
 from pathlib import Path
 
-import checker
 from checker.history import Event
-from checker.timeline import NANOSECONDS, Timeline
-from cluster.wire import log as wire_log
 from fencepost import command_hints, report
 from fencepost.atomic_files import write_text
 from fencepost.run_folder import RunFolder
 from fencepost.runs.results.outcome import Outcome
-from fencepost.scenario import Scenario, adapters
-
-#: The claim that needs evidence from inside the nodes.
-AGREEMENT = "agreement"
+from fencepost.runs.results.stored_run import StoredRun
+from fencepost.scenario import Scenario
 
 logger = logging.getLogger(__name__)
 
@@ -39,41 +34,6 @@ def replay_command(scenario: Scenario, folder: RunFolder) -> str:
     return command_hints.command(arguments)
 
 
-def options(scenario: Scenario, tokens_span_keys: bool, evidence: checker.Evidence | None = None) -> checker.Options:
-    """Build the checker's options from the scenario's assumptions and limits and the nodes' evidence."""
-    return checker.Options(
-        clock_error=scenario.clock_error,
-        tokens_span_keys=tokens_span_keys,
-        coverage=scenario.coverage,
-        late_s_max=None if scenario.late_ns is None else scenario.late_ns / 1e9,
-        leader_changes_max=scenario.leader_changes_max,
-        progress_s_max=scenario.progress_ns / 1e9,
-        overtaking_s_min=scenario.overtaking_ns / 1e9,
-        evidence=evidence,
-        settle=scenario.settle,
-        promises=adapters.promises(scenario),
-        nodes=scenario.nodes,
-        outlive=scenario.workload.overrun > 0,
-        plan=checker.Plan(
-            clients=scenario.workload.clients,
-            scripted=scenario.workload.steps is not None,
-            faults=tuple(dict.fromkeys(spec.fault for spec in scenario.nemesis)),
-        ),
-    )
-
-
-def claims(scenario: Scenario, evidence: checker.Evidence | None) -> tuple[str, ...]:
-    """Return the claims to check: the scenario's, plus `agreement` if the nodes provided evidence."""
-    return tuple(dict.fromkeys([*scenario.checks, *([] if evidence is None else [AGREEMENT])]))
-
-
-def overload_warning(events: Sequence[Event]) -> tuple[str, ...]:
-    """Return a warning if the machine was overloaded, because failures during that time are not judged."""
-    seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
-    message = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
-    return (message,) if seconds else ()
-
-
 def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
     """Return a warning if the tested `version` differs from the one that the scenario was written for."""
     if version is None or scenario.version in (None, version):
@@ -84,7 +44,9 @@ def version_warning(scenario: Scenario, version: str | None) -> tuple[str, ...]:
 def run_info(outcome: Outcome) -> report.RunInfo:
     """Collect the run's metadata and notices for the report."""
     scenario = outcome.scenario
-    promises = adapters.promises(scenario)
+    stored = StoredRun(outcome.folder)
+    options = stored.planned_rules.options if stored.has_rules else None
+    promises = None if options is None else options.promises
     leased = promises is None or promises.lease != "never"
     subject = outcome.folder.subject()
     facts = {
@@ -119,8 +81,8 @@ def run_info(outcome: Outcome) -> report.RunInfo:
         notices=notices,
         expectation=_expectation(outcome),
         minimums=scenario.coverage,
-        wire=wire_log.read(outcome.folder.wire),
-        options=options(scenario, tokens_span_keys=False),
+        wire=stored.wire,
+        options=options,
         clock_error=scenario.clock_error,
     )
 

@@ -2,23 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
-import json
-import os
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
 
-from checker.history import NEMESIS
 from checker.verdict import Results, Verdict
-from cluster.places.ownership_markers import Harness
-from fencepost.atomic_files import document
 from fencepost.exits import Exit
 from fencepost.run_folder import RunFolder
 from fencepost.scenario import Scenario
-
-#: How much of a history's end to search for the last phase marker. Only pending calls complete after it.
-TAIL_BYTES = 1_000_000
 
 
 class Status(StrEnum):
@@ -119,43 +110,6 @@ class Outcome:
                 "failure": self.failure,
             },
         }
-
-
-def cut_short(folder: RunFolder) -> str | None:
-    """Return why a stored run is incomplete, or None if it completed or the directory is not a run."""
-    results = document(folder.results)
-    run = results.get("run")
-    if not results.get("claims") and _complete(folder):
-        return None  # only the check was missing
-    if not isinstance(run, dict):
-        harness = Harness.parse(str(folder.recorded().get("harness")))
-        if harness is None or (folder.path / "finding.json").exists():
-            return None
-        return (
-            "the run is still in progress" if harness.alive() else "the run was killed, or could not write its results"
-        )
-    if isinstance(run.get("failure"), str):
-        return f"the harness failed: {run['failure']}"
-    if isinstance(run.get("interrupted"), str):
-        return f"{run['interrupted']} ended the run early"
-    return None
-
-
-def _complete(folder: RunFolder) -> bool:
-    """Return whether the history ends with the `end` phase of an uninterrupted run."""
-    try:
-        with folder.history.open("rb") as file:
-            file.seek(max(0, file.seek(0, os.SEEK_END) - TAIL_BYTES))
-            lines = file.read().splitlines()
-    except OSError:
-        return False
-    for line in reversed(lines):
-        with contextlib.suppress(ValueError, AttributeError):
-            event = json.loads(line)
-            if event.get("process") == NEMESIS and event.get("f") == "phase":
-                value = event.get("value") or {}
-                return value.get("name") == "end" and "interrupted" not in value
-    return False
 
 
 NOTHING_CHECKED: dict[str, Any] = {

@@ -1,0 +1,73 @@
+"""Judges a run's history. Runs, test cases, simulations, `check`, findings and audits all come through here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+import checker
+from checker.history import Event
+from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
+from checker.timeline import NANOSECONDS, Timeline
+from cluster.wire import log
+from fencepost.locktest import proxy_false_alarms
+from fencepost.runs.results.record import Rules
+from fencepost.scenario import Scenario
+
+#: The claim that needs evidence from inside the nodes.
+AGREEMENT = "agreement"
+
+
+def rules_of(scenario: Scenario, tokens_span_keys: bool, promises: checker.Promises | None) -> Rules:
+    """Return the claims and options for a run of the scenario against a lock with these promises."""
+    options = checker.Options(
+        clock_error=scenario.clock_error,
+        tokens_span_keys=tokens_span_keys,
+        coverage=scenario.coverage,
+        late_s_max=None if scenario.late_ns is None else scenario.late_ns / 1e9,
+        leader_changes_max=scenario.leader_changes_max,
+        progress_s_max=scenario.progress_ns / 1e9,
+        overtaking_s_min=scenario.overtaking_ns / 1e9,
+        settle=scenario.settle,
+        promises=promises,
+        nodes=scenario.nodes,
+        outlive=scenario.workload.overrun > 0,
+        plan=checker.Plan(
+            clients=scenario.workload.clients,
+            scripted=scenario.workload.steps is not None,
+            faults=tuple(dict.fromkeys(spec.fault for spec in scenario.nemesis)),
+        ),
+    )
+    return Rules(tuple(scenario.checks), options)
+
+
+def with_evidence(rules: Rules, evidence: checker.Evidence | None) -> Rules:
+    """Return the rules with the nodes' evidence, if there is any, and the claim `agreement` that it allows."""
+    if evidence is None:
+        return rules
+    return Rules(tuple(dict.fromkeys([*rules.claims, AGREEMENT])), replace(rules.options, evidence=evidence))
+
+
+def judge(
+    history: checker.History | Iterable[Event], rules: Rules, wire: Sequence[log.Record] = (), *, parts: bool = True
+) -> checker.Results:
+    """Check a history by a run's rules. Raises HistoryError, OptionsError.
+
+    With `parts`, a violation of `linearizable` also gets its smallest invalid sub-history, which changes no verdict.
+    """
+    if not isinstance(history, checker.History):
+        history = checker.History.of(history)
+    options = rules.options
+    results = checker.check(history, rules.claims, options)
+    if results.violated and wire and options.plan is not None and options.plan.clients:
+        results = proxy_false_alarms.discounted(results, wire, options.plan.clients)
+    if parts and sum(results.operations.values()) <= OPERATIONS_MAX_FOR_PARTS:
+        results = with_parts(results, history, options)
+    return replace(results, warnings=(*results.warnings, *_overload_warning(history.events)))
+
+
+def _overload_warning(events: Sequence[Event]) -> tuple[str, ...]:
+    """Return a warning if the machine was overloaded, because failures during that time are not judged."""
+    seconds = sum(end - start for start, end in Timeline.of(events).busy) / NANOSECONDS
+    message = f"the machine was too busy for {seconds:.1f} s: failures that this could have caused are exempted"
+    return (message,) if seconds else ()
