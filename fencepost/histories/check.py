@@ -91,7 +91,7 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
     Without `events_wanted` the events may be omitted, which is much faster. Raises HistoryError, OptionsError,
     UserError.
     """
-    if request.run is not None and not _suits_columns(request, events_wanted):
+    if request.run is not None and not _needs_other_engine(request, events_wanted):
         from fencepost.runs.results.record import Rules
 
         history = checker.read(request.path)
@@ -104,9 +104,10 @@ def check(request: Request, events_wanted: bool = True) -> tuple[checker.Results
     return replace(results, warnings=(*results.warnings, *request.warnings)), events
 
 
-def _suits_columns(request: Request, events_wanted: bool) -> bool:
-    """Return whether the engine for long histories may decide the claims, none of which needs a run's other files."""
-    return not events_wanted and set(request.claims) <= set(COLUMN_CLAIMS)
+def _needs_other_engine(request: Request, events_wanted: bool) -> bool:
+    """Return whether to search against a model, or to let the engine for long histories decide the claims."""
+    columns = not events_wanted and set(request.claims) <= set(COLUMN_CLAIMS)
+    return columns or external_formats.is_foreign(request.path, request.reading)
 
 
 def _history(request: Request, events: Sequence[Event]) -> checker.History:

@@ -10,7 +10,7 @@ from checker.history import Event
 from checker.minimal_counterexample import OPERATIONS_MAX_FOR_PARTS, with_parts
 from checker.timeline import NANOSECONDS, Timeline
 from cluster.wire import log
-from fencepost.locktest import proxy_false_alarms
+from fencepost.runs.results import proxy_false_alarms
 from fencepost.runs.results.record import Rules
 from fencepost.scenario import Scenario
 

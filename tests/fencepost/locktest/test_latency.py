@@ -5,7 +5,7 @@ import pytest
 import checker
 from checker import Options, Promises
 from cluster.wire.log import Record
-from fencepost.locktest import proxy_false_alarms
+from fencepost.runs.results import proxy_false_alarms
 from tests.checker import script
 
 MS = 10**6
