@@ -2,7 +2,25 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class LeaderProbe:
+    """Asks a node whether it leads: it does if the probe succeeds and its output contains `match`.
+
+    In `command` and `match`, `{node}` stands for the node's name.
+    """
+
+    #: The path of a GET request, which succeeds with a 2xx status.
+    http: str | None = None
+    #: The port of that request; None: the client port.
+    port: int | None = None
+    #: A command to run in the node's container instead, which succeeds with exit code 0.
+    command: tuple[str, ...] = ()
+    #: A regular expression.
+    match: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -11,7 +29,7 @@ class Deployment:
 
     #: Absolute paths of Compose files, later ones overriding earlier ones.
     files: tuple[str, ...] = ()
-    #: The services that become n1, n2, ..., each as NAME or NAME:PORT.
+    #: The services that are the cluster's nodes, each as NAME or NAME:PORT.
     services: tuple[str, ...] = ()
     image: str | None = None
     #: The command for an image. `{node}` stands for the node's host name, and Compose expands `$VARIABLE`.
@@ -21,6 +39,12 @@ class Deployment:
     port: int | None = None
     #: An image reference that replaces every image of the same repository, such as the subject of an audit.
     substitute: str | None = None
+    leader: LeaderProbe | None = None
+
+    def node_names(self) -> tuple[str, ...] | None:
+        """Return the services' names; None if the nodes must be numbered, because a name could be mistaken."""
+        names = tuple(entry.partition(":")[0] for entry in self.services)
+        return None if any(re.fullmatch(r"(?i)(n|client-)\d+|\.+", name) for name in names) else names
 
 
 def split_reference(reference: str) -> tuple[str, str | None]:

@@ -19,7 +19,18 @@ from types import MappingProxyType
 from cluster.places.base import Capability
 from nemesis import kinds
 from nemesis.kinds import KINDS, RANDOM, TargetType, Value
-from nemesis.spec import CLIENT_TARGETS, FOR_NS_MIN, SHAPES, TARGETS, FaultSpec, first_start_ns, fits, validate
+from nemesis.spec import (
+    CLIENT_TARGETS,
+    FOR_NS_MIN,
+    SHAPES,
+    TARGETS,
+    FaultSpec,
+    first_start_ns,
+    fits,
+    needed_by,
+    validate,
+    with_default_clock,
+)
 
 MS = 1_000_000
 
@@ -44,8 +55,9 @@ def expand(
     time_limit_ns: int,
     capabilities: Collection[Capability] = tuple(Capability),
     clients: int | None = None,
+    has_leader: bool = True,
 ) -> tuple[FaultSpec, ...]:
-    """Return the specs with each `random` expanded, deterministically for a given seed."""
+    """Return the specs with each `random` expanded, deterministically for a given seed, and their clocks chosen."""
     seen: Counter[FaultSpec] = Counter()
     expanded: list[FaultSpec] = []
     for spec in specs:
@@ -61,12 +73,15 @@ def expand(
         for start_ns in _starts(spec, time_limit_ns):
             drawn = _draw(on, spec, start_ns, intensity, draws)
             attempts = 0
-            while validate(drawn, nodes, time_limit_ns, capabilities, clients) and attempts < ATTEMPTS_MAX:
+            while (
+                validate(drawn, nodes, time_limit_ns, capabilities, clients, has_leader=has_leader)
+                and attempts < ATTEMPTS_MAX
+            ):
                 drawn = _draw(on, spec, start_ns, intensity, draws)
                 attempts += 1
             if attempts < ATTEMPTS_MAX:
                 expanded.append(drawn)
-    return tuple(expanded)
+    return tuple(with_default_clock(spec, capabilities) for spec in expanded)
 
 
 def _kinds_on(
@@ -74,7 +89,7 @@ def _kinds_on(
 ) -> list[str]:
     named = dict(spec.options).get("kinds")
     pool = [str(name) for name in named] if isinstance(named, tuple) else [k for k in KINDS if k not in ONLY_WHEN_NAMED]
-    usable = [kind for kind in pool if KINDS[kind].needs is None or KINDS[kind].needs in capabilities]
+    usable = [kind for kind in pool if needed_by(kind, capabilities) in (None, *capabilities)]
     drawn = [kind for kind in usable if draws.random() < 0.5]
     fitting = [kind for kind in usable if fits(kind, nodes)]
     return drawn if any(kind in fitting for kind in drawn) else draws.sample(fitting, min(1, len(fitting)))

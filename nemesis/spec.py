@@ -45,6 +45,8 @@ TARGETS: Mapping[str, int] = MappingProxyType(
     {"one": 1, "minority": 3, "majority": 1, "all": 1, "leader": 1, "follower": 2}
 )
 
+#: The targets that require knowing the leader.
+LEADER_TARGETS = frozenset({"leader", "follower"})
 
 #: Additional targets for systems with these roles. Each selects one node that has the role.
 ROLES = ("primary", "replica", "sentinel")
@@ -128,6 +130,10 @@ class FaultSpec:
         return bool(self.id or self.waits_for or self.until)
 
     @property
+    def needs_leader(self) -> bool:
+        return self.target in LEADER_TARGETS or self.shape == "isolated-leader"
+
+    @property
     def linked_clients(self) -> list[str]:
         """The names of the clients at either end of a link in `cuts`."""
         return sorted({end for link in self.cuts or () for end in link if CLIENT.fullmatch(end)})
@@ -182,13 +188,15 @@ def validate(
     ports: Collection[str] | None = None,
     files: Collection[str] | None = None,
     roles: Collection[str] = ROLES,
+    has_leader: bool = True,
 ) -> list[Problem]:
     """Return all problems with `spec` for a cluster of `nodes` whose runtime has `capabilities`.
 
     `lacking` maps unusable capabilities to the system features that they need. `clients` is the client count, `ports`
     the system's port names and `files` a node's file names; each is None if unknown. `roles` lists the system's node
-    roles.
+    roles, and `has_leader` is whether its leader can be found.
     """
+    spec = with_default_clock(spec, capabilities)
     client_links = CLIENTS_WITH_LINKS.issubset(capabilities)
     if spec.linked_clients and not client_links:
         remedy = "links between nodes: only the clients of a `library`, at local or docker, have their own links"
@@ -209,6 +217,11 @@ def validate(
         problems += _AIMED[kind.aims](replace(spec, target="one"), nodes, clients)
     else:
         problems += _AIMED[kind.aims](spec, nodes, clients)
+    if spec.needs_leader and not has_leader and not problems:
+        field, name = ("target", spec.target) if spec.target in LEADER_TARGETS else ("shape", spec.shape)
+        others = f"a role ({_listing(roles)})" if roles else "`one`"
+        remedy = f"{others}, a `leader` probe for containers (`fencepost docs clusters`), or a system with `status`"
+        problems.append(Problem(field, f"{name}, but nothing reports which node leads", remedy))
     problems += _option_problems(spec, kind, capabilities, lacking)
     if spec.named_kinds and all(name in KINDS and not fits(name, nodes) for name in spec.named_kinds):
         found = f"only faults that need more than {counted(len(nodes), 'node')}"
@@ -223,6 +236,18 @@ def validate(
         found = f"{pattern!r}, which matches none of a node's files"
         problems.append(Problem("file", found, f"a name or a pattern that fits one of {_listing(files)}"))
     return problems + _time_problems(spec, time_limit_ns)
+
+
+def with_default_clock(spec: FaultSpec, capabilities: Collection[Capability]) -> FaultSpec:
+    """Return the spec, on the wall clock if it is a clock fault that names none and no lease clock can be shifted."""
+    if spec.fault != kinds.CLOCK or "clock" in dict(spec.options) or Capability.TURN_LEASE_CLOCKS in capabilities:
+        return spec
+    return replace(spec, options=tuple(sorted((*spec.options, ("clock", Clock.WALL.value)))))
+
+
+def needed_by(fault: str, capabilities: Collection[Capability]) -> Capability | None:
+    """Return the capability that a kind of fault needs with its default options."""
+    return kinds.needs(fault, dict(with_default_clock(FaultSpec(fault), capabilities).options))
 
 
 def fits(fault: str, nodes: Sequence[str]) -> bool:
@@ -378,7 +403,7 @@ def _option_problems(
         yield Problem(chosen[1] if chosen else "fault", found, f"one of {_listing(kind.one_of)}")
     if spec.fault == RANDOM:
         for name in spec.named_kinds:
-            wanted = KINDS[name].needs if name in KINDS else None
+            wanted = needed_by(name, capabilities) if name in KINDS else None
             if name not in KINDS or name == RANDOM:
                 yield Problem("kinds", repr(name), f"some of {_listing([other for other in KINDS if other != RANDOM])}")
             elif wanted is not None and wanted not in capabilities:

@@ -9,9 +9,10 @@ from dataclasses import dataclass
 
 import msgspec
 
-from cluster.places.base import Place, ProcessState, SupportsNodeInspection
+from cluster.places.base import Place, ProcessState, SupportsLeaderProbe, SupportsNodeInspection
 from cluster.systems.base import NodeStatus, NodeUnreachable
 from nemesis.partition_shapes import majority, minority
+from nemesis.spec import LEADER_TARGETS as LEADER_TARGETS
 from nemesis.spec import ROLES
 
 #: A node that is alive answers in milliseconds; a paused one never.
@@ -21,8 +22,6 @@ SLOW_STATUS_TIMEOUT_S = 3.0
 #: Electing a leader takes about a second; without a majority there will be none for as long as another fault lasts.
 LEADER_BUDGET_S = 3.0
 LEADER_POLL_S = 0.1
-
-LEADER_TARGETS = frozenset({"leader", "follower"})
 
 
 class NoTargetError(Exception):
@@ -98,9 +97,10 @@ async def find_leader(place: Place, nodes: Collection[str], budget_s: float = LE
 
 
 async def ask_node(place: Place, node: str, timeout: float) -> NodeStatus:
-    """Return a node's status, filling in its name if the node reports none. Raises NodeUnreachable."""
-    status = await place.system.status(place.address(node), timeout)
-    return status if status.id else msgspec.structs.replace(status, id=node)
+    """Return a node's status, under the run's name for it. Raises NodeUnreachable."""
+    status = await place.probe_leader(node, timeout) if isinstance(place, SupportsLeaderProbe) else None
+    status = status or await place.system.status(place.address(node), timeout)
+    return status if status.id == node else msgspec.structs.replace(status, id=node)
 
 
 async def _ask_slow(place: Place, nodes: Collection[str], answers: Sequence[NodeStatus]) -> list[NodeStatus]:

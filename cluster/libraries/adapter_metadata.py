@@ -7,8 +7,9 @@ must therefore be literals: in the class or a base class in the same file, or at
 from __future__ import annotations
 
 import ast
+import contextlib
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,8 @@ NEEDED_CALLS = ("acquire", "release")
 SECOND_RELEASE = "second-release"
 
 _ATTRIBUTES = ("server", "packages", "promises", "unpromised", "python", "safe_for")
+#: The scenario fields with which an adapter describes the user's own containers.
+CLUSTER_FIELDS = ("compose", "image", "nodes", "leader", "ready_timeout", "auth", "tls")
 #: The methods that define each form of adapter class, in order of precedence.
 _FORMS = {"calls": NEEDED_CALLS, "context": ("lock",), "election": ("campaign",)}
 #: Ways of using a lock that it may promise to withstand.
@@ -66,6 +69,8 @@ class Adapter:
     safe_for: tuple[str, ...] = ()
     #: Set if the adapter is a YAML file that describes a program.
     program: Program | None = None
+    #: Its CLUSTER_FIELDS as plain data, not yet validated.
+    cluster: Mapping[str, Any] = field(default_factory=dict)
 
     def usages(self, asynchronous: bool | None = None) -> frozenset[str]:
         """Return the ways of calling that the adapter supports, such as "thread" or "fork".
@@ -155,8 +160,12 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
     said: dict[str, Any] = {}
     for body in bodies:
         for attribute, value in _assigned(body):
-            if attribute in _ATTRIBUTES:
-                said[attribute] = _literal(value, constants, f"{attribute} of {class_name} in {file}")
+            what = f"{attribute} of {class_name} in {file}"
+            if attribute in (*_ATTRIBUTES, "compose"):
+                said[attribute] = _literal(value, constants, what)
+            elif attribute in CLUSTER_FIELDS:
+                with contextlib.suppress(UnknownNameError):  # the adapter may have its own use for the name
+                    said[attribute] = _literal(value, constants, what)
     return Adapter(
         name,
         file.resolve(),
@@ -174,6 +183,7 @@ def _read(name: str, file: Path, root: Path, module: str, class_name: str) -> Ad
         form=form,
         asynchronous=asynchronous or (False if whole and (form != "context" or yields) else None),
         safe_for=_choices(said, "safe_for", SAFE_FOR, file),
+        cluster={name: said[name] for name in CLUSTER_FIELDS if said.get(name)},
     )
 
 

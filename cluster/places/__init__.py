@@ -118,7 +118,7 @@ def capabilities(name: str, deployment: Deployment | None = None) -> frozenset[C
 
     With a `deployment`, return those that it supports on the user's own containers.
     """
-    return load(name if deployment is None else _FOR_DEPLOYMENTS).capabilities
+    return load(name if deployment is None or takes_servers(name) else _FOR_DEPLOYMENTS).capabilities
 
 
 def unfit(name: str, system: System) -> str | None:
@@ -161,11 +161,11 @@ def create(
 ) -> Place:
     """Create a place for one run, passing it the arguments that it supports. Raises UnknownNameError, PlaceError."""
     factory = load(name)
+    if isinstance(factory, OfServers):
+        return factory(system, nodes, folder, servers=servers)
     if deployment is not None:
         place: Place = resolve("place", {}, _FOR_DEPLOYMENTS)(system, nodes, folder, deployment)
         return place
-    if isinstance(factory, OfServers):
-        return factory(system, nodes, folder, servers=servers)
     if (network is not None or outside) and isinstance(factory, ChoosesNetwork):
         return factory(system, nodes, folder, network=network, outside=outside)
     if isinstance(factory, OnHosts):

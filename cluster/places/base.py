@@ -314,6 +314,12 @@ class SupportsHealthChecks(Protocol):
 
 
 @runtime_checkable
+class SupportsLeaderProbe(Protocol):
+    async def probe_leader(self, node: str, timeout: float) -> NodeStatus | None:
+        """Return the node's answer to the user's `leader` probe; None if there is no probe. Raises NodeUnreachable."""
+
+
+@runtime_checkable
 class SupportsClockSkew(Protocol):
     async def skew_clock(self, node: str, clock: Clock, setting: ClockSetting) -> None:
         """Apply a step and a rate to one of the node's clocks. Raises PlaceError, also if the node is not running."""

@@ -33,6 +33,7 @@ class Redis(Server):
     schemes = ("redis", "rediss")
     hello = b"PING\r\n"
     welcome = b"+PONG"
+    reports_leader = False
     options: Sequence[str] = ("--save", "", "--appendonly", "yes", "--appendfsync", "always")
 
     def launch(self, node: NodeView) -> Launch:

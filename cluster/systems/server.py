@@ -17,7 +17,7 @@ import re
 import shutil
 import ssl
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from dataclasses import replace
 from typing import Literal, NamedTuple
@@ -38,6 +38,8 @@ _EXEC = 'exec "$@"'
 #: Where it is set, `ask` keeps its latest reply or error in this list, to explain a failed start.
 LAST_REPLY: ContextVar[list[str]] = ContextVar("last_reply")
 REPLY_BYTES_SHOWN = 400
+#: What ends a probe's reply: bytes in it, a test of the reply so far, or only the end of the stream.
+Until = bytes | Callable[[bytes], bool] | None
 
 
 class Server:
@@ -65,6 +67,8 @@ class Server:
     shards: Sequence[tuple[str, str]] = ()
     #: The arguments that make `program` print its version; empty if it cannot.
     version_arguments: Sequence[str] = ("--version",)
+    #: Whether the `status` of the same class can report that a node leads.
+    reports_leader = False
     #: Whether nodes exchange their addresses, which must then be the same for all peers.
     tells_addresses = False
     #: The liveness request. With None, accepting a connection suffices.
@@ -91,7 +95,7 @@ class Server:
         timeout: float,
         request: bytes | None,
         *,
-        until: bytes | None = None,
+        until: Until = None,
         relayed: bool = False,
     ) -> bytes:
         """Send a probe request to the server with the scenario's TLS settings, and return the reply.
@@ -244,6 +248,12 @@ def answers_probes(system: object) -> bool:
     return not isinstance(system, Server) or system.hello is not None
 
 
+def reports_leader(system: object) -> bool:
+    """Return whether the system's `status` tells which node leads. It does unless the class that defines it says no."""
+    owner = next((one for one in type(system).__mro__ if "status" in vars(one)), type(system))
+    return bool(vars(owner).get("reports_leader", True))
+
+
 def program_here(name: str) -> str | None:
     """Return the path of a command on this machine, or a given path if it exists."""
     if "/" in name:
@@ -328,7 +338,7 @@ class Handshake(NamedTuple):
 
 
 async def ask(
-    address: Address, timeout: float, says: bytes | None, *, until: bytes | None = None, tls: Handshake | None = None
+    address: Address, timeout: float, says: bytes | None, *, until: Until = None, tls: Handshake | None = None
 ) -> bytes:
     """Send `says` over a new connection, and return the reply up to `until` or the end of the stream.
 
@@ -345,7 +355,7 @@ async def ask(
                 error = "the connection was accepted"
                 return b""
             writer.write(says)
-            while not (answer and until is not None and until in answer) and (more := await reader.read(65_536)):
+            while not (answer and _ends(answer, until)) and (more := await reader.read(65_536)):
                 answer += more
     except OSError as problem:  # includes TimeoutError and SSLError
         error = str(problem) or ("timed out" if isinstance(problem, TimeoutError) else type(problem).__name__)
@@ -362,3 +372,7 @@ async def ask(
     if not answer:
         raise NodeUnreachable(f"{address} closed the connection without a reply")
     return answer
+
+
+def _ends(answer: bytes, until: Until) -> bool:
+    return until(answer) if callable(until) else until is not None and until in answer

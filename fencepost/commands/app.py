@@ -31,6 +31,10 @@ LOG_WIDTH = 120
 
 app = program("fencepost", "A chaos testbed and linearizability checker for distributed locks.", EPILOG, LazyGroup)
 
+ComposeOption = Annotated[
+    list[Path] | None,
+    typer.Option("--compose", metavar="FILE", help="The Compose file of the servers. Repeat it to merge files."),
+]
 StoreOption = Annotated[Path, typer.Option("--store", metavar="DIR", help="The directory that stores runs.")]
 HostsOption = Annotated[
     Path | None,

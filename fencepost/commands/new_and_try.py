@@ -16,11 +16,14 @@ from cluster.pip_requirements import INSTALLED
 from cluster.registry import UnknownNameError, extend_import_path
 from cluster.venvs import InstallError
 from fencepost.ci import workflow
-from fencepost.commands.app import StoreOption, make_console
+from fencepost.commands.adapter_options import adapter_scenario
+from fencepost.commands.app import ComposeOption, StoreOption, make_console
 from fencepost.exits import Exit, Finished, UserError
 from fencepost.libraries import starter_files, try_session
-from fencepost.libraries.adapter_checks import CLIENTS, AdapterChecks, CheckStatus
+from fencepost.libraries.adapter_checks import AdapterChecks, CheckStatus
+from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters
+from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.store import layout
 from fencepost.terminal_escaping import escape_controls
 
@@ -68,6 +71,7 @@ def new(
 def try_adapter(
     library: Annotated[str, typer.Argument(metavar="ADAPTER", help="MODULE:CLASS, or a program's YAML adapter.")],
     system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
+    compose: ComposeOption = None,
     installed: Annotated[
         bool, typer.Option("--installed", help="Use the library from Fencepost's own Python environment.")
     ] = False,
@@ -83,14 +87,12 @@ def try_adapter(
     try:
         found = adapters.find(library, None)
         promises = adapters.promised(found)
-        found = replace(found, packages=(INSTALLED,)) if installed else found
     except (UnknownNameError, PromiseError) as problem:
         raise UserError(str(problem)) from problem
     if found.makes_locks:
         raise UserError(f"{library} is a function, whose locks accept no wait timeout; `try` needs an adapter class")
-    served_by = system or found.server
-    if served_by is None:
-        raise UserError(f'{found.file} names no server: add `server = "redis"`, or use --system')
+    scenario = adapter_scenario(library, LockTestSpec(), system, compose)
+    scenario = replace(scenario, version=INSTALLED if installed else None)
     folder = layout.create(store, f"try-{found.class_name}", link=False).path
     colours = {CheckStatus.FINE: "green", CheckStatus.WRONG: "bold red"}
     marks: set[CheckStatus] = set()
@@ -99,7 +101,7 @@ def try_adapter(
         console.print(Text(escape_controls(line), style="dim"), soft_wrap=True)
 
     async def tried() -> AdapterChecks:
-        async with try_session.open_session(found, served_by, folder, CLIENTS, say) as clients:
+        async with try_session.open_session(scenario, RunFolder(folder), say) as clients:
             trial = AdapterChecks(clients, promises)
             async for answer in trial.run():
                 marks.add(answer.mark)

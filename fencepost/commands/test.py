@@ -10,10 +10,11 @@ import typer
 
 from cluster.pip_requirements import INSTALLED
 from cluster.quantities import NS_PER_MS, parse_duration_ns
-from cluster.registry import UnknownNameError
 from fencepost.atomic_files import write_text
+from fencepost.commands.adapter_options import adapter_scenario
 from fencepost.commands.app import (
     EPILOG,
+    ComposeOption,
     JsonOption,
     QuietOption,
     StoreOption,
@@ -26,9 +27,8 @@ from fencepost.commands.app import (
 from fencepost.exits import Finished, UserError
 from fencepost.locktest import runner
 from fencepost.locktest.results import html_report, junit
-from fencepost.scenario import adapters
 from fencepost.scenario.lock_test import A_LEASE, LEASE_MS, LEASES_MS, LockTestSpec
-from fencepost.scenario.reader import for_test, override
+from fencepost.scenario.reader import override
 
 app = typer.Typer()
 
@@ -51,6 +51,7 @@ def run_test(
         str, typer.Option(metavar="DURATION", help="The lease duration. Some cases wait for it to expire.")
     ] = f"{LEASE_MS // 1000}s",
     system: Annotated[str | None, typer.Option(metavar="NAME", help="Override the adapter's server.")] = None,
+    compose: ComposeOption = None,
     version: Annotated[
         str | None, typer.Option("--library-version", metavar="VERSION", help="Override the library's version.")
     ] = None,
@@ -85,14 +86,8 @@ def run_test(
     for path in filter(None, (junit_file, html_file)):
         expect_writable(path)
     version = INSTALLED if installed else version or None
-    try:
-        found = adapters.find(adapter, None)
-    except UnknownNameError as problem:
-        raise UserError(str(problem)) from problem
-    if (system or found.server) is None:
-        raise UserError(f'{found.file} names no server: add `server = "redis"`, or use --system')
     spec = LockTestSpec(thorough, _lease_ms(lease), tuple(only or ()), fork=not no_fork)
-    scenario = override(for_test(adapter, spec, system=system), version=version)
+    scenario = override(adapter_scenario(adapter, spec, system, compose), version=version)
     console = make_console(as_json, quiet=quiet, verbose=verbose)
     result, _ = runner.run(scenario, store, console, jobs, keep_going=keep_going)
     if as_json:

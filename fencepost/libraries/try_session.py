@@ -1,56 +1,47 @@
-"""Starts a server and a few library clients for `fencepost try`."""
+"""Starts the servers and a few library clients for `fencepost try`."""
 
 from __future__ import annotations
 
 import contextlib
 from collections.abc import AsyncIterator, Callable
-from pathlib import Path
+from dataclasses import replace
 
-from cluster import places, systems, venvs
+from cluster import systems
 from cluster.errors import PlaceError
-from cluster.libraries import program_adapter
-from cluster.libraries.adapter_metadata import Adapter
-from cluster.libraries.clients import LibraryClients, Server
-from cluster.places.base import CutsClients
-from cluster.readiness import await_ready
-from cluster.systems.base import client_nodes, node_counts
-from cluster.systems.server import access_of, missing
-from fencepost.libraries.adapter_checks import SHORT_LEASE_S
-
-READY_BUDGET_S = 60.0
+from cluster.libraries.clients import LibraryClients
+from cluster.systems.base import node_counts
+from cluster.systems.server import missing
+from fencepost.libraries.adapter_checks import CLIENTS, SHORT_LEASE_S
+from fencepost.run_folder import RunFolder
+from fencepost.runs.service_under_test import Service
+from fencepost.runs.time_budgets import PhaseError
+from fencepost.scenario import Scenario, adapters, container_fields
 
 
 @contextlib.asynccontextmanager
 async def open_session(
-    library: Adapter, system_name: str, folder: Path, clients: tuple[str, ...], say: Callable[[str], object]
+    scenario: Scenario, folder: RunFolder, say: Callable[[str], object]
 ) -> AsyncIterator[LibraryClients]:
-    """Start the system's smallest local cluster, yield connected clients, and stop everything afterwards.
+    """Start the user's containers or the system's smallest cluster, yield connected clients, and stop them afterwards.
 
-    Raises PlaceError, UnknownNameError, InstallError.
+    Raises PlaceError, InstallError.
     """
-    if library.program is not None:
-        program_adapter.prepare(library.program, say)
-    python = venvs.build(library.packages, say, python=library.python).python
-    system = systems.create(system_name)
-    if (lacking := missing(system)) is not None:
-        raise PlaceError(lacking)
-    place = places.create("local", system, places.node_names(node_counts(system).least), folder, seed=0)
-    running = LibraryClients(library, python, folder)
+    adapters.environment(scenario, say)
+    container_fields.prepare(scenario, say)
+    if scenario.deployment is None:
+        system = systems.create(scenario.system)
+        if (lacking := missing(system)) is not None:
+            raise PlaceError(lacking)
+        scenario = replace(scenario, nodes=node_counts(system).least)
+    workload = replace(scenario.workload, clients=len(CLIENTS), lease_ms=round(SHORT_LEASE_S * 1000))
+    service = Service(replace(scenario, workload=workload), folder)
     try:
-        say(f"starting {system_name}")
-        await place.start()
-        readiness = await await_ready(place, place.nodes, READY_BUDGET_S)
-        if not readiness.complete:
-            raise PlaceError(f"{system_name} did not become ready: {readiness.describe()}")
-        addresses = {
-            node: place.client_address(node) if isinstance(place, CutsClients) else place.address(node)
-            for node in place.nodes
-        }
-        node = client_nodes(system, place.nodes)[0]
-        await running.start(dict.fromkeys(clients, Server(node, addresses, SHORT_LEASE_S, access_of(system))), place)
-        yield running
+        say(f"starting {scenario.system if scenario.deployment is None else ', '.join(scenario.node_names())}")
+        await service.start()
+        assert service.clients.processes is not None
+        yield service.clients.processes
+    except PhaseError as problem:
+        raise PlaceError(str(problem)) from problem
     finally:
-        try:
-            await running.close()
-        finally:
-            await place.close()
+        for message in await service.close():
+            say(message)

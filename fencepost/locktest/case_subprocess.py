@@ -25,7 +25,8 @@ from fencepost.scenario import Scenario
 
 
 def needs_namespaces(scenario: Scenario) -> bool:
-    return scenario.nodes > 1 and getattr(systems.create(scenario.system), "tells_addresses", False)
+    local_cluster = scenario.nodes > 1 and scenario.deployment is None
+    return local_cluster and getattr(systems.create(scenario.system), "tells_addresses", False)
 
 
 async def run(scenario: Scenario, folder: RunFolder) -> str | None:

@@ -68,11 +68,16 @@ def subject_of(scenario: Scenario) -> LockUnderTest:
     promises = adapters.promised(adapter)
     if promises.permits > PERMITS_MAX:
         raise UserError(f"{adapter.name} has {promises.permits} permits; configure at most {PERMITS_MAX} for the test")
-    nodes = node_counts(systems.create(scenario.system)).least
+    nodes = scenario.nodes if scenario.deployment else node_counts(systems.create(scenario.system)).least
     return LockUnderTest(adapter, promises, with_nodes(replace(scenario, test=None, expect=Expectation()), nodes), test)
 
 
 def with_nodes(scenario: Scenario, nodes: int) -> Scenario:
-    """Return the scenario with its node count set to `nodes`. It uses proxies unless it needs network namespaces."""
+    """Return the scenario with its node count set to `nodes`. It uses proxies unless it needs network namespaces.
+
+    The user's own containers keep their number.
+    """
+    if scenario.deployment is not None:
+        return scenario
     sized = replace(scenario, nodes=nodes)
     return replace(sized, network=None if needs_namespaces(sized) else PROXIES)

@@ -33,7 +33,7 @@ from fencepost.runs.results import record
 from fencepost.runs.results.outcome import Outcome
 from fencepost.runs.service_under_test import Service
 from fencepost.runs.time_budgets import PhaseError
-from fencepost.scenario import Scenario, adapters, dump
+from fencepost.scenario import Scenario, adapters, container_fields, dump
 from fencepost.store import layout
 
 #: Cases mostly wait. Forked clients share their memory; others, such as JVMs, do not.
@@ -58,10 +58,14 @@ def _run(
     scenario: Scenario, subject: LockUnderTest, store: Path, console: Console, jobs: int | None, keep_going: bool
 ) -> tuple[LockTestResult, Outcome]:
     base = subject.base
-    if (lacking := missing(systems.create(base.system, None, base.server_version))) is not None:
+    if (
+        base.deployment is None
+        and (lacking := missing(systems.create(base.system, None, base.server_version))) is not None
+    ):
         raise UserError(lacking)
     try:
         adapters.environment(base, lambda line: console.print(Text(line, style="dim"), soft_wrap=True))
+        container_fields.prepare(base, lambda line: console.print(Text(line, style="dim"), soft_wrap=True))
         folder = layout.create(store, base.name)
     except (venvs.InstallError, layout.StoreError) as problem:
         raise UserError(str(problem)) from problem

@@ -29,7 +29,7 @@ def show(scenario: Scenario, folder: RunFolder, console: Console) -> None:
         ("workload", f"{workload.kind}: {size}, up to {workload.rate:g}/s"),
         ("time limit", format_duration(scenario.time_limit_ns)),
         ("checks", ", ".join(scenario.checks)),
-        *(("shortened", change) for change in scenario.adjusted),
+        *(("adjusted" if scenario.deployment else "shortened", change) for change in scenario.adjusted),
     ]
     planned = fault_plan.plan(scenario)
     lines += [("fault", describe_fault(fault)) for fault in planned[:FAULTS_SHOWN_MAX]]

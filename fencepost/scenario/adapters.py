@@ -254,10 +254,12 @@ def why_inapplicable(claim: str, found: Adapter, declared: Promises) -> str | No
 class Defaults(NamedTuple):
     """The defaults that an adapter supplies for fields that its scenario omits."""
 
-    system: str = "lockd"
+    #: None if the adapter names no server.
+    system: str | None = None
     checks: tuple[str, ...] = (*DEFAULT_CLAIMS, "recovery")
     #: The optional workload operations that the adapter supports.
     asks: tuple[str, ...] = ()
+    adapter: Adapter | None = None
 
 
 def defaults(name: str | None, scenario: Path) -> Defaults:
@@ -273,4 +275,4 @@ def defaults(name: str | None, scenario: Path) -> Defaults:
     asks = tuple(f for f, call in (("renew", "renew"), ("lost", "held")) if call in found.can)
     if found.form == "election":
         asks = ()  # its release shows whether it still leads, and a question right after a pause races the callback
-    return Defaults(found.server or Defaults().system, checks, asks)
+    return Defaults(found.server, checks, asks, found)

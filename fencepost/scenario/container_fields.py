@@ -1,30 +1,102 @@
-"""Reads, validates and writes a scenario's `image` and `compose` fields, which run the user's own containers."""
+"""Reads, validates and writes the fields that describe the user's own containers, in a scenario or an adapter."""
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shlex
-from collections.abc import Iterator
-from dataclasses import asdict, replace
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from cluster import redaction, systems
-from cluster.container_spec import Deployment
+import yaml
+
+from cluster import places, redaction, systems
+from cluster.container_spec import Deployment, LeaderProbe
 from cluster.errors import PlaceError
+from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, Adapter
 from cluster.quantities import format_duration
+from cluster.systems.credentials import Tls
 from fencepost.scenario import credentials
 from fencepost.scenario.credentials import Auth, CredentialError
-from fencepost.scenario.model import Scenario
+from fencepost.scenario.model import NODES_MAX, Scenario
 from fencepost.scenario.syntax import value_parsers
-from fencepost.scenario.syntax.yaml_document import Document, Fields, InvalidValueError, Item
+from fencepost.scenario.syntax.yaml_document import Document, Fields, InvalidValueError, Item, ScenarioError
 
 _AN_IMAGE = "an image, such as redis:7.2"
 _A_SERVICE = "a service's name, or NAME:PORT"
+_A_PROBE = "a path such as /leader, {http: PATH, match: REGEX} or {command: COMMAND, match: REGEX}"
 
 
-def read(fields: Fields, folder: Path) -> Deployment | None:
+@dataclass(frozen=True, slots=True)
+class Cluster:
+    """The values of CLUSTER_FIELDS. `nodes` is 0 if it is not given."""
+
+    deployment: Deployment | None = None
+    leader: LeaderProbe | None = None
+    nodes: int = 0
+    ready_timeout_ns: int | None = None
+    auth: Auth = field(default_factory=Auth)
+    tls: Tls | None = None
+
+    def with_files(self, files: Sequence[str]) -> Cluster:
+        """Return the cluster with other Compose files, if any are given, and the same services and port."""
+        if not files:
+            return self
+        kept = self.deployment if self.deployment and self.deployment.files else Deployment()
+        return replace(self, deployment=replace(kept, files=tuple(map(os.path.abspath, files))), nodes=0)
+
+    def applied_to(self, scenario: Scenario) -> Scenario:
+        return replace(
+            scenario,
+            deployment=self.deployment and replace(self.deployment, leader=self.leader),
+            nodes=self.nodes,
+            ready_timeout_ns=self.ready_timeout_ns,
+            auth=self.auth,
+            tls=self.tls,
+        )
+
+
+def read(fields: Fields, folder: Path, defaults: Cluster) -> Cluster:
+    """Read CLUSTER_FIELDS, whose paths are relative to `folder`. Absent ones are taken from `defaults`."""
+    own = _deployment(fields, folder)
+    if "leader" in fields and own is None and defaults.deployment is None:
+        fields.document.add_problem("leader", "this field without containers", "`compose` or `image` as well")
+    return Cluster(
+        own or defaults.deployment,
+        fields.get("leader", _leader, defaults.leader),
+        fields.get("nodes", lambda item: item.integer(1, NODES_MAX), 0 if own and own.files else defaults.nodes),
+        fields.get("ready_timeout", value_parsers.time_limit_ns, defaults.ready_timeout_ns),
+        fields.get("auth", lambda item: credentials.read_auth(item, folder), defaults.auth),
+        fields.get("tls", lambda item: credentials.read_tls(item, folder), defaults.tls),
+    )
+
+
+def of_adapter(adapter: Adapter | None) -> Cluster:
+    """Return the cluster that an adapter describes. Raises ScenarioError."""
+    if adapter is None or not adapter.cluster:
+        return Cluster()
+    said = dict(adapter.cluster)
+    if not (whole := "compose" in said or "image" in said):
+        # Such an adapter may have its own use for these names, but a probe also serves a scenario's containers.
+        probe = said.get("leader")
+        said = {"leader": probe} if isinstance(probe, dict) or str(probe).startswith("/") else {}
+    document = Document(str(adapter.file))
+    node = yaml.compose(json.dumps(said, default=str, skipkeys=True, ensure_ascii=False), yaml.SafeLoader)
+    assert node is not None
+    fields = Item(document, "", node).fields(CLUSTER_FIELDS)
+    found = (
+        read(fields, adapter.file.parent, Cluster()) if whole else Cluster(leader=fields.get("leader", _leader, None))
+    )
+    if document.problems:
+        raise ScenarioError(replace(problem, line=None) for problem in document.problems)
+    return found
+
+
+def _deployment(fields: Fields, folder: Path) -> Deployment | None:
     if "image" in fields and "compose" in fields:
         fields.document.add_problem("image", "both image and compose", "one of them")
     if "compose" in fields:
@@ -32,14 +104,15 @@ def read(fields: Fields, folder: Path) -> Deployment | None:
     return fields.get("image", _image, Deployment(image="")) if "image" in fields else None
 
 
-def _compose(item: Item, folder: Path) -> Deployment:
-    def files(paths: Item) -> tuple[str, ...]:
-        if paths.is_empty():
-            raise InvalidValueError(paths.found(), "the path of a Compose file")
-        return (
-            paths.each("paths", value_parsers.path(folder)) if paths.is_list() else (value_parsers.path(folder)(paths),)
-        )
+def compose_files(item: Item, folder: Path) -> tuple[str, ...]:
+    """Read one path or a list of them, relative to `folder`."""
+    if item.is_empty():
+        raise InvalidValueError(item.found(), "the path of a Compose file")
+    return item.each("paths", value_parsers.path(folder)) if item.is_list() else (value_parsers.path(folder)(item),)
 
+
+def _compose(item: Item, folder: Path) -> Deployment:
+    files = partial(compose_files, folder=folder)
     if not item.is_mapping():
         return Deployment(files(item))
     fields = item.fields(("file", "services", "port", "substitute"))
@@ -57,6 +130,40 @@ def _image(item: Item) -> Deployment:
         environment=fields.get("environment", _environment, ()),
         **_common(fields),
     )
+
+
+def _leader(item: Item) -> LeaderProbe:
+    if not item.is_mapping():
+        return LeaderProbe(http=_http_path(item))
+    fields = item.fields(("http", "port", "command", "match"))
+    if ("http" in fields) == ("command" in fields) or ("port" in fields and "command" in fields):
+        raise InvalidValueError(f"the fields {', '.join(fields.items) or 'none'}", _A_PROBE)
+    return LeaderProbe(
+        fields.get("http", _http_path, None),
+        fields.get("port", lambda port: port.integer(1, 65535), None),
+        fields.get("command", _probe_command, ()),
+        fields.get("match", _pattern, ""),
+    )
+
+
+def _http_path(item: Item) -> str:
+    if not re.fullmatch(r"/[!-~]*", path := item.text(_A_PROBE)):
+        raise InvalidValueError(item.found(), _A_PROBE)
+    return path
+
+
+def _probe_command(item: Item) -> tuple[str, ...]:
+    """Read a list of arguments or, as in a health check, a line for the container's shell."""
+    if item.is_empty():
+        raise InvalidValueError(item.found(), "a command")
+    return _command(item) if item.is_list() else ("sh", "-c", item.text("a command"))
+
+
+def _pattern(item: Item) -> str:
+    try:
+        return re.compile(item.text("a regular expression")).pattern
+    except re.error as problem:
+        raise InvalidValueError(f"{item.found()} ({problem})", "a regular expression") from None
 
 
 def _common(fields: Fields) -> dict[str, Any]:
@@ -108,7 +215,9 @@ def with_node_services(scenario: Scenario, document: Document) -> Scenario:
     if deployment is None or not deployment.files or document.broken("compose"):
         return scenario
     if absent := [file for file in deployment.files if not os.path.isfile(file)]:
-        document.add_problem("compose", f"no file {absent[0]}", "the path of a Compose file, relative to the scenario")
+        document.add_problem(
+            "compose", f"no file {absent[0]}", "the path of a Compose file, relative to the file that names it"
+        )
         document.finish()
     from cluster.places.docker.compose import project  # the Docker SDK is slow to import
 
@@ -127,6 +236,12 @@ def for_scenario(scenario: Scenario) -> Deployment | None:
     return replace(scenario.deployment, substitute=scenario.subject)
 
 
+def prepare(scenario: Scenario, say: Callable[[str], object]) -> None:
+    """Build or pull the images of the scenario's deployment, if it has one. Raises PlaceError."""
+    if scenario.deployment is not None:
+        places.prepare(scenario.place, say, deployment=for_scenario(scenario))
+
+
 def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str]]:
     """Yield the field, what was found and the remedy for each problem of a deployment or its credentials."""
     deployment, password = scenario.deployment, None
@@ -141,12 +256,12 @@ def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str
         if not scenario.servers and scenario.system in systems.names() and (scenario.tls or scenario.auth != Auth()):
             yield "tls" if scenario.tls else "auth", "this field for a server that Fencepost starts unprotected", remedy
         return
-    field = "compose" if deployment.image is None else "image"
+    given = "compose" if deployment.image is None else "image"
     if scenario.place != "docker":
-        yield "place", f"{scenario.place} with `{field}`", "docker"
+        yield "place", f"{scenario.place} with `{given}`", "docker"
     for name, value in (("version.server", scenario.server_version), ("mutant", scenario.mutant)):
         if value is not None:
-            yield name, f"both this field and `{field}`", "one of them"
+            yield name, f"both this field and `{given}`", "one of them"
     if deployment.services and len(deployment.services) != scenario.nodes:
         yield "nodes", str(scenario.nodes), f"one for each of the services {', '.join(deployment.services)}"
     if password and password in (word.rpartition("=")[2] for word in deployment.command):
@@ -154,13 +269,15 @@ def problems(scenario: Scenario, system: object) -> Iterator[tuple[str, str, str
 
 
 def to_dict(scenario: Scenario) -> dict[str, Any]:
-    """Return the scenario's `image` or `compose`, `auth`, `tls` and `ready_timeout` fields as plain YAML data."""
+    """Return the scenario's CLUSTER_FIELDS, except `nodes`, as plain YAML data."""
     timeout = scenario.ready_timeout_ns and format_duration(scenario.ready_timeout_ns)
     tls = scenario.tls and (_given(**asdict(scenario.tls)) or True)
     fields = _given(auth=_given(**asdict(scenario.auth)), tls=tls, ready_timeout=timeout)
     if (one := for_scenario(scenario)) is None:
         return fields
     common = _given(port=one.port, substitute=one.substitute)
+    if one.leader is not None:
+        fields["leader"] = _given(**asdict(one.leader) | {"command": list(one.leader.command)})
     if one.image is None:
         return {"compose": _given(file=list(one.files), services=list(one.services), **common), **fields}
     image = _given(name=one.image, command=list(one.command), environment=dict(one.environment), **common)

@@ -8,6 +8,7 @@ from cluster import places, systems
 from cluster.places.base import Capability, lacking, usable
 from cluster.systems.base import MAIN_PORT, Feature, data_files, other_ports
 from cluster.systems.base import roles as system_roles
+from cluster.systems.server import reports_leader
 from fencepost.scenario.model import Scenario
 from nemesis import kinds, random_faults, schedule
 from nemesis.schedule import PlannedFault
@@ -54,6 +55,12 @@ def roles(scenario: Scenario) -> Sequence[str]:
     return system_roles(systems.create(scenario.system, scenario.mutant))
 
 
+def has_leader(scenario: Scenario) -> bool:
+    """Return whether the system or a `leader` probe reports which node leads. Raises UnknownNameError."""
+    probed = scenario.deployment is not None and scenario.deployment.leader is not None
+    return probed or reports_leader(systems.create(scenario.system, scenario.mutant))
+
+
 def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
     """Return the scenario's faults, with `random` expanded from the seed. Raises UnknownNameError."""
     return random_faults.expand(
@@ -63,6 +70,7 @@ def faults(scenario: Scenario) -> tuple[FaultSpec, ...]:
         scenario.time_limit_ns,
         capabilities(scenario),
         scenario.workload.clients,
+        has_leader(scenario),
     )
 
 

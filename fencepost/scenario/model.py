@@ -52,6 +52,8 @@ def addresses(written: Iterable[str]) -> tuple[Address, ...]:
     return tuple(Address(*found) for found in map(split_address, written) if found is not None)
 
 
+NODES_MAX = 99
+
 #: Values of `recovery`: all nodes must serve after the faults, or first a bare majority.
 RECOVER_ALL, RECOVER_QUORUM = "all", "quorum"
 
@@ -122,7 +124,7 @@ class Scenario:
     #: The value of `--subject`: an artefact that replaces the code of the same name. It is not part of the file.
     subject: str | None = field(default=None, compare=False)
     path: Path | None = field(default=None, compare=False)
-    #: Descriptions of the changes made to fit the scenario into a shorter time limit.
+    #: Descriptions of the changes made to fit the scenario into a shorter time limit or onto another lock.
     adjusted: tuple[str, ...] = field(default=(), compare=False)
 
     def waived_coverage(self) -> dict[str, int]:
@@ -153,4 +155,19 @@ class Scenario:
     ready_timeout_ns: int | None = None
 
     def node_names(self) -> tuple[str, ...]:
-        return node_names(self.nodes)
+        """Return the names of the Compose services that are the nodes, or else n1, n2, ..."""
+        services = None if self.deployment is None else self.deployment.node_names()
+        return services if services and len(services) == self.nodes else node_names(self.nodes)
+
+    def with_service_names(self) -> Scenario:
+        """Return the scenario with its faults' nodes spelled as in `node_names`. n1, n2, ... name them by position."""
+        nodes = self.node_names()
+        spelled = {node.lower(): node for node in nodes} | dict(zip(node_names(self.nodes), nodes, strict=True))
+
+        def renamed(fault: FaultSpec) -> FaultSpec:
+            if isinstance(fault.target, tuple):
+                fault = replace(fault, target=tuple(spelled.get(name, name) for name in fault.target))
+            cuts = fault.cuts and tuple((spelled.get(a, a), spelled.get(b, b)) for a, b in fault.cuts)
+            return replace(fault, cuts=cuts)
+
+        return replace(self, nemesis=tuple(map(renamed, self.nemesis)))

@@ -15,7 +15,7 @@ import yaml
 from checker import promises
 from cluster import redaction
 from cluster.libraries import adapter_metadata
-from cluster.libraries.adapter_metadata import NEEDED_CALLS, OPTIONAL_CLAIMS, SAFE_FOR, Adapter
+from cluster.libraries.adapter_metadata import CLUSTER_FIELDS, NEEDED_CALLS, OPTIONAL_CLAIMS, SAFE_FOR, Adapter
 from cluster.libraries.program_adapter import Program, matches
 from cluster.libraries.runtime.command_wrapper import PLACEHOLDERS, SUBSTITUTION
 from cluster.registry import UnknownNameError
@@ -32,7 +32,7 @@ from fencepost.scenario.syntax.yaml_document import (
 SUFFIXES = (".yaml", ".yml")
 FIELDS = (
     *("server", "command", "build", "sources", "calls", "promises", "unpromised", "safe_for", "name", "version", "env"),
-    *("wrap", "refused", "token"),
+    *("wrap", "refused", "token", *CLUSTER_FIELDS),
 )
 OPTIONAL_CALLS = ("renew", "held", "token", "acquire_shared", "lost")
 
@@ -135,7 +135,13 @@ def _adapter(name: str, file: Path, fields: Fields) -> Adapter:
         form="program",
         safe_for=fields.get("safe_for", _some_of(SAFE_FOR), ()),
         program=program,
+        cluster={name: _plain(fields.items[name]) for name in CLUSTER_FIELDS if name in fields},
     )
+
+
+def _plain(item: Item) -> Any:
+    """Return the value as lists, dictionaries and strings."""
+    return yaml.load(yaml.serialize(item.node), yaml.BaseLoader)
 
 
 def _text(item: Item) -> str:

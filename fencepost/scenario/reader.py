@@ -22,6 +22,7 @@ from fencepost.run_folder import RunFolder
 from fencepost.scenario import adapters, container_fields, credentials, hosts_file, lock_test, replay_code_lookup
 from fencepost.scenario.lock_test import LockTestSpec
 from fencepost.scenario.model import (
+    NODES_MAX,
     OVERTAKING_NS,
     PROGRESS_NS,
     RECOVER_ALL,
@@ -32,10 +33,11 @@ from fencepost.scenario.model import (
     Scenario,
 )
 from fencepost.scenario.nemesis import read_nemesis
+from fencepost.scenario.retargeting import retargeted
 from fencepost.scenario.rules.truncation import with_time_limit
 from fencepost.scenario.rules.validation import rule_violations
 from fencepost.scenario.syntax import value_parsers
-from fencepost.scenario.syntax.value_parsers import COUNT_MAX, SEED_MAX
+from fencepost.scenario.syntax.value_parsers import A_TIME_LIMIT, COUNT_MAX, SEED_MAX, TIME_LIMIT_NS_MAX
 from fencepost.scenario.syntax.yaml_document import (
     Document,
     InvalidValueError,
@@ -62,6 +64,7 @@ FIELDS = (
     "servers",
     "image",
     "compose",
+    "leader",
     "auth",
     "tls",
     "ready_timeout",
@@ -82,12 +85,8 @@ FIELDS = (
     "expect",
     "test",
 )
-NODES_MAX = 99
 #: With a snapshot after every entry, the log would have no entries to replicate.
 SNAPSHOT_EVERY_MIN = 2
-#: One week. The history of a longer run would fill the disk.
-TIME_LIMIT_NS_MAX = 7 * 24 * 3600 * 1_000_000_000
-_A_TIME_LIMIT = "at most 168h (7 days)"
 NAME_CHARACTERS_MAX = 100
 #: The remedy for a place that needs hosts and has none.
 _NEEDED_HOSTS = "the path of a hosts file for the place {place} (`fencepost docs ssh`), here or with --hosts FILE"
@@ -135,25 +134,61 @@ def load(path: Path, *, with_hosts: bool = True) -> Scenario:
     return replace(scenario, path=_without_links(path))
 
 
-def for_test(library: str, test: LockTestSpec, path: Path | None = None, *, system: str | None = None) -> Scenario:
-    """Return the scenario for `fencepost test` on an adapter, looked up beside `path`. Raises ScenarioError."""
+def for_test(
+    library: str,
+    test: LockTestSpec,
+    path: Path | None = None,
+    *,
+    system: str | None = None,
+    compose: Sequence[str] = (),
+) -> Scenario:
+    """Return the scenario for `fencepost test` on an adapter, looked up beside `path`. Raises ScenarioError.
+
+    The Compose files `compose` replace those that the adapter names.
+    """
+    scenario = _for_adapter(library, path, system, compose)
+    checks = _default_claims(scenario.workload, scenario.checks)
+    return override(replace(scenario, time_limit_ns=test.usual_ns, checks=checks, test=test))
+
+
+def load_for(file: Path, library: str, path: Path, compose: Sequence[str] = ()) -> Scenario:
+    """Read the scenario `file` and point it at an adapter, looked up beside `path`. Raises ScenarioError."""
+    lock = _for_adapter(library, path, None, compose)
+    override(replace(lock, checks=()))  # an unknown adapter must be reported before the faults that it cannot take
+    return override(retargeted(read(file), lock))
+
+
+def _for_adapter(library: str, path: Path | None, system: str | None, compose: Sequence[str]) -> Scenario:
+    """Return an unvalidated scenario, without faults, of the servers and the checks that an adapter implies."""
     beside = path or Path(Path(library).name)
     registry.extend_import_path(beside.parent, Path.cwd())
     adapters.add_system_folder(library, beside)
     defaults = adapters.defaults(library, beside)
-    workload = replace(LIBRARY_PLACEHOLDER, asks=defaults.asks)
-    name = f"test-{Path(library).name}"[:NAME_CHARACTERS_MAX]
-    checks = _default_claims(workload, defaults.checks)
+    cluster = container_fields.of_adapter(defaults.adapter).with_files(compose)
     scenario = Scenario(
-        name, workload, test.usual_ns, system or defaults.system, library, nodes=0, checks=checks, path=path, test=test
+        f"test-{Path(library).name}"[:NAME_CHARACTERS_MAX],
+        replace(LIBRARY_PLACEHOLDER, asks=defaults.asks),
+        LockTestSpec().usual_ns,
+        system or _default_system(library, defaults, cluster),
+        library,
+        place="local" if cluster.deployment is None else "docker",
+        checks=defaults.checks,
+        path=path,
     )
-    return override(_with_node_count(scenario))
+    scenario = container_fields.with_node_services(cluster.applied_to(scenario), Document(str(path or library)))
+    return _with_node_count(scenario)
+
+
+def _default_system(library: str | None, defaults: adapters.Defaults, cluster: container_fields.Cluster) -> str:
+    """Return the system of a scenario that names none. Validation refuses lockd for an adapter that names none."""
+    generic = library is not None and cluster.deployment is not None
+    return defaults.system or (systems.GENERIC if generic else "lockd")
 
 
 def _with_node_count(scenario: Scenario) -> Scenario:
-    """Fill in the default number of nodes if the file gives none."""
+    """Fill in the default number of nodes if the file gives none, and their names."""
     if scenario.deployment is not None:
-        return replace(scenario, nodes=scenario.nodes or len(scenario.deployment.services) or 1)
+        return replace(scenario, nodes=scenario.nodes or len(scenario.deployment.services) or 1).with_service_names()
     return replace(scenario, nodes=scenario.nodes or len(scenario.servers) or systems.default_nodes(scenario.system))
 
 
@@ -227,7 +262,7 @@ def override(
         if not low <= value <= high:
             document.add_problem(field, repr(value), f"a whole number from {low} to {high}")
     if changed.time_limit_ns > TIME_LIMIT_NS_MAX:
-        document.add_problem("time_limit", quantities.format_duration(changed.time_limit_ns), _A_TIME_LIMIT)
+        document.add_problem("time_limit", quantities.format_duration(changed.time_limit_ns), A_TIME_LIMIT)
         document.finish()  # planning the faults of such a long run would take too long
     if changed.time_limit_ns <= 0:
         document.add_problem("time_limit", quantities.format_duration(changed.time_limit_ns), "more than 0s")
@@ -285,35 +320,35 @@ def _scenario(root: Item, path: Path) -> Scenario:
             "workload", lambda item: read_workload(item, usual), usual, f"the fields {', '.join(WORKLOAD_FIELDS)}"
         )
     )
-    deployment = container_fields.read(fields, path.parent)
-    anywhere = "docker" if deployment else "existing" if "servers" in fields else "local"
+    defaults = adapters.defaults(library, path)
+    place = fields.get("place", value_parsers.known(places.names(), "the name of a place"), None)
+    inherits = "servers" not in fields and place in (None, "docker")
+    cluster = container_fields.read(
+        fields, path.parent, container_fields.of_adapter(defaults.adapter if inherits else None)
+    )
+    anywhere = "docker" if cluster.deployment else "existing" if "servers" in fields else "local"
+    system = _default_system(library, defaults, cluster)
     assumptions = fields.get("assumptions", _assumptions, _Assumptions())
     versions = fields.get("version", _versions, _Versions())
-    defaults = adapters.defaults(library, path)
-    if library is not None and defaults.system == "lockd" and deployment is not None:
-        defaults = defaults._replace(system=systems.GENERIC)
-    return Scenario(
+    scenario = Scenario(
         name=fields.get("name", _name, path.stem),
-        system=fields.get("system", value_parsers.known(systems.names(), "the name of a system"), defaults.system),
+        system=fields.get("system", value_parsers.known(systems.names(), "the name of a system"), system),
         library=library,
         version=versions.library,
         server_version=versions.server,
         python=fields.get("python", lambda item: _python(item, library), None),
         mutant=fields.get("mutant", _mutant, None),
-        place=fields.get("place", value_parsers.known(places.names(), "the name of a place"), anywhere),
+        place=place or anywhere,
         servers=fields.get("servers", lambda item: item.each("addresses", credentials.read_server), ()),
-        deployment=deployment,
-        auth=fields.get("auth", lambda item: credentials.read_auth(item, path.parent), credentials.Auth()),
-        tls=fields.get("tls", lambda item: credentials.read_tls(item, path.parent), None),
-        ready_timeout_ns=fields.get("ready_timeout", _time_limit_ns, None),
         hosts=fields.get("hosts", lambda item: _hosts(item, path.parent), None),
         network=fields.get("network", one_of(NETWORKS), None),
         outside=fields.get("outside", lambda item: item.each("addresses", _server), ()),
-        nodes=fields.get("nodes", lambda item: item.integer(1, NODES_MAX), 0),
         snapshot_every=fields.get("snapshot_every", lambda item: item.integer(SNAPSHOT_EVERY_MIN, COUNT_MAX), None),
         simulation=fields.get("simulation", _simulation, DEFAULT_OPTIONS),
         seed=fields.get("seed", lambda item: item.integer(0, SEED_MAX), 0),
-        time_limit_ns=test.usual_ns if test else fields.need("time_limit", _time_limit_ns, 1, quantities.A_DURATION),
+        time_limit_ns=test.usual_ns
+        if test
+        else fields.need("time_limit", value_parsers.time_limit_ns, 1, quantities.A_DURATION),
         clock_error=assumptions.clock_error,
         late_ns=assumptions.late_ns,
         leader_changes_max=assumptions.leader_changes_max,
@@ -329,6 +364,7 @@ def _scenario(root: Item, path: Path) -> Scenario:
         path=path,
         test=test,
     )
+    return cluster.applied_to(scenario)
 
 
 def _python(item: Item, library: str | None) -> str:
@@ -431,13 +467,6 @@ def _name(item: Item) -> str:
 
 def _hosts(item: Item, folder: Path) -> str:
     return os.path.abspath(folder / os.path.expanduser(item.text("the path of a hosts file")))
-
-
-def _time_limit_ns(item: Item) -> int:
-    ns = value_parsers.duration_ns(item)
-    if ns > TIME_LIMIT_NS_MAX:
-        raise InvalidValueError(item.found(), _A_TIME_LIMIT)
-    return ns
 
 
 def _mutant(item: Item) -> str:

@@ -5,6 +5,7 @@ scenarios:
   - mutex-kills                                                # a shipped scenario, by name
   - {scenario: my/own.yaml, seeds: 0..4, time_limit: 5m}       # paths are relative to the suite file
   - {scenario: mutex-partitions, matrix: {nodes: [3, 5], place: [local, docker]}}
+  - {scenario: mutex-kills, library: my_lock, compose: compose.yaml}     # on your own lock
 planted:                                                       # each suite run must detect one of these bugs
   - every-node-grants
 """
@@ -24,17 +25,18 @@ from cluster import places
 from cluster.places.networks.selection import NAMES as NETWORKS
 from cluster.quantities import A_DURATION, A_RANGE, parse_duration_ns, parse_numbers
 from fencepost import scenario as scenarios
-from fencepost.scenario import release_artefacts, shipped
+from fencepost.scenario import container_fields, release_artefacts, shipped
 from fencepost.scenario.lock_test import LockTestSpec
-from fencepost.scenario.reader import NODES_MAX, for_test
+from fencepost.scenario.model import NODES_MAX
+from fencepost.scenario.reader import for_test, load_for
 from fencepost.scenario.syntax import value_parsers
 from fencepost.scenario.syntax.value_parsers import SEED_MAX
-from fencepost.scenario.syntax.yaml_document import InvalidValueError, Item, one_of, open_yaml
+from fencepost.scenario.syntax.yaml_document import Fields, InvalidValueError, Item, one_of, open_yaml
 
 FIELDS = ("suite", "description", "scenarios", "planted")
 VARIED = ("place", "network", "seed", "nodes", "time_limit", "server_version")
-ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight")
-TEST_FIELDS = ("test", "thorough", "weight")
+ENTRY_FIELDS = ("scenario", *VARIED, "seeds", "matrix", "weight", "library", "compose")
+TEST_FIELDS = ("test", "thorough", "weight", "compose")
 
 #: The maximum number of runs that one entry may expand to.
 VARIANTS_MAX = 1000
@@ -68,11 +70,21 @@ class SuiteEntry:
     #: The adapter and settings of a `test:` entry, whose `file` is the suite's.
     test: tuple[str, LockTestSpec] | None = None
     server_version: str | None = None
+    #: An adapter that replaces the scenario's own lock, and the suite file beside which it is looked up.
+    library: tuple[str, Path] | None = None
+    #: Compose files that replace those of `library` or of the `test` adapter.
+    compose: tuple[str, ...] = ()
 
     def load(self) -> scenarios.Scenario:
         """Load the scenario and apply the overrides. Raises ScenarioError."""
+        if self.test is not None:
+            scenario = for_test(*self.test, self.file, compose=self.compose)
+        elif self.library is not None:
+            scenario = load_for(self.file, *self.library, self.compose)
+        else:
+            scenario = scenarios.load(self.file)
         scenario = scenarios.override(
-            scenarios.load(self.file) if self.test is None else for_test(*self.test, self.file),
+            scenario,
             place=self.place,
             network=self.network,
             seed=self.seed,
@@ -135,7 +147,10 @@ def _variants(item: Item, suite: Path) -> tuple[SuiteEntry, ...]:
     file = fields.need("scenario", lambda entry: _file(entry, folder), folder, _A_PATH)
     weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
     varied: dict[str, Any] = {_attribute(name): fields.get(name, _READERS[name], None) for name in VARIED}
-    one = SuiteEntry(file, weight=weight, **varied)
+    library = fields.get("library", lambda entry: (entry.text("an adapter"), suite), None)
+    if "compose" in fields and "library" not in fields:
+        raise InvalidValueError("`compose` without `library`", "the adapter of those containers as well")
+    one = SuiteEntry(file, weight=weight, library=library, compose=_compose(fields, suite), **varied)
     nothing: dict[str, tuple[Any, ...]] = {}
     axes = fields.get("matrix", _matrix, nothing)
     if "seeds" in fields:
@@ -151,7 +166,12 @@ def _test(item: Item, suite: Path) -> SuiteEntry:
     fields = item.fields(TEST_FIELDS)
     library = fields.need("test", value_parsers.text("an adapter"), "", "an adapter")
     weight = fields.get("weight", lambda entry: entry.integer(1, WEIGHT_MAX), 1)
-    return SuiteEntry(suite, weight=weight, test=(library, LockTestSpec(fields.get("thorough", Item.boolean, False))))
+    spec = LockTestSpec(fields.get("thorough", Item.boolean, False))
+    return SuiteEntry(suite, weight=weight, test=(library, spec), compose=_compose(fields, suite))
+
+
+def _compose(fields: Fields, suite: Path) -> tuple[str, ...]:
+    return fields.get("compose", lambda item: container_fields.compose_files(item, suite.parent), ())
 
 
 def _matrix(item: Item) -> dict[str, tuple[Any, ...]]:

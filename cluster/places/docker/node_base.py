@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -123,6 +123,14 @@ class ContainerNode:
             return None
         output = redact(health["Log"][-1]["Output"].strip()) if health["Log"] else ""
         return f"its health check reports {health['Status']}" + (f": {output}" if output else "")
+
+    async def execute(self, command: Sequence[str]) -> tuple[int, bytes]:
+        """Run a command in the container, and return its exit code and output."""
+        assert self._container is not None
+        failure = f"a command could not be run in {self._name}"
+        code, output = await self._containers.engine.call(failure, self._container.exec_run, list(command))
+        assert isinstance(output, bytes)
+        return 1 if code is None else code, output
 
     async def shift_wall_clock(self, setting: ClockSetting) -> None:
         async with self._lock:

@@ -27,16 +27,13 @@ UNSCALED = ("nodes_with_clients",)
 
 def with_time_limit(scenario: Scenario, time_limit_ns: int) -> Scenario:
     share = time_limit_ns / scenario.time_limit_ns
-    notes: list[str] = []
+    notes = list(scenario.adjusted)
     faults = scenario.nemesis
     if not any(first_start_ns(fault) + fault.for_ns <= time_limit_ns for fault in faults):
         faults = tuple(_earlier(fault, share, time_limit_ns, notes) for fault in faults)
     changed = replace(scenario, time_limit_ns=time_limit_ns, nemesis=faults)
     changed = replace(changed, workload=_within(changed.workload, time_limit_ns, notes))
-    unfit = set(_faults_past_limit(changed))
-    notes += [f"without {_describe(fault)}" for place, fault in enumerate(faults) if place in unfit]
-    changed = replace(changed, nemesis=tuple(fault for place, fault in enumerate(faults) if place not in unfit))
-    changed = _without_events_of({faults[place].id for place in unfit}, changed)
+    changed = without_faults(changed, set(_faults_past_limit(changed)), notes)
     most = coverage_bounds(changed)
     coverage = {
         name: min(_scaled(name, demand, share), most[name].most if name in most else demand)
@@ -45,6 +42,14 @@ def with_time_limit(scenario: Scenario, time_limit_ns: int) -> Scenario:
     if coverage != scenario.coverage:
         notes.append(f"coverage of {', '.join(f'{name} {demand}' for name, demand in coverage.items())}")
     return replace(changed, coverage=coverage, adjusted=tuple(notes))
+
+
+def without_faults(scenario: Scenario, positions: Collection[int], notes: list[str]) -> Scenario:
+    """Return the scenario without the faults at these positions, and describe each in `notes`."""
+    faults = scenario.nemesis
+    notes += [f"without {_describe(fault)}" for place, fault in enumerate(faults) if place in positions]
+    kept = tuple(fault for place, fault in enumerate(faults) if place not in positions)
+    return _without_events_of({faults[place].id for place in positions}, replace(scenario, nemesis=kept))
 
 
 def _without_events_of(dropped: Collection[str | None], scenario: Scenario) -> Scenario:

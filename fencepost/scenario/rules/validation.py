@@ -51,8 +51,9 @@ def rule_violations(scenario: Scenario) -> Iterator[RuleViolation]:
     yield from _names(scenario)
     if scenario.test is not None and scenario.library is None:
         yield RuleViolation("test", "this field without a library", "`library:`, the adapter to test", ("library",))
-    if scenario.test is not None and scenario.place != "local":
-        yield RuleViolation("place", f"{scenario.place} for a test", "local: a test starts its own servers")
+    if scenario.test is not None and scenario.place != "local" and scenario.deployment is None:
+        remedy = "local, or `compose` or `image`: a test starts its own servers"
+        yield RuleViolation("place", f"{scenario.place} for a test", remedy)
     yield from _sharing(scenario)
     yield from _workload(scenario)
     yield from _usage(scenario)
@@ -159,7 +160,7 @@ def _library(scenario: Scenario) -> Iterator[RuleViolation]:
         adapters.promises(scenario)
         found = adapters.for_scenario(scenario)
         if found is not None and found.server is None and scenario.system == "lockd":
-            remedy = "the system that the library uses, such as redis, here or as `server` in its adapter"
+            remedy = "the system that the library uses, such as redis, or its `compose` file: here or in its adapter"
             yield RuleViolation("system", "nothing", remedy, ("library",))
         if places.loop_factory(scenario.place) is not None:
             remedy = "another place, such as local: libraries run as real processes in real time"
@@ -304,7 +305,7 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
     try:
         capabilities, lacking = fault_plan.capabilities(scenario), fault_plan.lacking_features(scenario)
         ports, files = fault_plan.ports(scenario), fault_plan.files(scenario)
-        roles = fault_plan.roles(scenario)
+        roles, has_leader = fault_plan.roles(scenario), fault_plan.has_leader(scenario)
     except UnknownNameError:
         return
     nodes = scenario.node_names()
@@ -324,7 +325,7 @@ def _faults(scenario: Scenario) -> Iterator[RuleViolation]:
             remedy = f"at least {memory_min / 2**20:g}MiB, the container engine's minimum"
             found = f"{memory} bytes at the place {scenario.place}"
             yield RuleViolation(f"{path}.memory", found, remedy, (path, "place"))
-        known = (scenario.workload.clients, lacking, ports, files, roles)
+        known = (scenario.workload.clients, lacking, ports, files, roles, has_leader)
         for problem in validate(spec, nodes, scenario.time_limit_ns, capabilities, *known):
             rests_on = (path, "nodes", "time_limit", "place")
             yield RuleViolation(f"{path}.{problem.field}", problem.found, problem.remedy, rests_on)

@@ -15,6 +15,9 @@ T = TypeVar("T")
 #: Upper bounds for seeds and for all other numbers.
 SEED_MAX = 2**63 - 1
 COUNT_MAX = 1_000_000_000
+#: One week. The history of a longer run would fill the disk.
+TIME_LIMIT_NS_MAX = 7 * 24 * 3600 * 1_000_000_000
+A_TIME_LIMIT = "at most 168h (7 days)"
 
 
 def text(remedy: str) -> Callable[[Item], str]:
@@ -50,6 +53,13 @@ def duration_ns(item: Item) -> int:
     ns = time_ns(item)
     if ns == 0:
         raise InvalidValueError(item.found(), "more than 0s")
+    return ns
+
+
+def time_limit_ns(item: Item) -> int:
+    ns = duration_ns(item)
+    if ns > TIME_LIMIT_NS_MAX:
+        raise InvalidValueError(item.found(), A_TIME_LIMIT)
     return ns
 
 

@@ -14,17 +14,18 @@ from cluster.code_identity import Subject
 from cluster.concurrency import all_of
 from cluster.container_spec import Deployment
 from cluster.errors import PlaceError
-from cluster.places import ownership_markers
+from cluster.places import node_names, ownership_markers
 from cluster.places.agents.network_agent import AGENT_PORT
 from cluster.places.base import Capability, Link
 from cluster.places.docker import engine, networks, node_image
 from cluster.places.docker.compose import compose_cli, images, isolation, project
 from cluster.places.docker.compose.compose_cli import Document
+from cluster.places.docker.compose.leader_probe import LeaderTracker
 from cluster.places.docker.container_settings import Containers
 from cluster.places.docker.node_base import ContainerNode
 from cluster.places.docker.place_base import AGENT, ContainerPlace
 from cluster.places.processes.reaper import MARK_VARIABLE
-from cluster.systems.base import Address, NodeUnreachable, System
+from cluster.systems.base import Address, NodeStatus, NodeUnreachable, System
 from cluster.systems.server import ask
 
 _SERVICE_LABEL = "com.docker.compose.service"
@@ -42,6 +43,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._healthy: set[str] = set()
         self._status_addresses: dict[str, Address] = {}
         self._relays = contextlib.AsyncExitStack()
+        self._leader = None if deployment.leader is None else LeaderTracker(deployment.leader, system, self._execute)
         entries = nodes if deployment.image else project.node_services(self._project, deployment.services, system.name)
         with contextlib.closing(engine.connect()) as client, engine.explained("an image could not be inspected"):
             for node, entry in zip(nodes, entries, strict=True):
@@ -64,7 +66,7 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         """Build or pull the images, which may take minutes."""
         with contextlib.closing(engine.connect()) as client:
             images.ensure(client, project.load(deployment), say)
-        if deployment.services:
+        if deployment.services and deployment.node_names() is None:
             say(", ".join(f"n{number} is {name}" for number, name in enumerate(deployment.services, start=1)))
 
     def subjects(self) -> Sequence[Subject]:
@@ -78,6 +80,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         self._networks = await networks.lay_out(
             containers, self._agents, self._endpoints, {AGENT: AGENT_PORT}, pool=pool, always_publish=False
         )
+        if self._leader is not None and self._leader.probe.port and not self._networks.direct:
+            raise PlaceError("`leader.port` needs an engine whose containers this machine reaches; use `command`")
         await self._proxy_links()
         for node in self.nodes if Capability.CUT_CLIENTS in self._equipment else ():
             self._status_addresses[node] = await self._relays.enter_async_context(self._agents.route_from_inside(node))
@@ -113,10 +117,26 @@ class ComposePlace(ContainerPlace[ContainerNode]):
                 self._nodes[node] = ContainerNode(containers, name, self._home(node), container)
                 created.append(self._nodes[node])
         await all_of(one.follow_log() for one in created)
+        for numbered, node in zip(node_names(len(self.nodes)), self.nodes, strict=True):
+            with contextlib.suppress(OSError):  # it exists if the nodes are numbered
+                self._home(numbered).symlink_to(node)
         return created
 
     def address(self, node: str) -> Address:
         return self._status_addresses.get(node) or self.client_address(node)
+
+    async def probe_leader(self, node: str, timeout: float) -> NodeStatus | None:
+        if self._leader is None:
+            return None
+        port, own = self._leader.probe.port, self._networks.by_node[node].inner
+        address = self.address(node) if port in (None, own.port) else Address(own.host, port or own.port)
+        return await self._leader.status(node, address, timeout)
+
+    async def _execute(self, node: str, command: Sequence[str]) -> tuple[int, bytes]:
+        try:
+            return await self._node(node).execute(command)
+        except PlaceError as problem:  # it is paused or dead
+            raise NodeUnreachable(str(problem)) from problem
 
     async def unhealthy(self, node: str) -> str | None:
         # At the first start only: a check's interval, 30 s by default, must not count as recovery time.
@@ -135,6 +155,8 @@ class ComposePlace(ContainerPlace[ContainerNode]):
         return True
 
     async def close(self) -> None:
+        if self._leader is not None:
+            self._leader.close()
         await self._relays.aclose()
         await super().close()
 
